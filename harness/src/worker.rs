@@ -20,7 +20,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use workloads::{Caller, Completion, Generator, Invocation, KvClient, MISMATCH};
+use workloads::{
+    CONFLICT, Caller, Completion, Generator, Invocation, KvClient, MISMATCH, Workload,
+};
 
 /// How long the harness waits for a client beyond the deadline that the client was given.
 const GRACE: Duration = Duration::from_millis(500);
@@ -41,6 +43,8 @@ pub trait Clients: Send + Sync {
 /// What all workers of a run share.
 #[derive(Clone)]
 pub struct WorkerContext {
+    /// Says how operations are performed.
+    pub workload: &'static dyn Workload,
     /// Records every event.
     pub recorder: Arc<Recorder>,
     /// Creates the clients.
@@ -94,7 +98,8 @@ impl Session {
         let asked = self.node.or_else(|| self.client.node());
         let operation = self.context.recorder.invoke(self.process, invocation, asked)?;
         let deadline = self.context.deadline;
-        let answer = workloads::execute(self.client.as_mut(), invocation, deadline);
+        let answer =
+            workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
         let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
             Ok(completion) => completion,
             Err(_) => Completion::Info { error: "timeout".to_owned() },
@@ -150,7 +155,8 @@ impl Worker {
             let invocation = self.generator().next(&caller);
             let completion = session.perform(&invocation).await?;
             self.generator().complete(&caller, &invocation, &completion);
-            if matches!(&completion, Completion::Fail { error } if error != MISMATCH) {
+            if matches!(&completion, Completion::Fail { error } if error != MISMATCH && error != CONFLICT)
+            {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);
             } else {

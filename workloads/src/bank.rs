@@ -4,20 +4,23 @@
 //! `bank` no balance below zero. The initial value of the history has the first balances, such as `{"a":10,"b":10}`. If
 //! the history does not state it, the reads are compared with each other: reads that differ from most others are wrong.
 
+mod clients;
+
 use crate::decode::unknown_function;
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, answer_and_end, pluralized,
     process_and_node, shortened, truncated,
 };
-use crate::{DecodeError, Generator, JudgeOptions, Settings, Workload};
+use crate::random::WorkerStreams;
+use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
 use checker::Judgement;
-use history::{History, Operation, value_text};
+use history::{History, NodeId, Operation, value_text};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
 const FUNCTIONS: &[&str] = &["transfer", "read"];
 
-/// A workload of bank transfers. Its histories can be checked, but clients cannot run it.
+/// A workload of bank transfers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bank {
     /// No balance may be negative.
@@ -56,9 +59,9 @@ impl Workload for Bank {
     fn about(&self) -> &'static str {
         match self {
             Self::Covered => {
-                "accounts: transfer, read of all; the total stays, nothing is below zero (check only)"
+                "accounts: transfer, read of all; the total stays, nothing is below zero"
             }
-            Self::Overdraft => "the same, but balances may be below zero (check only)",
+            Self::Overdraft => "the same, but balances may be below zero",
         }
     }
 
@@ -70,8 +73,27 @@ impl Workload for Bank {
         FUNCTIONS
     }
 
-    fn generator(&self, _: &Settings) -> Option<Box<dyn Generator>> {
-        None
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        Some(Box::new(clients::BankGenerator(WorkerStreams::new(settings.seed))))
+    }
+
+    fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
+        clients::recovery(node, attempt)
+    }
+
+    fn on_store(&self) -> Option<StoreProgram> {
+        Some(match self {
+            Self::Covered => {
+                |store, invocation| Box::pin(clients::perform(store, invocation, false))
+            }
+            Self::Overdraft => {
+                |store, invocation| Box::pin(clients::perform(store, invocation, true))
+            }
+        })
+    }
+
+    fn initial(&self) -> Value {
+        clients::first_balances()
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {

@@ -1,7 +1,7 @@
 //! The interface between workloads and systems under test.
 //!
-//! A system provides clients that implement [`KvClient`]. [`execute`] turns one [`Invocation`] into one typed call,
-//! and its answer into one [`Completion`]. Every verdict depends on the distinction between two classes of errors. A
+//! A system provides clients that implement [`KvClient`]. [`perform`] turns one [`Invocation`] into calls,
+//! and their answers into one [`Completion`]. Every verdict depends on the distinction between two classes of errors. A
 //! *definite* error means that the operation certainly did not happen (`fail`). An *indefinite* error means that it
 //! may have happened or may still happen (`info`). A client that is not sure must return an indefinite error: a wrong
 //! `info` only weakens a check, but a wrong `fail` makes a correct system look wrong.
@@ -9,20 +9,15 @@
 //! This module does not open connections, read clocks or retry. The system's client does that; it gets a deadline and
 //! must answer by then.
 
-use crate::{Completion, Invocation};
+use crate::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
+use crate::{Completion, Invocation, Store, Workload};
 use history::NodeId;
 use serde_json::{Value, json};
-use std::future::Future;
-use std::pin::Pin;
 use std::time::Duration;
 
 /// The operations that a key-value system may lack. Reads and writes are required, because a run without them shows
 /// nothing.
 pub const OPTIONAL_FUNCTIONS: [&str; 2] = ["cas", "delete"];
-
-/// The error code for an answer that does not fit its operation, such as a value for a write. If the answer certainly
-/// came from the system, the history records `: ` and a description of the answer after this code.
-pub const WRONG_ANSWER: &str = "protocol";
 
 /// The maximum length of the description of a wrong answer, in characters.
 const WRONG_ANSWER_LIMIT: usize = 200;
@@ -39,9 +34,6 @@ pub fn wrong_answer(error: &str) -> Option<&str> {
 pub(crate) fn is_unsupported(error: &str) -> bool {
     matches!(error, "unsupported" | "not-supported")
 }
-
-/// A boxed future, so that the traits here can be used as `dyn`.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// One operation on a key-value system.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -117,28 +109,6 @@ pub enum KvAnswer {
     Mismatch,
 }
 
-/// Whether an operation that ended with an error may have happened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum ErrorClass {
-    /// The operation certainly did not happen and never will. It is recorded as `fail`.
-    Definite,
-    /// The operation may have happened or may still happen. It is recorded as `info`.
-    Indefinite,
-}
-
-/// The reason why an operation got no answer.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{code}: {message}")]
-pub struct ClientError {
-    /// Whether the operation may have happened.
-    pub class: ErrorClass,
-    /// A short code for the history, such as `timeout`, or [`WRONG_ANSWER`].
-    pub code: &'static str,
-    /// The error in words. With [`WRONG_ANSWER`], a description of the system's answer, or empty if the answer may not
-    /// be the system's.
-    pub message: String,
-}
-
 /// A client of a key-value system, with its own connection.
 pub trait KvClient: Send {
     /// Performs `operation`. Returns within the duration `deadline`, apart from scheduling delays.
@@ -168,6 +138,12 @@ pub trait KvClient: Send {
         Box::pin(async move { Err(ClientError { class, code, message }) })
     }
 
+    /// Returns the client as a [`Store`], if the system is one. All its calls together must end within `deadline`.
+    fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
+        let _ = deadline;
+        None
+    }
+
     /// From now on, makes a single attempt for each operation that may change something. The outcome then shows what
     /// the system answered, which another attempt could hide. Clients that never repeat an attempt need not implement
     /// this.
@@ -177,7 +153,24 @@ pub trait KvClient: Send {
     fn node(&self) -> Option<NodeId>;
 }
 
-/// Performs one invocation through `client` and returns how it ended.
+/// Performs one invocation of `workload` through `client` and returns how it ended.
+pub async fn perform(
+    workload: &dyn Workload,
+    client: &mut dyn KvClient,
+    invocation: &Invocation,
+    deadline: Duration,
+) -> Completion {
+    if workload.is_key_value() {
+        return execute(client, invocation, deadline).await;
+    }
+    let answer = match workload.on_store().zip(client.store(deadline)) {
+        Some((program, store)) => program(store, invocation).await,
+        None => client.request(invocation, deadline).await,
+    };
+    answer.map_or_else(completion_of_error, Completion::Ok)
+}
+
+/// Performs one invocation of a key-value workload through `client` and returns how it ended.
 ///
 /// A mismatch becomes `fail` with the error `mismatch`. An answer of the wrong type, such as a value for a write,
 /// does not show what happened, so it becomes `info` with the error [`WRONG_ANSWER`]. Invocations that are not key-value
@@ -195,16 +188,15 @@ pub fn execute<'a>(
             }
             None => client.request(invocation, deadline).await.map(Completion::Ok),
         };
-        match answer {
-            Ok(completion) => completion,
-            Err(ClientError { class: ErrorClass::Definite, code, .. }) => {
-                Completion::Fail { error: code.to_owned() }
-            }
-            Err(ClientError { class: ErrorClass::Indefinite, code, message }) => {
-                Completion::Info { error: indefinite_error(code, &message) }
-            }
-        }
+        answer.unwrap_or_else(completion_of_error)
     })
+}
+
+fn completion_of_error(ClientError { class, code, message }: ClientError) -> Completion {
+    match class {
+        ErrorClass::Definite => Completion::Fail { error: code.to_owned() },
+        ErrorClass::Indefinite => Completion::Info { error: indefinite_error(code, &message) },
+    }
 }
 
 /// Returns the error of an operation with an unknown outcome. Only a wrong answer is described, because only that is a

@@ -29,6 +29,18 @@ pub struct Invocation {
     pub value: Value,
 }
 
+impl Invocation {
+    /// Creates an invocation with a key.
+    pub(crate) fn on_key(f: &'static str, key: impl Into<String>, value: Value) -> Self {
+        Self { f, key: Some(key.into()), value }
+    }
+
+    /// Returns the key. Empty if there is none.
+    pub(crate) fn key_text(&self) -> &str {
+        self.key.as_deref().unwrap_or_default()
+    }
+}
+
 /// How an invocation ended.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Completion {

@@ -36,6 +36,10 @@ impl Workload for Kv {
         Some(Box::new(KeyedGenerator::new(settings, mix, Values::Unique)))
     }
 
+    fn is_key_value(&self) -> bool {
+        true
+    }
+
     fn judge(
         &self,
         history: &History,

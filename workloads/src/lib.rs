@@ -10,12 +10,13 @@
 
 mod alternatives;
 mod bank;
-mod check_only;
 mod client;
+mod counter;
 mod coverage;
 mod datum;
 mod decode;
 mod echo;
+mod error;
 mod eventual_counter;
 mod generator;
 mod growing_set;
@@ -23,33 +24,46 @@ mod judge;
 mod keyed;
 mod keys;
 mod kv;
+mod lock;
 mod mistakes;
+mod mix;
 mod observations;
 mod online;
+mod porcupine_kv;
+mod prefix_judge;
 mod promise;
+mod queue;
 mod random;
 mod register;
 mod registry;
+mod set;
 mod settings;
+mod store;
 mod transactions;
 mod unique_ids;
+mod watch;
 mod workload;
 
 pub use alternatives::{Alternatives, alternatives};
 pub use client::{
-    BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, OPTIONAL_FUNCTIONS,
-    WRONG_ANSWER, execute, wrong_answer,
+    KvAnswer, KvClient, KvOperation, OPTIONAL_FUNCTIONS, execute, perform, wrong_answer,
 };
 pub use coverage::{CasCounts, Concurrency, FunctionCounts, WorkloadCoverage, workload_coverage};
 pub use datum::Datum;
 pub use decode::DecodeError;
+pub use error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};
 pub use generator::{Caller, Completion, Generator, Invocation};
 pub use judge::{counterexample_header, judge};
 pub use mistakes::explain;
 pub use observations::{UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed};
 pub use online::{OnlineError, OnlineJudge};
+pub use prefix_judge::online_judge;
 pub use registry::{all, by_name};
 pub use settings::Settings;
+pub use store::{
+    COMPACTED, CONFLICT, Committed, Guard, Store, StoreEntry, StoreFuture, StoreProgram, StoreStep,
+    WatchBatch,
+};
 pub use transactions::{
     Dependency, IsolationJudgement, LevelFinding, StreamedTransactions, TransactionProof,
 };

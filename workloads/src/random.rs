@@ -6,6 +6,7 @@
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
+use std::collections::HashMap;
 
 /// A stream of random numbers.
 #[derive(Clone, Debug)]
@@ -47,6 +48,24 @@ impl Random {
             point -= weight;
         }
         0
+    }
+}
+
+/// One stream of random numbers for each worker.
+#[derive(Clone, Debug)]
+pub(crate) struct WorkerStreams {
+    seed: u64,
+    streams: HashMap<usize, Random>,
+}
+
+impl WorkerStreams {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self { seed, streams: HashMap::new() }
+    }
+
+    /// Returns the stream of a worker.
+    pub(crate) fn of(&mut self, worker: usize) -> &mut Random {
+        self.streams.entry(worker).or_insert_with(|| Random::new(self.seed, worker as u64))
     }
 }
 

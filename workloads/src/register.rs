@@ -38,6 +38,10 @@ impl Workload for Register {
         Some(Box::new(KeyedGenerator::new(settings, mix, Values::Small(5))))
     }
 
+    fn is_key_value(&self) -> bool {
+        true
+    }
+
     fn judge(
         &self,
         history: &History,

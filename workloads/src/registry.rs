@@ -1,34 +1,29 @@
 //! The list of workloads. A new workload needs its own file and one line here.
 
-use crate::bank::Bank;
-use crate::check_only::CheckOnly;
-use crate::transactions::Transactions;
-use crate::{
-    Workload, echo::Echo, eventual_counter::EventualCounter, growing_set::GrowingSet, kv::Kv,
-    register::Register, unique_ids::UniqueIds,
-};
+use crate::Workload;
 
 const ALL: &[&dyn Workload] = &[
-    &Kv,
-    &Register,
-    &UniqueIds,
-    &Echo,
-    &GrowingSet::Broadcast,
-    &GrowingSet::Set,
-    &EventualCounter::Growing,
-    &EventualCounter::Signed,
-    &CheckOnly::Set,
-    &CheckOnly::Counter,
-    &CheckOnly::Queue,
-    &CheckOnly::UnorderedQueue,
-    &CheckOnly::Lock,
-    &Transactions::Append,
-    &Transactions::RwRegister,
-    &Transactions::LongFork,
-    &Transactions::Causal,
-    &Bank::Covered,
-    &Bank::Overdraft,
-    &CheckOnly::PorcupineKv,
+    &crate::kv::Kv,
+    &crate::register::Register,
+    &crate::unique_ids::UniqueIds,
+    &crate::echo::Echo,
+    &crate::growing_set::GrowingSet::Broadcast,
+    &crate::growing_set::GrowingSet::Set,
+    &crate::eventual_counter::EventualCounter::Growing,
+    &crate::eventual_counter::EventualCounter::Signed,
+    &crate::set::Sets,
+    &crate::counter::Counters,
+    &crate::queue::Queues::Ordered,
+    &crate::queue::Queues::Unordered,
+    &crate::lock::Locks,
+    &crate::watch::Watches,
+    &crate::transactions::Transactions::Append,
+    &crate::transactions::Transactions::RwRegister,
+    &crate::transactions::Transactions::LongFork,
+    &crate::transactions::Transactions::Causal,
+    &crate::bank::Bank::Covered,
+    &crate::bank::Bank::Overdraft,
+    &crate::porcupine_kv::PorcupineKv,
 ];
 
 /// Returns all workloads, in the order in which they are shown.
@@ -71,6 +66,7 @@ mod tests {
                 generator.complete(&caller, &invocation, &ok);
                 issued.insert(invocation.f);
             }
+            issued.extend(generator.final_reads().iter().map(|read| read.f));
             assert_eq!(issued, workload.functions().iter().copied().collect());
         }
     }

@@ -8,6 +8,7 @@ use crate::promise::{
     PromiseViolation, WorkloadVerdict, answer_and_end, answer_field, pluralized, process_and_node,
     shortened,
 };
+use crate::store::{self, StoreProgram, StoreStep};
 use crate::{
     Caller, Completion, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload,
 };
@@ -45,7 +46,7 @@ impl Workload for UniqueIds {
     }
 
     fn about(&self) -> &'static str {
-        "names that nodes make up: generate; none may be given twice (Maelstrom)"
+        "names that nodes make up: generate; none may be given twice"
     }
 
     fn check(&self) -> &'static str {
@@ -62,6 +63,16 @@ impl Workload for UniqueIds {
 
     fn recovery(&self, _: NodeId, _: u64) -> Vec<Invocation> {
         vec![generate()]
+    }
+
+    /// On a store, an id is the revision of a write.
+    fn on_store(&self) -> Option<StoreProgram> {
+        Some(|store, _| {
+            Box::pin(async move {
+                let write = StoreStep::Write("id".to_owned(), "0".to_owned());
+                Ok(store::commit(store, Vec::new(), vec![write]).await?.revision.into())
+            })
+        })
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {

@@ -1,6 +1,9 @@
 //! The trait of all workloads.
 
-use crate::{DecodeError, Generator, Invocation, IsolationJudgement, OnlineJudge, Settings};
+use crate::{
+    Datum, DecodeError, Generator, Invocation, IsolationJudgement, OnlineJudge, Settings,
+    StoreProgram,
+};
 use checker::{Judgement, Limits};
 use history::{Header, History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -34,9 +37,23 @@ pub trait Workload: Sync {
     /// The first operation changes the state and the second one reads, if the workload has both. `attempt` counts from
     /// 1.
     fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
-        let key = || Some(format!("recovery-{node}"));
-        let write = Invocation { f: "write", key: key(), value: json!(attempt) };
-        vec![write, Invocation { f: "read", key: key(), value: Value::Null }]
+        change_and_read(node, "write", attempt, "read")
+    }
+
+    /// Returns whether every operation is a read, write, compare-and-set or delete of one key.
+    fn is_key_value(&self) -> bool {
+        false
+    }
+
+    /// Returns the program that performs the operations on any [`Store`](crate::Store). Other systems get each
+    /// invocation as it is.
+    fn on_store(&self) -> Option<StoreProgram> {
+        None
+    }
+
+    /// Returns the state at the start of a run, for the header of its history.
+    fn initial(&self) -> Value {
+        Value::Null
     }
 
     /// Returns how long the run waits before the final reads. Some workloads only promise that the nodes agree after a
@@ -96,4 +113,24 @@ pub struct JudgeOptions<'a> {
     pub threads: usize,
     /// Whether to return a legal order of the operations of each valid key.
     pub certify: bool,
+}
+
+/// Returns the usual recovery: the function `change` with a number, then the function `read`, on the node's own key.
+pub(crate) fn change_and_read(
+    node: NodeId,
+    change: &'static str,
+    value: u64,
+    read: &'static str,
+) -> Vec<Invocation> {
+    let key = format!("recovery-{node}");
+    vec![Invocation::on_key(change, &key, json!(value)), Invocation::on_key(read, key, Value::Null)]
+}
+
+/// Returns the initial elements of a set or queue. Null means that there are none.
+pub(crate) fn initial_items(history: &History) -> Result<Vec<Datum>, DecodeError> {
+    match &history.header.initial {
+        Value::Null => Ok(Vec::new()),
+        items => crate::decode::datum_list(items, "the initial value")
+            .map_err(|problem| DecodeError::of_initial(items, problem)),
+    }
 }

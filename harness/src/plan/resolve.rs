@@ -52,7 +52,7 @@ impl Plan {
         system.check_nodes(nodes)?;
         let shared_network = machine::check(system)?;
         let timing = find_timing(args, system)?;
-        let bug = args.bug.as_deref().map(|name| find_bug(name, system)).transpose()?;
+        let bug = args.bug.as_deref().map(|name| find_bug(name, system, workload)).transpose()?;
         let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
         let lease_drift_ppm = args.lease_drift.or(needed);
         if args.lease_drift.is_some() && !system.has_leases() {
@@ -272,12 +272,16 @@ fn find_workload(name: &str, system: &dyn System) -> Result<&'static dyn Workloa
             workload.name(),
             known.join(", ")
         ))),
-        Some(workload) if system.workloads().contains(&name) => Ok(workload),
-        Some(_) => Err(Failure::usage(format!(
-            "system `{}` has not the operations of workload `{name}`; it has those of: {}",
-            system.name(),
-            system.workloads().join(", ")
-        ))),
+        Some(workload) if system.supports(workload) => Ok(workload),
+        Some(_) => {
+            let supported = workloads::all().iter().filter(|one| system.supports(**one));
+            let supported: Vec<&str> = supported.map(|one| one.name()).collect();
+            Err(Failure::usage(format!(
+                "system `{}` has not the operations of workload `{name}`; it has those of: {}",
+                system.name(),
+                supported.join(", ")
+            )))
+        }
     }
 }
 
@@ -331,11 +335,22 @@ fn find_pre_vote(args: &RunArgs, system: &dyn System) -> Result<Option<bool>, Fa
     }
 }
 
-fn find_bug(name: &str, system: &dyn System) -> Result<SeededBug, Failure> {
+fn find_bug(
+    name: &str,
+    system: &dyn System,
+    workload: &dyn Workload,
+) -> Result<SeededBug, Failure> {
     let bugs = system.bugs();
     let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
     let found = bugs.iter().find(|bug| bug.name == name).copied();
-    found.ok_or_else(|| Failure::unknown_name("bug", name, "--bug", &known))
+    let bug = found.ok_or_else(|| Failure::unknown_name("bug", name, "--bug", &known))?;
+    match bug.workloads.first() {
+        Some(best) if !bug.workloads.contains(&workload.name()) => {
+            let message = format!("workload `{}` cannot show the bug `{name}`", workload.name());
+            Err(Failure::usage(message).hint(format!("use `--workload {best}`")))
+        }
+        _ => Ok(bug),
+    }
 }
 
 /// Returns the faults that the system claims to survive. Lease reads are only correct up to the declared clock drift,

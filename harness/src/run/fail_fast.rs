@@ -36,12 +36,7 @@ pub(super) async fn watch(
     workload: &'static dyn Workload,
     header: Header,
 ) -> WatchResult {
-    let Some(judge) = workload.online(&header, LIMITS) else {
-        return WatchResult::Unavailable(format!(
-            "workload {} is judged at the end only",
-            workload.name()
-        ));
-    };
+    let judge = workloads::online_judge(workload, &header, LIMITS);
     let mut watch = OnlineWatch { recorder, judge, seen: 0 };
     loop {
         tokio::time::sleep(PAUSE).await;

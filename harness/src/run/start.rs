@@ -29,7 +29,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
-use workloads::KvClient;
+use workloads::{KvClient, Workload};
 
 /// Everything that exists before the run starts: plan, folder, options.
 pub(super) struct RunSetup<'a> {
@@ -51,7 +51,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let mut settings = settings(plan, folder, &nodes)?;
     let companion = companion(settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
-    let files = Files::create(plan, folder, options, origin)?;
+    let files = Files::create(plan, workload, folder, options, origin)?;
     let Files { header, recorder, journal, receipts } = files;
     let revisions = revisions(settings.system, folder, &recorder)?;
     let stalls = StallMonitor::start()
@@ -75,7 +75,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let hears = Arc::clone(&notes);
     let observers = ClientObservers { notes: hears, revisions: revisions.clone() };
     let worker_context =
-        worker_context(plan, workload.name(), &deployment, Arc::clone(&recorder), observers);
+        worker_context(plan, workload, &deployment, Arc::clone(&recorder), observers);
     let nemesis_hooks = NemesisHooks::new(recorder, Arc::clone(&view), receipts, Arc::clone(&sink));
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
     let run = RunContext {
@@ -115,11 +115,13 @@ struct Files {
 impl Files {
     fn create(
         plan: &Plan,
+        workload: &dyn Workload,
         folder: &RunFolder,
         options: &Options,
         origin: Instant,
     ) -> Result<Self, Failure> {
         let mut header = Header::new(plan.workload.clone());
+        header.initial = workload.initial();
         header.seed = Some(plan.seed.to_string());
         header.start = Some(jiff::Timestamp::now().to_string());
         header.operations = (!plan.operations.is_empty()).then(|| plan.operations.clone());
@@ -178,7 +180,7 @@ fn companion(system: &dyn System, plan: &Plan) -> Result<Option<Companion>, Fail
 
 fn worker_context(
     plan: &Plan,
-    workload: &'static str,
+    workload: &'static dyn Workload,
     deployment: &Deployment,
     recorder: Arc<Recorder>,
     observers: ClientObservers,
@@ -188,11 +190,11 @@ fn worker_context(
         addresses: deployment.client_addresses(),
         attempt: plan.attempt,
         leases: plan.lease_drift_ppm.is_some(),
-        workload,
+        workload: workload.name(),
         observers,
         next: AtomicUsize::new(0),
     };
-    WorkerContext { recorder, clients: Arc::new(clients), deadline: plan.deadline }
+    WorkerContext { workload, recorder, clients: Arc::new(clients), deadline: plan.deadline }
 }
 
 fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Settings, Failure> {

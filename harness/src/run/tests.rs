@@ -54,6 +54,7 @@ impl Clients for ScriptedClients {
 fn context() -> WorkerContext {
     let file = tempfile::tempfile().unwrap();
     WorkerContext {
+        workload: workloads::by_name("kv").unwrap(),
         recorder: Arc::new(Recorder::start(file, &Header::new("kv")).unwrap().keep_events()),
         clients: Arc::new(ScriptedClients),
         deadline: Duration::from_secs(2),

@@ -5,13 +5,24 @@ use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use workloads::KvClient;
+use workloads::{KvClient, Workload};
 
 /// Creates the clients that perform the operations of a workload.
 pub trait ClientFactory {
-    /// Returns the workloads that the system supports.
+    /// Returns the workloads that the system's clients implement themselves.
     fn workloads(&self) -> &[&str] {
         &["kv", "register"]
+    }
+
+    /// Returns whether the clients implement [`workloads::Store`]. Every workload for stores then runs on the system.
+    fn is_store(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a workload can run on the system.
+    fn supports(&self, workload: &dyn Workload) -> bool {
+        self.workloads().contains(&workload.name())
+            || self.is_store() && workload.on_store().is_some()
     }
 
     /// Returns the operations that the system's clients support, or `None` if they support every

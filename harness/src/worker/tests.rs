@@ -67,6 +67,7 @@ fn context(clients: &Arc<FlakyClients>) -> WorkerContext {
     let header = serde_json::from_value(json!({"history": 1, "workload": "kv"})).unwrap();
     let recorder = Recorder::start(tempfile::tempfile().unwrap(), &header).unwrap().keep_events();
     WorkerContext {
+        workload: workloads::by_name("kv").unwrap(),
         recorder: Arc::new(recorder),
         clients: Arc::clone(clients) as Arc<dyn Clients>,
         deadline: Duration::from_secs(2),

@@ -211,7 +211,10 @@ fn random(workload: &str, draw: &mut Random, clock: u64) -> String {
     let mut text = format!("{{\"history\":1,\"workload\":\"{workload}\"}}\n");
     let mut open: Vec<(u64, Option<OpenOperation>)> = (0..3).map(|at| (at, None)).collect();
     let mut fresh = 3;
-    let functions = by_name(workload).expect("it is listed").functions();
+    let functions = match workload {
+        "lock" => crate::decode::lock::FUNCTIONS,
+        _ => by_name(workload).expect("it is listed").functions(),
+    };
     for index in 0..8 + draw.below(16) {
         let place = usize::try_from(draw.below(3)).expect("small");
         let (process, operation) = &mut open[place];

@@ -5,6 +5,7 @@
 //!
 //! | file | question |
 //! |---|---|
+//! | `generate`, `perform` | which transactions does a run invoke, and how does a store perform them? |
 //! | `decode` | what did a transaction do, and what did the system answer? |
 //! | `names` | which numbers stand for the keys and values? |
 //! | `collect` | how does a history become the arrays of the checker? |
@@ -23,9 +24,11 @@ mod decode;
 mod excerpt;
 mod explain;
 mod findings;
+mod generate;
 mod initial;
 mod judge;
 mod names;
+mod perform;
 mod promise;
 mod stream;
 
@@ -34,13 +37,13 @@ pub(crate) use initial::unwritten_value;
 pub use judge::{IsolationJudgement, LevelFinding};
 pub use stream::StreamedTransactions;
 
-use crate::{DecodeError, Generator, JudgeOptions, Settings, Workload};
+use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
 use checker::transactions::{DataType, Level};
 use checker::{Judgement, Limits, Ruling};
-use history::{History, Operation};
+use history::{History, NodeId, Operation};
 use std::collections::BTreeSet;
 
-/// A workload of transactions. Its histories can be checked, but clients cannot run it.
+/// A workload of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Transactions {
     Append,
@@ -58,6 +61,11 @@ impl Transactions {
             Self::Append => DataType::List,
             Self::RwRegister | Self::LongFork | Self::Causal => DataType::Register,
         }
+    }
+
+    /// Returns the name of a step that writes.
+    fn write_step(self) -> &'static str {
+        if self == Self::Append { "append" } else { "w" }
     }
 
     /// Returns the level that is judged if neither the history nor the caller states one.
@@ -82,12 +90,12 @@ impl Workload for Transactions {
 
     fn about(&self) -> &'static str {
         match self {
-            Self::Append => "lists: transactions that append and read (check only)",
-            Self::RwRegister => {
-                "registers: transactions that write unique values and read (check only)"
+            Self::Append => "lists: transactions that append and read",
+            Self::RwRegister => "registers: transactions that write unique values and read",
+            Self::LongFork => {
+                "registers written once and read in groups, judged by snapshot isolation"
             }
-            Self::LongFork => "the same, judged by snapshot isolation (check only)",
-            Self::Causal => "the same, judged by causal consistency (check only)",
+            Self::Causal => "as rw-register, judged by causal consistency",
         }
     }
 
@@ -96,11 +104,27 @@ impl Workload for Transactions {
     }
 
     fn functions(&self) -> &'static [&'static str] {
-        decode::functions(self.data_type())
+        &["txn"]
     }
 
-    fn generator(&self, _: &Settings) -> Option<Box<dyn Generator>> {
-        None
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        Some(match self {
+            Self::LongFork => Box::new(generate::LongForkTransactions::new(settings)),
+            _ => Box::new(generate::MixedTransactions::new(settings, self.write_step())),
+        })
+    }
+
+    fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
+        generate::recovery(self.write_step(), node, attempt)
+    }
+
+    fn on_store(&self) -> Option<StoreProgram> {
+        Some(match self.data_type() {
+            DataType::List => |store, txn| Box::pin(perform::perform(store, txn, DataType::List)),
+            DataType::Register => {
+                |store, txn| Box::pin(perform::perform(store, txn, DataType::Register))
+            }
+        })
     }
 
     fn judge(

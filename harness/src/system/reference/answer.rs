@@ -66,6 +66,12 @@ table! {
     /// The node could not connect to the leader to forward the request (DEFINITELY_NOT_APPLIED).
     FORWARD_REFUSED = "forward-refused", Definite, Retry,
         "the node could not connect to the leader, so nothing of the attempt left it";
+    /// The lease does not exist (DEFINITELY_NOT_APPLIED).
+    LEASE_NOT_FOUND = "lease-not-found", Definite, Stop,
+        "the lease has ended, which no retry changes";
+    /// The node no longer has the changes that a watch asks for (DEFINITELY_NOT_APPLIED).
+    COMPACTED = "compacted", Definite, Stop,
+        "the node has forgotten the changes of this revision";
     /// The request was not applied for another reason (DEFINITELY_NOT_APPLIED).
     NOT_APPLIED = "not-applied", Definite, Retry,
         "the node says that the attempt did nothing and never will";
@@ -134,6 +140,8 @@ pub fn of_error(error: proto::Error) -> AttemptError {
             Reason::Stopping => STOPPING,
             Reason::NoLeader => NO_LEADER,
             Reason::ForwardRefused => FORWARD_REFUSED,
+            Reason::LeaseNotFound => LEASE_NOT_FOUND,
+            Reason::RevisionTooOld => COMPACTED,
             _ => NOT_APPLIED,
         },
         ErrorCode::UnknownOutcome => match reason {
@@ -188,7 +196,7 @@ pub fn of_response(
 }
 
 /// Creates the error for an answer that does not fit the operation.
-fn wrong(answer: impl Into<String>) -> AttemptError {
+pub(super) fn wrong(answer: impl Into<String>) -> AttemptError {
     AttemptError::new(PROTOCOL, answer)
 }
 

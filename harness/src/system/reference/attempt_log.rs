@@ -22,16 +22,16 @@ pub struct AttemptLog {
 
 /// The state of an operation after an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperationState {
+pub enum OperationState<T = KvAnswer> {
     /// The operation has ended.
-    Over(Result<KvAnswer, ClientError>),
+    Over(Result<T, ClientError>),
     /// Another attempt may still succeed.
     Open,
 }
 
 impl AttemptLog {
     /// Adds the result of an attempt.
-    pub fn record(&mut self, attempt: Result<KvAnswer, AttemptError>) -> OperationState {
+    pub fn record<T>(&mut self, attempt: Result<T, AttemptError>) -> OperationState<T> {
         let error = match attempt {
             Ok(answer) => return OperationState::Over(Ok(answer)),
             Err(error) => error,

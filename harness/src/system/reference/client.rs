@@ -15,6 +15,9 @@
 //! reason is that followers continue to name a leader that was partitioned away until they notice
 //! its absence, and following such a hint would cost a second timeout.
 
+mod store;
+mod watch;
+
 use super::answer::{self, AttemptError, PROTOCOL, TIMEOUT};
 use super::attempt_log::{AttemptLog, OperationState};
 use super::channel;
@@ -30,7 +33,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::Instant;
 use tonic::transport::Channel;
-use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
+use watch::OpenWatch;
+use workloads::{
+    BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store, WatchBatch,
+};
 
 /// The first pause between two attempts. Each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
@@ -64,6 +70,9 @@ pub struct ReferenceClient {
     channels: BTreeMap<NodeId, Channel>,
     session: Option<Session>,
     asked: Option<NodeId>,
+    /// When the current operation must end.
+    deadline: Instant,
+    watch: Option<OpenWatch>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -131,17 +140,21 @@ impl ReferenceClient {
             channels: BTreeMap::new(),
             session: None,
             asked: None,
+            deadline: Instant::now(),
+            watch: None,
         }
     }
 
-    async fn perform(
+    /// Sends a request until it is answered or the deadline passes. `convert` takes the result from a response.
+    async fn perform<T>(
         &mut self,
-        operation: &KvOperation,
-        deadline: Instant,
-    ) -> Result<KvAnswer, ClientError> {
-        let mut retry_timer = RetryTimer::until(deadline);
-        let mut request = request(operation, self.forward, self.consistency);
-        let writes = !matches!(operation, KvOperation::Read { .. });
+        operation: Operation,
+        convert: impl Fn(proto::Response) -> Result<T, AttemptError>,
+    ) -> Result<T, ClientError> {
+        let mut retry_timer = RetryTimer::until(self.deadline);
+        let writes = !only_reads(&operation);
+        let mut request =
+            Request { forward: self.forward, operation: Some(operation), ..Request::default() };
         let retries = self.retries_writes || !writes;
         if writes {
             let session = self.next_sequence(&mut retry_timer).await?;
@@ -157,7 +170,7 @@ impl ReferenceClient {
             first = false;
             let limit = if retries { left.min(self.attempt) } else { left };
             request.deadline_ms = milliseconds(limit);
-            let attempt = self.execute(operation, request.clone(), limit).await;
+            let attempt = self.execute(request.clone(), limit).await.and_then(&convert);
             let error = attempt.as_ref().err().cloned();
             if let OperationState::Over(end) = attempt_log.record(attempt) {
                 if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
@@ -219,13 +232,56 @@ impl ReferenceClient {
 
     async fn execute(
         &mut self,
-        operation: &KvOperation,
         request: Request,
         limit: Duration,
-    ) -> Result<KvAnswer, AttemptError> {
+    ) -> Result<proto::Response, AttemptError> {
         let mut stub = self.stub(limit)?;
         let answer = tokio::time::timeout(limit, stub.execute(request)).await;
-        answer::of_response(operation, self.typed(answer)?)
+        self.typed(answer)
+    }
+
+    /// Returns the next changes of a watch. Resumes a broken watch, on another node unless the client is pinned.
+    async fn next_changes(&mut self, prefix: String, from: u64) -> Result<WatchBatch, ClientError> {
+        let mut retry_timer = RetryTimer::until(self.deadline);
+        let mut attempt_log = AttemptLog::default();
+        while let Some(left) = retry_timer.left() {
+            let error = match self.read_watch(&prefix, from, left).await {
+                Ok(batch) => return Ok(batch),
+                Err(error) => error,
+            };
+            if let OperationState::Over(end) = attempt_log.record(Err(error.clone())) {
+                return end;
+            }
+            self.recover(&error, &mut retry_timer).await;
+        }
+        Err(attempt_log.final_error())
+    }
+
+    async fn read_watch(
+        &mut self,
+        prefix: &str,
+        from: u64,
+        left: Duration,
+    ) -> Result<WatchBatch, AttemptError> {
+        let limit = (left / 2).min(self.attempt);
+        let mut watch = match self.watch.take() {
+            Some(open) if open.prefix == prefix && open.from == from => open,
+            _ => {
+                let mut stub = self.stub(limit)?;
+                let opened =
+                    tokio::time::timeout(limit, stub.watch(OpenWatch::request(prefix, from))).await;
+                OpenWatch {
+                    node: self.asked,
+                    prefix: prefix.to_owned(),
+                    from,
+                    stream: self.typed(opened)?,
+                }
+            }
+        };
+        self.asked = watch.node;
+        let batch = watch.next(limit).await?;
+        self.watch = Some(watch);
+        Ok(batch)
     }
 
     /// Returns a stub for the node to ask, over an existing or a new connection.
@@ -299,7 +355,14 @@ impl KvClient for ReferenceClient {
         operation: &'a KvOperation,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
-        Box::pin(self.perform(operation, Instant::now() + deadline))
+        self.deadline = Instant::now() + deadline;
+        let request = request(operation, self.consistency);
+        Box::pin(self.perform(request, |response| answer::of_response(operation, response)))
+    }
+
+    fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
+        self.deadline = Instant::now() + deadline;
+        Some(self)
     }
 
     fn stop_retrying(&mut self) {
@@ -311,9 +374,9 @@ impl KvClient for ReferenceClient {
     }
 }
 
-fn request(operation: &KvOperation, forward: bool, consistency: Consistency) -> Request {
+fn request(operation: &KvOperation, consistency: Consistency) -> Operation {
     let key = Bytes::copy_from_slice(operation.key().as_bytes());
-    let operation = match operation {
+    match operation {
         KvOperation::Read { .. } => {
             Operation::Read(proto::Read { key, consistency: consistency.into() })
         }
@@ -324,8 +387,19 @@ fn request(operation: &KvOperation, forward: bool, consistency: Consistency) -> 
             Operation::Cas(proto::Cas { key, from: Some(text(*from)), to: text(*to) })
         }
         KvOperation::Delete { .. } => Operation::Delete(proto::Delete { key }),
+    }
+}
+
+/// Returns whether a request changes nothing, so that it needs no session.
+fn only_reads(operation: &Operation) -> bool {
+    let is_read = |step: &proto::Operation| {
+        matches!(step.operation, Some(proto::operation::Operation::Read(_)))
     };
-    Request { forward, operation: Some(operation), ..Request::default() }
+    match operation {
+        Operation::Read(_) | Operation::Range(_) => true,
+        Operation::Transaction(steps) => steps.then.iter().chain(&steps.otherwise).all(is_read),
+        _ => false,
+    }
 }
 
 /// Encodes a value as decimal text, so that a dump of a node's log is readable.

@@ -74,8 +74,9 @@ impl System for Reference {
             name: bug.name(),
             about: bug.about(),
             lease_drift_ppm: bug.needs().lease.then_some(LEASE_BUG_DRIFT_PPM),
+            workloads: workloads_for(bug),
         };
-        Bug::ALL.into_iter().filter(|bug| !needs_other_clients(*bug)).map(bug).collect()
+        Bug::ALL.into_iter().map(bug).collect()
     }
 
     fn marks(&self, files: &[PathBuf]) -> Vec<MarkCount> {
@@ -92,23 +93,24 @@ impl System for Reference {
     }
 }
 
-/// Returns whether the bug only shows to clients that watch keys, read ranges, or use transactions or locks. No workload
-/// does that, so a run would find nothing.
-fn needs_other_clients(bug: Bug) -> bool {
-    bug.needs().locks || is_in_unsimulated_operation(bug)
-}
-
-/// Returns whether the bug is in an operation that simulated clients do not use either.
-fn is_in_unsimulated_operation(bug: Bug) -> bool {
-    matches!(
-        bug,
-        Bug::WatchDropsChange
-            | Bug::WatchRepeatsChange
-            | Bug::WatchSkipsGap
-            | Bug::TransactionAtLeader
-            | Bug::TransactionInHalves
-            | Bug::RangeFromAnyNode
-    )
+/// Returns the workloads that use the operation with this bug, the best one first. Empty for bugs that `kv` can show.
+fn workloads_for(bug: Bug) -> &'static [&'static str] {
+    match bug {
+        Bug::WatchDropsChange | Bug::WatchRepeatsChange | Bug::WatchSkipsGap => &["watch"],
+        Bug::TransactionAtLeader => &[
+            "append",
+            "rw-register",
+            "bank",
+            "bank-overdraft",
+            "counter",
+            "queue",
+            "unordered-queue",
+        ],
+        Bug::TransactionInHalves => &["bank", "bank-overdraft", "append", "rw-register", "causal"],
+        Bug::RangeFromAnyNode => &["set"],
+        _ if bug.needs().locks => &["lock"],
+        _ => &[],
+    }
 }
 
 impl NodeProgram for Reference {
@@ -171,6 +173,10 @@ impl NodeProgram for Reference {
 }
 
 impl ClientFactory for Reference {
+    fn is_store(&self) -> bool {
+        true
+    }
+
     fn has_leases(&self) -> bool {
         true
     }

@@ -90,9 +90,11 @@ impl Simulation {
     pub fn check_bug_is_simulated(&self) -> Result<(), Failure> {
         let name = self.bug.as_deref().unwrap_or_default();
         let (layer, hint) = match self.bugs()?.iter().next() {
-            Some(bug) if super::is_in_unsimulated_operation(bug) => {
+            Some(bug) if !bug.needs().locks && !super::workloads_for(bug).is_empty() => {
+                let workload = super::workloads_for(bug)[0];
                 let text = format!("`{name}` is in an operation that no simulated client uses");
-                return Err(Failure::usage(text).hint("`cargo test -p cluster` finds it"));
+                return Err(Failure::usage(text)
+                    .hint(format!("`harness run --workload {workload} --bug {name}` finds it")));
             }
             Some(Bug::FsyncRetry) => {
                 ("the log's file", "`harness run --faults disk-error,kill --bug fsync-retry`")

@@ -4,6 +4,9 @@
 //! operations are refused. Others have an unknown outcome, with or without an effect, and the effect may come before
 //! or after the client gives up. A correct system may behave in all these ways.
 
+mod programs;
+mod store;
+
 use checker::{Limits, Ruling};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use rand_chacha::ChaCha8Rng;
@@ -93,8 +96,7 @@ fn event(index: usize, now: u64, flight: &OpenOperation, completion: Option<&Com
 /// Returns the workloads that the simulated store supports.
 fn runnable() -> Vec<&'static dyn Workload> {
     // The simulated store only has keys and values, so it cannot run the other workloads.
-    let simulated =
-        |workload: &&dyn Workload| workload.runs() && workload.check() == "linearizable";
+    let simulated = |workload: &&dyn Workload| workload.is_key_value();
     workloads::all().iter().copied().filter(simulated).collect()
 }
 

@@ -1,0 +1,44 @@
+//! The errors of clients, and what they prove about an operation.
+
+use std::pin::Pin;
+
+/// The error code for an answer that does not fit its operation, such as a value for a write. If the answer certainly
+/// came from the system, the history records `: ` and a description of the answer after this code.
+pub const WRONG_ANSWER: &str = "protocol";
+
+/// A boxed future, so that the traits here can be used as `dyn`.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Whether an operation that ended with an error may have happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ErrorClass {
+    /// The operation certainly did not happen and never will. It is recorded as `fail`.
+    Definite,
+    /// The operation may have happened or may still happen. It is recorded as `info`.
+    Indefinite,
+}
+
+/// The reason why an operation got no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct ClientError {
+    /// Whether the operation may have happened.
+    pub class: ErrorClass,
+    /// A short code for the history, such as `timeout`, or [`WRONG_ANSWER`].
+    pub code: &'static str,
+    /// The error in words. With [`WRONG_ANSWER`], a description of the system's answer, or empty if the answer may not
+    /// be the system's.
+    pub message: String,
+}
+
+impl ClientError {
+    /// Creates the error of an operation that certainly did not happen.
+    pub fn definite(code: &'static str, message: impl Into<String>) -> Self {
+        Self { class: ErrorClass::Definite, code, message: message.into() }
+    }
+
+    /// Creates the error for an answer of the system that does not fit its operation.
+    pub fn wrong_answer(description: impl Into<String>) -> Self {
+        Self { class: ErrorClass::Indefinite, code: WRONG_ANSWER, message: description.into() }
+    }
+}

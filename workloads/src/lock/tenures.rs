@@ -1,0 +1,290 @@
+//! Judges locks with leases.
+//!
+//! A *tenure* is the time for which a lock is held with one token. Some answers show that a tenure was in force at a
+//! moment during the operation: the acquire, an accepted write or release, a read of the token. Other answers show that
+//! it was over: a refusal, a release, the end of its lease, a free lock, or a greater token in force. The rules:
+//!
+//! 1. A token is given once.
+//! 2. A tenure or lease that was over is never in force again. So tokens grow, and a lock has one holder at a time.
+//! 3. A tenure or lease lasts for its time to live, unless a client may have ended it.
+//!
+//! A lease may last longer than asked, because a new leader counts its time again. So a lock that never expires is no
+//! violation, but makes the verdict unknown. A refused acquire proves nothing.
+
+use super::operation::{LockFunction, LockOperation};
+use crate::promise::{
+    ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
+    process_and_node,
+};
+use history::Outcome;
+use std::collections::BTreeMap;
+
+/// The share of a time to live that must pass on the clients' clock. The clocks of nodes may run fast by the rest.
+const CERTAIN_PERCENT: u64 = 90;
+/// A lock that is held for this many times to live without a renewal is overdue.
+const OVERDUE_TTLS: u64 = 6;
+const NANOS_PER_MS: u64 = 1_000_000;
+
+type Evidence<'a> = Option<&'a LockOperation<'a>>;
+
+/// What the answers show about one tenure or lease.
+#[derive(Clone, Copy, Default)]
+struct Lifetime<'a> {
+    /// The acquire or the grant.
+    creation: Evidence<'a>,
+    /// Of the operations that found it in force, the one that began last.
+    last_in_force: Evidence<'a>,
+    /// Of the operations after which it was over, the one that ended first.
+    first_over: Evidence<'a>,
+    /// The first release or revoke that may have happened.
+    first_ending: Evidence<'a>,
+}
+
+fn first_ended<'a>(one: Evidence<'a>, other: Evidence<'a>) -> Evidence<'a> {
+    one.into_iter().chain(other).min_by_key(|operation| operation.recorded.end)
+}
+
+impl<'a> Lifetime<'a> {
+    /// Records an operation that is answered with whether the tenure or lease was in force.
+    fn record_use(&mut self, operation: &'a LockOperation<'a>) {
+        if operation.answered(true) {
+            self.last_in_force = Some(operation);
+        } else if operation.answered(false) && self.was_created_before(operation) {
+            self.record_over(Some(operation));
+        }
+    }
+
+    /// Records a release or a revoke.
+    fn record_ending(&mut self, operation: &'a LockOperation<'a>) {
+        if failed(operation.recorded) || operation.answered(false) {
+            return;
+        }
+        self.first_ending.get_or_insert(operation);
+        if operation.answer.is_some() && self.was_created_before(operation) {
+            self.record_over(Some(operation));
+        }
+    }
+
+    fn record_over(&mut self, evidence: Evidence<'a>) {
+        self.first_over = first_ended(self.first_over, evidence);
+    }
+
+    fn was_created_before(&self, operation: &LockOperation<'_>) -> bool {
+        self.creation.is_some_and(|creation| precedes(creation.recorded, operation.recorded))
+    }
+
+    /// Returns whether a client may have ended it before `operation` completed.
+    fn may_be_ended_by(&self, operation: &LockOperation<'_>) -> bool {
+        self.first_ending.is_some_and(|ending| !precedes(operation.recorded, ending.recorded))
+    }
+
+    /// For a lease, returns its last grant or renewal, and its time to live in milliseconds.
+    fn last_renewal(&self) -> Option<(&'a LockOperation<'a>, u64)> {
+        let LockFunction::Grant { ttl_ms } = self.creation?.function else { return None };
+        Some((self.last_in_force?, ttl_ms))
+    }
+}
+
+/// What the answers show about one lock.
+#[derive(Default)]
+struct LockHistory<'a> {
+    tenures: BTreeMap<u64, Lifetime<'a>>,
+    /// The reads that found the lock free, in the order in which they began.
+    free: Vec<&'a LockOperation<'a>>,
+}
+
+impl<'a> LockHistory<'a> {
+    /// Returns the tenures with their tokens and leases. Adds what other tenures, leases and reads show about their ends.
+    fn resolve(
+        &self,
+        leases: &BTreeMap<u64, Lifetime<'a>>,
+    ) -> Vec<(u64, Lifetime<'a>, Lifetime<'a>)> {
+        let mut successor = None;
+        let mut resolved = Vec::new();
+        for (token, mut tenure) in
+            self.tenures.iter().rev().map(|(token, tenure)| (*token, *tenure))
+        {
+            let lease = match tenure.creation.map(|acquire| acquire.function) {
+                Some(LockFunction::Acquire { lease }) => {
+                    leases.get(&lease).copied().unwrap_or_default()
+                }
+                _ => Lifetime::default(),
+            };
+            let acquired =
+                tenure.creation.and_then(|acquire| acquire.recorded.end).unwrap_or(u64::MAX);
+            let free = self.free.partition_point(|read| read.recorded.start <= acquired);
+            for evidence in [successor, lease.first_over, self.free.get(free).copied()] {
+                tenure.record_over(evidence);
+            }
+            successor = first_ended(successor, tenure.creation.or(tenure.last_in_force));
+            resolved.push((token, tenure, lease));
+        }
+        resolved
+    }
+}
+
+#[derive(Default)]
+struct Lifetimes<'a> {
+    leases: BTreeMap<u64, Lifetime<'a>>,
+    locks: BTreeMap<&'a str, LockHistory<'a>>,
+}
+
+impl<'a> Lifetimes<'a> {
+    /// Records the next operation, in the order of the invocations. Returns a violation of rule 1.
+    fn record(&mut self, operation: &'a LockOperation<'a>) -> Option<PromiseViolation> {
+        let lock =
+            self.locks.entry(operation.recorded.key.as_deref().unwrap_or("the lock")).or_default();
+        let created = match operation.function {
+            LockFunction::Grant { .. } => self.leases.entry(operation.answer?.as_u64()?),
+            LockFunction::Acquire { .. } => lock.tenures.entry(operation.answer?.as_u64()?),
+            LockFunction::Renew { lease } => {
+                self.leases.entry(lease).or_default().record_use(operation);
+                return None;
+            }
+            LockFunction::Revoke { lease } => {
+                self.leases.entry(lease).or_default().record_ending(operation);
+                return None;
+            }
+            LockFunction::Write { token, .. } | LockFunction::Release { token } => {
+                let tenure = lock.tenures.entry(token).or_default();
+                tenure.record_use(operation);
+                if operation.function == (LockFunction::Release { token }) {
+                    tenure.record_ending(operation);
+                }
+                return None;
+            }
+            LockFunction::Read => {
+                match operation.answer?["token"].as_u64() {
+                    Some(token) => {
+                        lock.tenures.entry(token).or_default().last_in_force = Some(operation)
+                    }
+                    None => lock.free.push(operation),
+                }
+                return None;
+            }
+        };
+        let fresh = Lifetime {
+            creation: Some(operation),
+            last_in_force: Some(operation),
+            ..Lifetime::default()
+        };
+        let earlier = std::mem::replace(created.or_default(), fresh).creation?;
+        let sentence = format!("{} got the same number as {}.", named(operation), named(earlier));
+        Some(violation(
+            "a token or lease was given twice".to_owned(),
+            &[Some(earlier), Some(operation)],
+            vec![sentence],
+        ))
+    }
+}
+
+/// Judges the operations by the rules of this module, and reports the violation that was complete first.
+pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
+    let mut impossible = ImpossibleAnswers::default();
+    let mut lifetimes = Lifetimes::default();
+    let mut violations = Vec::new();
+    for operation in operations {
+        match operation.why_impossible() {
+            Some(why) => impossible.record(operation.recorded, why),
+            None => violations.extend(lifetimes.record(operation)),
+        }
+    }
+    for (id, lease) in &lifetimes.leases {
+        let name = format!("lease {id}");
+        violations
+            .extend(revived(&name, lease, lease).or_else(|| ended_early(&name, lease, lease)));
+    }
+    let (mut handovers, mut expired, mut overdue) = (0, 0, None);
+    for (key, lock) in &lifetimes.locks {
+        handovers += lock.tenures.len().saturating_sub(1);
+        for (token, tenure, lease) in lock.resolve(&lifetimes.leases) {
+            let name = format!("token {token} of {key}");
+            violations.extend(
+                revived(&name, &tenure, &lease).or_else(|| ended_early(&name, &tenure, &lease)),
+            );
+            expired += usize::from(expiry(&tenure, &lease).is_some());
+            overdue = overdue.or(is_overdue(&tenure, &lease).then_some(name));
+        }
+    }
+    let first = violations.into_iter().min_by_key(|found| found.operations.iter().max().copied());
+    impossible.and(match (first, overdue) {
+        (Some(first), _) => WorkloadVerdict::Invalid(vec![first]),
+        (None, Some(name)) if expired == 0 => WorkloadVerdict::Unknown(format!(
+            "no lease ever expired, and {name} outlived its time to live {OVERDUE_TTLS} times"
+        )),
+        _ if handovers == 0 => {
+            WorkloadVerdict::Unknown("no lock changed hands, so nothing was shown".to_owned())
+        }
+        _ => WorkloadVerdict::Valid(format!(
+            "locks changed hands {}, {expired} by expiry; one holder at a time",
+            pluralized(handovers, "time")
+        )),
+    })
+}
+
+/// Returns a violation of rule 2.
+fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<PromiseViolation> {
+    let (over, in_force) = (lifetime.first_over?, lifetime.last_in_force?);
+    if !precedes(over.recorded, in_force.recorded) {
+        return None;
+    }
+    let sentences = vec![
+        format!("After {}, {name} could no longer be valid.", named(over)),
+        format!("But {} began later, and the system treated it as valid.", named(in_force)),
+    ];
+    // The grant is needed only if the end of the lease is the evidence.
+    let grant =
+        lease.creation.filter(|_| lease.first_over.is_some_and(|end| std::ptr::eq(end, over)));
+    let proof = [grant, lifetime.creation, Some(over), Some(in_force)];
+    Some(violation(format!("{name} was accepted after it had become invalid"), &proof, sentences))
+}
+
+/// Returns the first operation that found a tenure or lease over, if no client can have ended it.
+fn expiry<'a>(lifetime: &Lifetime<'a>, lease: &Lifetime<'a>) -> Evidence<'a> {
+    lease.creation?;
+    lifetime
+        .first_over
+        .filter(|over| !lifetime.may_be_ended_by(over) && !lease.may_be_ended_by(over))
+}
+
+/// Returns a violation of rule 3.
+fn ended_early(
+    name: &str,
+    lifetime: &Lifetime<'_>,
+    lease: &Lifetime<'_>,
+) -> Option<PromiseViolation> {
+    let (over, (renewal, ttl_ms)) = (expiry(lifetime, lease)?, lease.last_renewal()?);
+    let Outcome::Ok { time, .. } = over.recorded.outcome else { return None };
+    let when =
+        match time.0.checked_sub(renewal.recorded.invoked.0).map(|nanos| nanos / NANOS_PER_MS) {
+            Some(ms) if ms >= ttl_ms.saturating_mul(CERTAIN_PERCENT) / 100 => return None,
+            Some(ms) => format!("only {ms} ms after that began"),
+            None => "even before that began".to_owned(),
+        };
+    let sentences = vec![
+        format!(
+            "{} made the lease last for {ttl_ms} ms, and no client gave {name} up.",
+            named(renewal)
+        ),
+        format!("But {} showed that it was no longer valid, {when}.", named(over)),
+    ];
+    let proof = [lease.creation, Some(renewal), lifetime.creation, Some(over)];
+    Some(violation(format!("{name} ended before its time"), &proof, sentences))
+}
+
+fn is_overdue(tenure: &Lifetime<'_>, lease: &Lifetime<'_>) -> bool {
+    tenure.last_in_force.zip(lease.last_renewal()).is_some_and(|(held, (renewal, ttl_ms))| {
+        let age_ms =
+            held.recorded.invoked.0.saturating_sub(renewal.recorded.invoked.0) / NANOS_PER_MS;
+        age_ms > ttl_ms.saturating_mul(OVERDUE_TTLS)
+    })
+}
+
+fn named(operation: &LockOperation<'_>) -> String {
+    format!("{operation} ({})", process_and_node(operation.recorded))
+}
+
+fn violation(message: String, proof: &[Evidence<'_>], sentences: Vec<String>) -> PromiseViolation {
+    let operations = proof.iter().flatten().map(|operation| operation.recorded.index).collect();
+    PromiseViolation { message, operations, sentences }
+}

@@ -1,0 +1,112 @@
+//! One small history for each rule of locks with leases, and one that just keeps it.
+
+use crate::promise::tests::{At, Line, judge, judge_at};
+
+const MS: u64 = 1_000_000;
+const GRANT: &str = r#"{"ttl_ms":100}"#;
+const LEASE_1: &str = r#"{"lease":1}"#;
+const LEASE_2: &str = r#"{"lease":2}"#;
+const TOKEN_5: &str = r#"{"token":5}"#;
+const WRITE_5: &str = r#"{"token":5,"value":9}"#;
+
+/// Judges a history in which lease 1 holds the lock with token 5. Each further operation takes 1 ms from the given time.
+fn after_acquire(rest: &[(u64, &'static str, &'static str, &'static str)]) -> String {
+    let start = [(0, "grant", GRANT, "1"), (2, "acquire", LEASE_1, "5")];
+    let lines = (0..).zip(start.iter().chain(rest));
+    let lines: Vec<At> = lines
+        .map(|(process, &(ms, f, input, answer))| {
+            (process, f, input, answer, ms * MS, (ms + 1) * MS)
+        })
+        .collect();
+    judge_at("lock", &lines)
+}
+
+#[track_caller]
+fn assert_starts(verdict: &str, expected: &str) {
+    assert!(verdict.starts_with(expected), "{verdict}");
+}
+
+#[test]
+fn a_lock_is_not_taken_away_before_its_time() {
+    let early = "invalid: token 5 of the lock ended before its time";
+    let taken = |ms| (ms, "acquire", LEASE_2, "6");
+    assert_starts(&after_acquire(&[taken(88)]), early);
+    assert_starts(&after_acquire(&[taken(89)]), "valid: locks changed hands 1 time, 1 by expiry");
+    assert_starts(&after_acquire(&[(50, "renew", LEASE_1, "true"), taken(120)]), early);
+    assert_starts(&after_acquire(&[(10, "write", WRITE_5, "false")]), early);
+    assert_starts(&after_acquire(&[(10, "release", TOKEN_5, "false")]), early);
+    assert_starts(&after_acquire(&[(10, "read", "null", r#"{"token":null}"#)]), early);
+    assert_starts(
+        &after_acquire(&[(10, "renew", LEASE_1, "false")]),
+        "invalid: lease 1 ended before",
+    );
+}
+
+#[test]
+fn a_release_of_unknown_outcome_may_have_freed_the_lock() {
+    let with = |ending| {
+        let acquire = |lease, token| Line::Ok("acquire", lease, token);
+        judge(
+            "lock",
+            &[Line::Ok("grant", GRANT, "1"), acquire(LEASE_1, "5"), ending, acquire(LEASE_2, "6")],
+        )
+    };
+    assert_starts(&with(Line::Info("release", TOKEN_5)), "valid");
+    assert_starts(&with(Line::Info("revoke", LEASE_1)), "valid");
+    assert_starts(&with(Line::Fail("release", TOKEN_5)), "invalid");
+}
+
+#[test]
+fn an_old_token_is_fenced_off() {
+    for end in
+        [("release", TOKEN_5, "true"), ("revoke", LEASE_1, "null"), ("acquire", LEASE_2, "6")]
+    {
+        let write_at = |ms| {
+            after_acquire(&[
+                (200, end.0, end.1, end.2),
+                (ms, "write", WRITE_5, "true"),
+                (400, "acquire", LEASE_2, "7"),
+            ])
+        };
+        assert_starts(&write_at(201), "valid");
+        assert_starts(&write_at(202), "invalid: token 5 of the lock was accepted after");
+    }
+}
+
+#[test]
+fn tokens_grow() {
+    assert_starts(&after_acquire(&[(200, "acquire", LEASE_2, "4")]), "invalid: token 4");
+    assert_starts(
+        &after_acquire(&[(200, "acquire", LEASE_2, "5")]),
+        "invalid: a token or lease was given twice",
+    );
+    assert_starts(
+        &after_acquire(&[(200, "acquire", LEASE_2, "1.5")]),
+        "invalid: 1 answer is impossible",
+    );
+}
+
+#[test]
+fn a_guarded_write_takes_effect_exactly_if_it_is_accepted() {
+    let with = |accepted, read| {
+        after_acquire(&[
+            (200, "write", WRITE_5, accepted),
+            (210, "acquire", LEASE_2, "6"),
+            (220, "read", "null", read),
+        ])
+    };
+    let (written, empty) = (r#"{"token":6,"value":9}"#, r#"{"token":6,"value":null}"#);
+    assert_starts(&with("true", written), "valid");
+    assert_starts(&with("false", empty), "valid");
+    assert_starts(&with("true", empty), "invalid");
+    assert_starts(&with("false", written), "invalid");
+}
+
+#[test]
+fn a_lock_that_never_changes_hands_does_not_pass() {
+    assert_starts(&after_acquire(&[]), "unknown: no lock changed hands");
+    assert_starts(
+        &after_acquire(&[(700, "write", WRITE_5, "true")]),
+        "unknown: no lease ever expired",
+    );
+}

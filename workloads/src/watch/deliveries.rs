@@ -1,0 +1,254 @@
+//! Judges what watches delivered.
+//!
+//! The answer to `{"from": 5}` is `{"through": 9, "changes": [[revision, key, value], …]}`. It claims to be the complete
+//! list of the changes in revisions 5 to 9. A watch may lag by any amount. The rules:
+//!
+//! 1. The revisions of an answer grow, and lie in its range.
+//! 2. All writers and watchers agree on the revision of each write, and no two writes share a revision.
+//! 3. An answer contains every change in its range that a writer or another watcher knows of.
+//! 4. A write that began after a revision was known has a greater revision.
+//! 5. Every change comes from a write that may have happened.
+//!
+//! Only the first broken rule is reported. A counterexample leaves out most writes, so it also breaks the last rule.
+
+use crate::DecodeError;
+use crate::decode::{answer, unknown_function};
+use crate::promise::{
+    FinalReadNodes, ImpossibleAnswers, PromiseViolation, WorkloadVerdict, explain_failure, failed,
+    pluralized, process_and_node, truncated,
+};
+use history::{Operation, value_text};
+use serde_json::Value;
+use std::collections::{BTreeMap, HashMap};
+
+pub(super) const FUNCTIONS: &[&str] = &["write", "watch"];
+
+/// A key and the text of a value, which identify a write.
+type WriteId<'a> = (&'a str, String);
+
+/// The statement of a writer or watcher that a write has a revision.
+struct Sighting<'a> {
+    revision: u64,
+    write: WriteId<'a>,
+    by: &'a Operation,
+}
+
+impl Sighting<'_> {
+    /// Describes the statement: `c1 on n2 wrote k1 = 7 at revision 5`.
+    fn text(&self) -> String {
+        let verb = if self.by.f == "write" { "wrote" } else { "was sent" };
+        let write = truncated(format!("{} = {}", self.write.0, self.write.1));
+        format!("{} {verb} {write} at revision {}", process_and_node(self.by), self.revision)
+    }
+}
+
+/// The answer of a watch.
+struct Delivery<'a> {
+    watch: &'a Operation,
+    from: u64,
+    through: u64,
+    changes: Vec<Sighting<'a>>,
+}
+
+impl<'a> Delivery<'a> {
+    fn decode(watch: &'a Operation, from: u64, answer: &'a Value) -> Option<Self> {
+        let change = |change: &'a Value| {
+            let write = (change[1].as_str()?, value_text(change.get(2)?));
+            Some(Sighting { revision: change[0].as_u64()?, write, by: watch })
+        };
+        let changes = answer["changes"].as_array()?.iter().map(change).collect::<Option<_>>()?;
+        Some(Self { watch, from, through: answer["through"].as_u64()?, changes })
+    }
+
+    /// Checks rule 1.
+    fn check_order(&self) -> Result<(), PromiseViolation> {
+        let (from, through) = (self.from, self.through);
+        let outside =
+            self.changes.iter().find(|change| !(from..=through).contains(&change.revision));
+        let swapped = self.changes.windows(2).find(|pair| pair[0].revision >= pair[1].revision);
+        let sentence = match (outside, swapped) {
+            (Some(change), _) => {
+                format!("{}, in an answer for revisions {from} to {through}.", change.text())
+            }
+            (None, Some(pair)) => {
+                format!("{}, after revision {}.", pair[1].text(), pair[0].revision)
+            }
+            (None, None) => return Ok(()),
+        };
+        Err(violation("a watch repeated a change or sent it out of order", &[self.watch], sentence))
+    }
+
+    /// Checks rule 3.
+    fn check_complete(&self, log: &BTreeMap<u64, &Sighting<'_>>) -> Result<(), PromiseViolation> {
+        let mut due = log.range(self.from..).take_while(|(revision, _)| **revision <= self.through);
+        let mut delivered = self.changes.iter().map(|change| change.revision);
+        let Some((_, missed)) = due.find(|(revision, _)| delivered.next() != Some(**revision))
+        else {
+            return Ok(());
+        };
+        let (watcher, from, through) = (process_and_node(self.watch), self.from, self.through);
+        let sentence = format!(
+            "{}, but {watcher} was sent revisions {from} to {through} without it.",
+            missed.text()
+        );
+        Err(violation("a watch skipped a change", &[missed.by, self.watch], sentence))
+    }
+}
+
+#[derive(Default)]
+struct WatchHistory<'a> {
+    writes: HashMap<WriteId<'a>, &'a Operation>,
+    acknowledged: Vec<Sighting<'a>>,
+    deliveries: Vec<Delivery<'a>>,
+    final_watches: FinalReadNodes,
+    impossible: ImpossibleAnswers,
+}
+
+impl<'a> WatchHistory<'a> {
+    fn add_write(&mut self, by: &'a Operation) -> Result<(), String> {
+        let write = (by.key.as_deref().unwrap_or_default(), value_text(&by.input));
+        if self.writes.insert(write.clone(), by).is_some() {
+            return Err(
+                "this value was written to the key before; `watch` needs unique values".to_owned()
+            );
+        }
+        match answer(by).map(Value::as_u64) {
+            Some(Some(revision)) => self.acknowledged.push(Sighting { revision, write, by }),
+            Some(None) => self.impossible.record(by, "is not a revision"),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn add_watch(&mut self, watch: &'a Operation) -> Result<(), String> {
+        let from = watch.input["from"].as_u64().ok_or("`watch` needs {\"from\": revision}")?;
+        if watch.input.get("until").is_some() {
+            self.final_watches.record(watch);
+        }
+        match answer(watch).map(|answer| Delivery::decode(watch, from, answer)) {
+            Some(Some(delivery)) => self.deliveries.push(delivery),
+            Some(None) => {
+                self.impossible.record(watch, "is not a list of changes with its last revision")
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn sightings(&self) -> impl Iterator<Item = &Sighting<'a>> {
+        self.acknowledged
+            .iter()
+            .chain(self.deliveries.iter().flat_map(|delivery| &delivery.changes))
+    }
+
+    fn check(&self) -> Result<(), PromiseViolation> {
+        self.deliveries.iter().try_for_each(Delivery::check_order)?;
+        let log = self.agreed_log()?;
+        self.deliveries.iter().try_for_each(|delivery| delivery.check_complete(&log))?;
+        self.check_real_time(&log)?;
+        self.deliveries.iter().try_for_each(|delivery| self.check_sources(delivery))
+    }
+
+    /// Checks rule 2, and returns the change of each revision.
+    fn agreed_log(&self) -> Result<BTreeMap<u64, &Sighting<'a>>, PromiseViolation> {
+        let (mut log, mut by_write) = (BTreeMap::new(), HashMap::new());
+        for sighting in self.sightings() {
+            let known = [
+                *log.entry(sighting.revision).or_insert(sighting),
+                *by_write.entry(&sighting.write).or_insert(sighting),
+            ];
+            let differs = |other: &&Sighting<'_>| {
+                other.revision != sighting.revision || other.write != sighting.write
+            };
+            if let Some(other) = known.into_iter().find(differs) {
+                let sentence = format!("{}, but {}.", other.text(), sighting.text());
+                return Err(violation(
+                    "clients disagree about a revision",
+                    &[other.by, sighting.by],
+                    sentence,
+                ));
+            }
+        }
+        Ok(log)
+    }
+
+    /// Checks rule 4.
+    fn check_real_time(&self, log: &BTreeMap<u64, &Sighting<'a>>) -> Result<(), PromiseViolation> {
+        // For each revision: of the writes up to it, the one that began last.
+        let mut latest_up_to = HashMap::new();
+        let mut latest = None;
+        for (revision, change) in log {
+            let write = self.writes.get(&change.write).map(|write| (*write, *change));
+            latest = latest.into_iter().chain(write).max_by_key(|(write, _)| write.start);
+            latest_up_to.extend(latest.map(|latest| (*revision, latest)));
+        }
+        for known in self.sightings() {
+            if let Some((write, change)) = latest_up_to.get(&known.revision)
+                && known.by.end.is_some_and(|end| end < write.start)
+            {
+                let sentence =
+                    format!("{}, although that write began after {}.", change.text(), known.text());
+                return Err(violation(
+                    "revisions went back",
+                    &[known.by, write, change.by],
+                    sentence,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks rule 5.
+    fn check_sources(&self, delivery: &Delivery<'a>) -> Result<(), PromiseViolation> {
+        let mut proof = vec![delivery.watch];
+        for change in &delivery.changes {
+            let write = self.writes.get(&change.write).copied();
+            proof.extend(write);
+            if write.is_none_or(failed) {
+                let why = write
+                    .and_then(explain_failure)
+                    .unwrap_or_else(|| "No client wrote that.".to_owned());
+                let sentence = format!("{}. {why}", change.text());
+                return Err(violation(
+                    "a watch sent a change that did not happen",
+                    &proof,
+                    sentence,
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Judges the operations by the rules of this module.
+pub(super) fn judge(operations: &[Operation]) -> Result<WorkloadVerdict, DecodeError> {
+    let mut history = WatchHistory::default();
+    for operation in operations {
+        let added = match operation.f.as_str() {
+            "write" => history.add_write(operation),
+            "watch" => history.add_watch(operation),
+            _ => Err(unknown_function(operation, FUNCTIONS)),
+        };
+        added.map_err(|problem| DecodeError::new(operation, problem))?;
+    }
+    let delivered: usize = history.deliveries.iter().map(|delivery| delivery.changes.len()).sum();
+    let verdict = match (history.check(), history.final_watches.unanswered()) {
+        (Err(violation), _) => WorkloadVerdict::Invalid(vec![violation]),
+        _ if delivered == 0 => {
+            WorkloadVerdict::Unknown("no watch delivered a change, so nothing was shown".to_owned())
+        }
+        (Ok(()), Some(nodes)) => {
+            WorkloadVerdict::Unknown(format!("{nodes} did not deliver the last changes"))
+        }
+        (Ok(()), None) => WorkloadVerdict::Valid(format!(
+            "{} delivered in order, without a gap",
+            pluralized(delivered, "change")
+        )),
+    };
+    Ok(history.impossible.and(verdict))
+}
+
+fn violation(message: &str, proof: &[&Operation], sentence: String) -> PromiseViolation {
+    let operations = proof.iter().map(|operation| operation.index).collect();
+    PromiseViolation { message: message.to_owned(), operations, sentences: vec![sentence] }
+}
