@@ -49,6 +49,8 @@ pub enum Verb {
     Help(HelpArgs),
     /// Run one node of the reference cluster
     Node(crate::node::Args),
+    /// Read, write, watch, lock and measure a running cluster
+    Client(crate::client::ClientArgs),
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
     Maelstrom(crate::system::maelstrom::bridge::Args),

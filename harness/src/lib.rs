@@ -6,6 +6,7 @@
 
 pub mod check;
 pub mod cli;
+pub mod client;
 pub mod deploy;
 pub mod disk;
 pub mod duration;
@@ -13,6 +14,7 @@ pub mod event;
 pub mod exit;
 pub mod fatal_error;
 pub mod guardian;
+mod histogram;
 pub mod list;
 pub mod manual;
 pub mod node;

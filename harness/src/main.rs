@@ -39,6 +39,7 @@ fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         }
         Verb::Simulate(args) => harness::simulate::execute(&args),
         Verb::Node(args) => harness::node::execute(args),
+        Verb::Client(args) => harness::client::execute(args),
         Verb::Maelstrom(args) => harness::system::maelstrom::bridge::execute(&args),
         Verb::Guardian(args) => harness::guardian::execute(args),
         Verb::Disk(args) => harness::disk::execute(args),

@@ -19,13 +19,14 @@ macro_rules! pages {
 }
 
 /// Every page, in the order in which a new user needs them.
-const PAGES: [Page; 8] = pages! {
+const PAGES: [Page; 9] = pages! {
     "guide": "a run from start to report, exit codes, CI";
     "faults": "what can go wrong, and how to write a schedule";
     "histories": "formats, workloads and the promises that are judged";
     "systems": "etcd, Maelstrom nodes and a system of your own";
     "results": "the files of a run; speed, bugs found, false alarms";
     "checker": "how a history is decided, and why to believe it";
+    "tutorial": "three Raft nodes to play with";
     "cluster": "the reference cluster: Raft, client protocol, disk";
     "architecture": "crates, data flow, and two paths through the code";
 };

@@ -8,9 +8,7 @@
 //! Delays never change a safety verdict, because late timestamps are still correct. They are reported, and if the
 //! machine was [starved](Stalls::starved), a missed recovery is unknown instead of invalid.
 
-mod histogram;
-
-use histogram::Histogram;
+use crate::histogram::Histogram;
 use serde::Serialize;
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -331,3 +331,20 @@ fn a_killed_harness_leaves_no_clocks_and_no_starved_node() {
         std::thread::sleep(Duration::from_millis(20));
     }
 }
+
+/// The three workloads together use every call of a store.
+#[test]
+fn workloads_for_stores_run_and_find_their_bugs() {
+    let place = Place::new();
+    let run =
+        |words: &str| place.run(&format!("--nodes 3 --faults none --seed 1 --workload {words}"));
+    for (workload, check) in
+        [("set", "linearizable"), ("lock", "linearizable"), ("watch", "watches")]
+    {
+        assert_ne!(run(&format!("{workload} --time 2s")), 1, "{}", place.verdict());
+        assert_eq!(place.ruling(check), "valid", "{}", place.verdict());
+    }
+    assert_eq!(run("append --bug transaction-at-leader --fail-fast"), 1);
+    assert_eq!(place.ruling("isolation"), "invalid");
+    assert_eq!(run("kv --bug transaction-at-leader"), 254);
+}

@@ -7,6 +7,7 @@ mod bad_input;
 mod certificate;
 mod check;
 mod check_formats;
+mod client;
 mod command;
 mod deployment;
 mod disk;

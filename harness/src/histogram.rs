@@ -9,7 +9,7 @@ const POWERS: usize = 32;
 
 /// Counts durations by size.
 #[derive(Debug)]
-pub(super) struct Histogram {
+pub(crate) struct Histogram {
     buckets: Vec<u64>,
     count: u64,
     max: Duration,
@@ -22,7 +22,7 @@ impl Default for Histogram {
 }
 
 impl Histogram {
-    pub(super) fn add(&mut self, duration: Duration) {
+    pub(crate) fn add(&mut self, duration: Duration) {
         self.buckets[bucket(duration)] += 1;
         self.count += 1;
         self.max = self.max.max(duration);
@@ -30,7 +30,7 @@ impl Histogram {
 
     /// Returns the upper end of the bucket that holds the `q` quantile, but not more than the maximum. The
     /// result is zero if the histogram is empty.
-    pub(super) fn quantile(&self, q: f64) -> Duration {
+    pub(crate) fn quantile(&self, q: f64) -> Duration {
         let wanted = (self.count as f64 * q).ceil() as u64;
         let mut seen = 0;
         for (place, count) in self.buckets.iter().enumerate() {
@@ -42,11 +42,11 @@ impl Histogram {
         self.max
     }
 
-    pub(super) fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count
     }
 
-    pub(super) fn max(&self) -> Duration {
+    pub(crate) fn max(&self) -> Duration {
         self.max
     }
 }
