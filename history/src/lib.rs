@@ -78,7 +78,9 @@ pub use encoding::{is_plain, to_plain};
 pub use error::HistoryError;
 pub use event::{Event, Kind, Nanos, NodeId, ParseNodeIdError, Process};
 pub use exact::{parse_value, value_text};
-pub use foreign::{ForeignOptions, Format, ParseFormatError, Unrecognised, read_foreign};
+pub use foreign::{
+    ForeignOptions, Format, ParseFormatError, Unrecognised, line_of_event, read_foreign,
+};
 pub use header::{CONSISTENCY_MODELS, Header, VERSION};
 pub use history::{History, Order};
 pub use jsonl::{

@@ -39,12 +39,7 @@ pub(super) fn assemble(
 ) -> Result<History, HistoryError> {
     let RecordedEvents { events: mut raw, left_out } = recorded;
     let mut warnings = Vec::new();
-    let order = match options.format {
-        Format::Elle => times::order(&mut raw, &mut warnings),
-        // All events have the same time.
-        Format::Awdit | Format::IsoVista => Order::Time,
-        _ => Order::Position,
-    };
+    let order = sort(&mut raw, options.format, &mut warnings);
     let lines: Vec<u64> = raw.iter().map(|event| event.line).collect();
     let final_reads: Vec<usize> = (0..raw.len()).filter(|at| raw[*at].is_final).collect();
     let mut events = convert_events(raw, options, &mut warnings)?;
@@ -88,6 +83,27 @@ pub(super) fn assemble(
     history.initial_assumed = options.initial.is_none() && options.format != Format::Porcupine;
     doubt_null_reads(&mut history, options);
     Ok(history)
+}
+
+/// Puts the events into the order in which they happened, and returns what defines that order.
+fn sort(raw: &mut [RawEvent], format: Format, warnings: &mut Vec<String>) -> Order {
+    match format {
+        Format::Elle => times::order(raw, warnings),
+        // All events have the same time.
+        Format::Awdit | Format::IsoVista => Order::Time,
+        _ => Order::Position,
+    }
+}
+
+/// Returns the line of the event to which [`assemble`] gives this index.
+pub(super) fn line_of_event(mut raw: Vec<RawEvent>, format: Format, index: u64) -> Option<u64> {
+    let warnings = &mut Vec::new();
+    sort(&mut raw, format, warnings);
+    let event = match can_keep_indexes(&raw, warnings) {
+        true => raw.iter().find(|event| event.index == Some(index)),
+        false => raw.get(index as usize),
+    };
+    event.map(|event| event.line)
 }
 
 /// Changes the argument of the reads at these positions to [`FINAL`].

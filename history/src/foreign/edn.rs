@@ -12,6 +12,7 @@
 //! | list, vector | an array in the order written |
 //! | set | an array in one order for all sets with the same elements |
 //! | map | an object; a key that is not a scalar is named by its text |
+//! | regular expression `#"a+"` | the string `a+` |
 //! | tagged value `#tag x` | `x` |
 //!
 //! Commas count as blanks, and `; …` and `#_ x` are comments. The nesting depth is limited, so that
@@ -191,6 +192,7 @@ impl<'a> Reader<'a> {
         self.advance();
         match self.peek() {
             Some(b'{') => self.set(),
+            Some(b'"') => self.pattern(),
             Some(b'#') => {
                 self.advance();
                 match self.token() {
@@ -209,6 +211,20 @@ impl<'a> Reader<'a> {
             }
             _ => Err(SyntaxError::new(start, "`#` starts neither a set, a tag nor a comment here")),
         }
+    }
+
+    /// Reads a regular expression, which Clojure prints in the data of exceptions.
+    fn pattern(&mut self) -> Read<Value> {
+        let open = self.at;
+        self.advance();
+        while let Some(byte) = self.peek() {
+            self.at += if byte == b'\\' { 2 } else { 1 };
+            if byte == b'"' {
+                return Ok(self.text[open + 1..self.at - 1].into());
+            }
+        }
+        self.at = open;
+        Err(self.unclosed(open, b'"'))
     }
 
     /// Reads `#:name{:a 1}`. This is how a map is printed if all its keys have the same namespace.

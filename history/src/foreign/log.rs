@@ -27,7 +27,7 @@ const FIRST_LOGGER: &str = "jepsen.util - ";
 
 /// The text before each operation in logs of later versions. In these logs, a failed
 /// compare-and-set did not necessarily find another value.
-const LOGGERS: [&str; 2] = ["- jepsen.util ", "jepsen.util: "];
+const LOGGERS: [&str; 4] = ["- jepsen.util ", "jepsen.util: ", "- jepsen.print ", "jepsen.print: "];
 
 /// Returns all operations in the order in which they were written.
 pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
@@ -39,9 +39,11 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
         let event = event(&line, operation_text);
         // In logs of the first versions, the error of a failed compare-and-set may be cut off. The
         // operation would then seem to have found another value.
-        let is_whole = !line.text.contains(FIRST_LOGGER)
-            && event.as_ref().is_ok_and(|event| txt::is_whole(event, operation_text));
-        if !line.terminated && !is_whole {
+        let is_whole = || {
+            !line.text.contains(FIRST_LOGGER)
+                && event.as_ref().is_ok_and(|event| txt::is_whole(event, operation_text, &events))
+        };
+        if !line.terminated && !is_whole() {
             return Ok(RecordedEvents { events, left_out: true });
         }
         events.push(event.map_err(|syntax_error| text.refuse(syntax_error))?);

@@ -35,7 +35,7 @@ mod txt;
 mod unrecognised;
 mod workload;
 
-use crate::{History, HistoryError, encoding, read_jsonl, to_plain};
+use crate::{Event, History, HistoryError, encoding, read_jsonl, to_plain};
 use serde_json::Value;
 use text::{SyntaxError, Text};
 
@@ -76,15 +76,8 @@ impl ForeignOptions {
 /// # Errors
 /// [`HistoryError`] names the line, the column if it is known, and what was expected.
 pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, HistoryError> {
-    let reader = match options.format {
-        Format::Jsonl => return read_own_format(&to_plain(bytes)?, options),
-        Format::Edn => jepsen::read,
-        Format::Txt => txt::read,
-        Format::Log => log::read,
-        Format::Porcupine => porcupine::read,
-        Format::Elle => elle::read,
-        Format::Awdit => sessions::read_awdit,
-        Format::IsoVista => sessions::read_isovista,
+    let Some(reader) = reader(options.format) else {
+        return read_own_format(&to_plain(bytes)?, options);
     };
     let bytes = to_plain(bytes)?;
     let text = Text::new(&bytes)?;
@@ -94,6 +87,35 @@ pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, H
         return Err(text.refuse(SyntaxError::new(text.as_str().len(), problem)));
     }
     assemble::assemble(recorded, options)
+}
+
+/// Returns the line of the event with this index, counted from 1. A history does not keep the lines
+/// of its events, so this function reads the input again.
+#[must_use]
+pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
+    let bytes = to_plain(bytes).ok()?;
+    let text = Text::new(&bytes).ok()?;
+    let Some(reader) = reader(format) else {
+        let is_event = |line| serde_json::from_str(line).is_ok_and(|one: Event| one.index == index);
+        return text.lines().find(|line| is_event(line.text)).map(|line| line.number);
+    };
+    assemble::line_of_event(reader(&text).ok()?.events, format, index)
+}
+
+type Reader = fn(&Text<'_>) -> Result<raw::RecordedEvents, HistoryError>;
+
+/// Returns the reader of a format, or `None` for the format of this project.
+fn reader(format: Format) -> Option<Reader> {
+    Some(match format {
+        Format::Jsonl => return None,
+        Format::Edn => jepsen::read,
+        Format::Txt => txt::read,
+        Format::Log => log::read,
+        Format::Porcupine => porcupine::read,
+        Format::Elle => elle::read,
+        Format::Awdit => sessions::read_awdit,
+        Format::IsoVista => sessions::read_isovista,
+    })
 }
 
 fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, HistoryError> {

@@ -12,14 +12,15 @@
 //! lines belong to the operation above them. However, a line that begins like an operation is never
 //! part of an error. If it is not a valid operation, it is damaged and is refused.
 //!
-//! A number at the end of the file may be cut off: `12` may be the start of `123`. So if the last
-//! line has no newline and is not certainly complete, it is left out, and the history reports this.
+//! A number at the end of the file may be cut off: `12` may be the start of `123`. So a last line
+//! without a newline is left out, and the history reports this, unless the earlier lines show that
+//! the line is complete.
 
 use super::edn::Reader;
 use super::raw::{self, RawEvent, RecordedEvents, RecordedProcess, kind};
 use super::scalar;
 use super::text::{Line, SyntaxError, Text};
-use crate::{HistoryError, Kind};
+use crate::{HistoryError, Kind, value_text};
 use serde_json::Value;
 
 const CELLS: &str = "expected process, type, function and value between tabs";
@@ -34,7 +35,9 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             continue;
         }
         let event = operation(&line, line.text);
-        if !line.terminated && !event.as_ref().is_ok_and(|event| is_whole(event, line.text)) {
+        if !line.terminated
+            && !event.as_ref().is_ok_and(|event| is_whole(event, line.text, &events))
+        {
             return Ok(RecordedEvents { events, left_out: true });
         }
         let event = event.map_err(|syntax_error| text.refuse(syntax_error))?;
@@ -71,13 +74,42 @@ fn is_type(word: &str) -> bool {
     word.strip_prefix(':').is_some_and(|name| kind(name).is_ok())
 }
 
-/// Returns whether this operation is certainly not cut off. `operation_text` is the text of the
-/// operation, which ends with its value.
-pub(super) fn is_whole(event: &RawEvent, operation_text: &str) -> bool {
+/// Returns whether this operation is not cut off. `operation_text` is the text of the operation,
+/// which ends with its value.
+pub(super) fn is_whole(event: &RawEvent, operation_text: &str, earlier: &[RawEvent]) -> bool {
     let last = operation_text.split_whitespace().next_back().unwrap_or_default();
     event.error.is_some()
         || last.ends_with([']', '}', ')', '"'])
         || matches!(last, "nil" | "true" | "false")
+        || has_whole_number(event, earlier)
+}
+
+/// Returns whether the value is a number, and no correct system could have answered with a longer
+/// number that has the same first digits. Accepting such a number cannot cause a false alarm.
+fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
+    let Some(number) = event.value.as_i64() else { return false };
+    let invocation = earlier.iter().rfind(|other| other.process == event.process);
+    if event.kind != Kind::Invoke && invocation.is_some_and(|asked| asked.value == event.value) {
+        return true;
+    }
+    if event.kind != Kind::Ok || !matches!(event.f.as_deref(), Some("read" | "dequeue")) {
+        return false;
+    }
+    let values = earlier.iter().flat_map(|other| match &other.value {
+        Value::Array(items) => items,
+        value => std::slice::from_ref(value),
+    });
+    let size = |value: &Value| value.as_i64().map_or(0, |size| u128::from(size.unsigned_abs()));
+    let is_add =
+        |other: &&RawEvent| other.kind == Kind::Invoke && other.f.as_deref() == Some("add");
+    let added: u128 = earlier.iter().filter(is_add).map(|add| size(&add.value)).sum();
+    if added > 0 {
+        return number == 0
+            || 10 * size(&event.value) > added + values.map(size).max().unwrap_or(0);
+    }
+    let digits = number.to_string();
+    let mut alike = values.map(value_text).filter(|text| text.starts_with(&digits)).peekable();
+    alike.peek().is_some() && alike.all(|text| text == digits)
 }
 
 /// Parses the operation in `operation_text`, which is a part of the line.

@@ -3,6 +3,7 @@
 //! With the wrong workload, the verdict would be meaningless. So if no workload fits, or more than
 //! one, the caller must name the workload.
 
+use crate::exact::is_exact_number;
 use crate::{Event, Kind, Process};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -42,12 +43,16 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     let clients = || events.iter().filter(|event| event.process != Process::Nemesis);
     let invoked: BTreeSet<&str> =
         clients().filter(|event| event.kind == Kind::Invoke).map(|event| &*event.f).collect();
-    let answers = |fits: fn(&Value) -> bool| {
-        let mut answers = clients()
-            .filter(|event| event.kind == Kind::Ok && event.f == "read")
-            .map(|event| fits(&event.value))
-            .peekable();
-        answers.peek().is_some() && answers.all(|fits| fits)
+    let reads = || clients().filter(|event| event.f == "read");
+    let answers = || reads().filter(|event| event.kind == Kind::Ok).map(|event| &event.value);
+    // The majority decides, because an answer of the wrong kind is a violation and must be judged.
+    let lists = answers().filter(|value| value.is_array()).count();
+    let numbers = answers().filter(|value| is_number(value)).count();
+    // If every read failed, the verdict is unknown for sets and counters alike.
+    let is_set = lists > numbers || reads().next().is_some() && answers().next().is_none();
+    let writes = |f: &str| {
+        let transactions = clients().filter(|event| event.kind == Kind::Invoke);
+        transactions.filter_map(|event| event.value.as_array()).flatten().any(|micro| micro[0] == f)
     };
     let arguments = |f: &str, fits: fn(&Value) -> bool| {
         clients()
@@ -57,14 +62,14 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     let has = |f| invoked.contains(f);
     let fits = |workload: &str| match workload {
         "register" => has("write") || has("cas"),
-        "set" => has("add") && !has_final_reads && answers(Value::is_array),
-        "counter" => has("add") && !has_final_reads && answers(Value::is_number),
-        "g-set" => has("add") && has_final_reads && answers(Value::is_array),
-        "pn-counter" => has("add") && has_final_reads && answers(Value::is_number),
+        "set" => has("add") && !has_final_reads && is_set,
+        "counter" => has("add") && !has_final_reads && numbers > lists,
+        "g-set" => has("add") && has_final_reads && is_set,
+        "pn-counter" => has("add") && has_final_reads && numbers > lists,
         // Every history of a g-counter is also a history of a pn-counter.
         "g-counter" => false,
-        "append" => arguments("txn", |value| has_only(value, "append")),
-        "rw-register" => arguments("txn", |value| has_only(value, "w")),
+        "append" => writes("append") && !writes("w") || arguments("txn", has_only_reads),
+        "rw-register" => writes("w") && !writes("append"),
         "bank" => has("transfer"),
         "porcupine-kv" => has("append") && arguments("append", Value::is_string),
         "broadcast" => has("broadcast"),
@@ -78,10 +83,12 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     found.map(str::to_owned).ok_or_else(|| unclear(events, &invoked, &mut possible))
 }
 
-/// Returns whether every micro-operation is a read or has this function.
-fn has_only(value: &Value, write: &str) -> bool {
-    let fits = |operation: &Value| operation[0].as_str().is_some_and(|f| f == "r" || f == write);
-    value.as_array().is_some_and(|operations| operations.iter().all(fits))
+fn has_only_reads(transaction: &Value) -> bool {
+    transaction.as_array().is_some_and(|micros| micros.iter().all(|micro| micro[0] == "r"))
+}
+
+fn is_number(value: &Value) -> bool {
+    value.is_number() || value.as_object().is_some_and(is_exact_number)
 }
 
 /// Explains why these functions do not determine the workload. `possible` contains the workloads

@@ -77,7 +77,7 @@ fn what_has_no_value_is_refused_where_it_stands() {
         ("{:a 1 :a 2}", 57, "the key `a` twice"),
         ("{1 2 \"1\" 3}", 56, "the key `1` twice"),
         ("#", 51, "`#` starts neither"),
-        ("#\"a\"", 51, "`#` starts neither"),
+        ("#(a)", 51, "`#` starts neither"),
         ("##Infinity", 51, "expected ##Inf"),
         ("[1 #_]", 56, "`]` where a value was expected"),
     ] {

@@ -356,3 +356,59 @@ fn bytes_that_are_no_text_are_refused_where_they_stand() {
         assert_eq!(error.to_string(), "line 2, column 3: this is not UTF-8 text");
     }
 }
+
+#[test]
+fn a_last_number_is_complete_if_no_longer_one_could_be_right() {
+    for (f, first, second, answer, is_left_out) in [
+        ("write", 1, 2, 1, false),
+        ("write", 1, 12, 1, true),
+        ("write", 1, 2, 3, true),
+        ("add", 1, 2, 3, false),
+        ("add", 6, 7, 1, true),
+    ] {
+        let text = format!(
+            "0 :invoke :{f} {first}\n1 :invoke :{f} {second}\n2 :invoke :read nil\n2 :ok :read {answer}"
+        );
+        assert_eq!(read(Format::Txt, &text).left_out, is_left_out, "{text}");
+    }
+    assert!(!read(Format::Txt, "0 :invoke :write 34\n0 :ok :write 34").left_out);
+}
+
+#[test]
+fn current_versions_of_jepsen_log_operations_under_another_name() {
+    let log = "INFO [2026-01-02 03:04:05,678] jepsen worker 0 - jepsen.print 0\t:invoke\t:write\t1\n\
+               2026-01-02 03:04:05,679{GMT}\tINFO\t[jepsen worker 0] jepsen.print: 0\t:ok\t:write\t1\n";
+    assert_eq!(Format::detect(log.as_bytes()), Some(Format::Log));
+    assert_eq!(all_said(&read(Format::Log, log)), ["0 write - 1 → ok 1"]);
+}
+
+#[test]
+fn a_regular_expression_is_read_as_its_text() {
+    assert_eq!(crate::written(r#"#"\d\"+""#), r#"\d\"+"#);
+}
+
+#[test]
+fn an_odd_answer_does_not_hide_the_workload() {
+    for (answers, workload) in [
+        (["nil", "nil", "[1]"], "set"),
+        (["[1]", "7", "[1]"], "set"),
+        (["nil", "\"x\"", "99999999999999999999999"], "counter"),
+    ] {
+        let reads = answers.map(|answer| format!("1 :invoke :read nil\n1 :ok :read {answer}\n"));
+        let text = format!("0 :invoke :add 1\n{}", reads.concat());
+        assert_eq!(read(Format::Txt, &text).header.workload, workload, "{text}");
+    }
+}
+
+#[test]
+fn the_line_of_an_event_is_found_by_its_index() {
+    let event = r#"{"index":7,"time":1,"process":0,"type":"invoke","f":"read"}"#;
+    let jsonl = format!("{{\"history\":1,\"workload\":\"kv\"}}\n\n{event}\n");
+    for (format, text, index) in [
+        (Format::Jsonl, &*jsonl, 7),
+        (Format::Edn, "; a comment\n\n{:index 7, :process 0, :type :invoke, :f :read}\n", 7),
+        (Format::Txt, "0 :invoke :read nil\n\n1 :invoke :read nil\n", 1),
+    ] {
+        assert_eq!(history::line_of_event(text.as_bytes(), format, index), Some(3), "{text}");
+    }
+}
