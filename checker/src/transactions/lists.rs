@@ -6,10 +6,11 @@ use super::components::components;
 use super::cycle::shortest_cycle;
 use super::dependencies::{Dependencies, Kind};
 use super::graph::{Graph, Link};
-use super::history::{History, KeyId, Outcome, TxnId};
+use super::history::{History, KeyId, TxnId};
 use super::level::{Isolation, Level};
 use super::list_reads::list_reads;
 use super::report::Findings;
+use super::shortcuts::shortened;
 use super::solver::{Contradiction, Solver, Visibility};
 use super::versions::Versions;
 use crate::{Budget, Halt};
@@ -28,7 +29,7 @@ pub(super) fn check(
         return check(&rest, findings, budget);
     }
     for mut anomaly in list_reads(history, &versions) {
-        add_witnesses(history, &versions, &mut anomaly.transactions);
+        anomaly.transactions = sorted(anomaly.transactions);
         findings.anomalies.push(anomaly);
     }
     let (isolation, order) = findings.strongest();
@@ -52,14 +53,7 @@ fn check_cycles(
         .collect();
     for level in levels {
         for component in &components {
-            if findings.has_cycle(level) {
-                break;
-            }
-            match component.check(level, findings, budget) {
-                Ok(Some(anomaly)) => findings.anomalies.push(anomaly),
-                Ok(None) => {}
-                Err(halt) => findings.halted(level, halt),
-            }
+            findings.check_level(level, |findings| component.check(level, findings, budget));
         }
     }
     Ok(())
@@ -135,7 +129,8 @@ impl<'a> Component<'a> {
             Isolation::Snapshot | Isolation::Serializable => Kind::Overwrite,
         };
         let cycle = shortest_cycle(graph, through, budget)?;
-        Some(self.anomaly(level, &graph.links(&cycle), &[], false))
+        let Dependencies { history, versions, .. } = *self.dependencies;
+        Some(self.anomaly(level, &shortened(history, versions, &graph.links(&cycle)), &[], false))
     }
 
     fn check_graph(
@@ -165,7 +160,7 @@ impl<'a> Component<'a> {
             && let Some((one, other, key)) = accesses.lost_update()
         {
             let [one, other] = [one, other].map(|place| graph.transactions[place as usize]);
-            return Ok(Some(self.lost_update(one, other, key)));
+            return Ok(Some(Self::lost_update(one, other, key)));
         }
         let Some(mut solver) = Solver::new(graph, &accesses, visibility, |place| place, budget)
         else {
@@ -230,9 +225,8 @@ impl<'a> Component<'a> {
         accesses
     }
 
-    fn lost_update(&self, one: TxnId, other: TxnId, key: KeyId) -> Anomaly {
-        let mut transactions = vec![one, other];
-        add_witnesses(self.dependencies.history, self.dependencies.versions, &mut transactions);
+    fn lost_update(one: TxnId, other: TxnId, key: KeyId) -> Anomaly {
+        let transactions = sorted(vec![one, other]);
         Anomaly {
             kind: AnomalyKind::LostUpdate,
             rules_out: Level::SnapshotIsolation,
@@ -251,7 +245,9 @@ impl<'a> Component<'a> {
             transactions.extend(witness);
             steps.push(Step { from: link.from, to: link.to, reason });
         }
-        add_witnesses(history, versions, &mut transactions);
+        // A transaction of unknown outcome needs no further read to prove that it committed: its
+        // step in the cycle already names a read of one of its appends.
+        let transactions = sorted(transactions);
         let kinds: Vec<_> = links.iter().map(|link| link.kind).collect();
         let kind =
             if has_cases { AnomalyKind::CyclicVersions } else { AnomalyKind::of_cycle(&kinds) };
@@ -294,17 +290,8 @@ fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option
     (reason, versions.witness(key, shown))
 }
 
-/// For each transaction that committed although its outcome is unknown, adds a read that proves it.
-fn add_witnesses(history: &History, versions: &Versions, transactions: &mut Vec<TxnId>) {
-    for place in 0..transactions.len() {
-        let txn = transactions[place];
-        if history.outcome[txn as usize] == Outcome::Info {
-            let shown = history
-                .ops_of(txn)
-                .find_map(|(place, op)| versions.witness(op.key(), versions.of_op[place]));
-            transactions.extend(shown);
-        }
-    }
+fn sorted(mut transactions: Vec<TxnId>) -> Vec<TxnId> {
     transactions.sort_unstable();
     transactions.dedup();
+    transactions
 }

@@ -55,7 +55,7 @@
 //! `dependencies` computes the edges from these numbers without storing any, and `components` finds
 //! the transactions on cycles in one pass. If there are no cycles, no level needs further checks.
 //! Otherwise `lists` stores the edges between these few transactions in a `graph` and checks the
-//! levels from weak to strong, and `cycle` finds a short proof.
+//! levels from weak to strong, and `cycle` and `shortcuts` find a short proof.
 //!
 //! Appends that no read shows come after all others, in an unknown order. Only snapshot isolation
 //! depends on that order, which `solver` looks for.
@@ -89,6 +89,7 @@ mod positions;
 mod register_reads;
 mod registers;
 mod report;
+mod shortcuts;
 mod solver;
 mod text;
 mod versions;
@@ -102,6 +103,9 @@ use crate::{Budget, Limits};
 use report::Findings;
 
 /// Checks which of `levels` a history satisfies. Fewer levels take less time.
+///
+/// Name the promised level first. If that is strict serializability and registers violate it, the
+/// search for the other levels is limited, and may leave them unknown.
 ///
 /// The check calls `stop` regularly. Once `stop` returns true, the check ends, and the levels that
 /// are still undecided are reported as unknown.

@@ -19,6 +19,10 @@ use crate::{Budget, Halt};
 /// The most transactions of a contradiction among which a simpler proof is looked for.
 const MOST_SATURATED: usize = 200;
 
+/// The least number of steps that each weaker level gets once the first level is violated. Without
+/// real time the search can take very long, and the verdict should not wait for it.
+const STEPS_AFTER_VERDICT: u64 = 10_000_000;
+
 /// Checks the levels of `findings`.
 pub(super) fn check(
     history: &History,
@@ -39,21 +43,26 @@ pub(super) fn check(
     let levels = findings.levels_to_check();
     // Most histories satisfy the strongest level, and then all others. The strongest level is also
     // the fastest to check, because real time leaves few orders.
-    if findings.anomalies.is_empty()
-        && findings.strongest().0 > Isolation::ReadCommitted
-        && let Ok(None) = registers.check(Level::StrictSerializable, findings, budget)
-    {
-        return Ok(());
-    }
+    let is_needed =
+        findings.anomalies.is_empty() && findings.strongest().0 > Isolation::ReadCommitted;
+    let mut strict =
+        is_needed.then(|| registers.check(Level::StrictSerializable, findings, budget));
+    let steps = match strict {
+        Some(Ok(None)) => return Ok(()),
+        Some(Ok(Some(_))) if findings.first_level() == Some(Level::StrictSerializable) => {
+            Some(STEPS_AFTER_VERDICT + 200 * history.ops.len() as u64)
+        }
+        _ => None,
+    };
     for level in levels {
-        if findings.has_cycle(level) {
-            continue;
-        }
-        match registers.check(level, findings, budget) {
-            Ok(Some(anomaly)) => findings.anomalies.push(anomaly),
-            Ok(None) => {}
-            Err(halt) => findings.halted(level, halt),
-        }
+        let known = strict.take_if(|_| level == Level::StrictSerializable);
+        findings.check_level(level, |findings| match (known, steps) {
+            (Some(known), _) => known,
+            (_, Some(steps)) => {
+                budget.at_most(steps, |budget| registers.check(level, findings, budget))
+            }
+            _ => registers.check(level, findings, budget),
+        });
     }
     Ok(())
 }

@@ -59,6 +59,11 @@ impl Findings {
         Self { asked, anomalies: Vec::new(), ambiguous: None, undecided: Vec::new() }
     }
 
+    /// Returns the level that the caller named first.
+    pub(super) fn first_level(&self) -> Option<Level> {
+        self.asked.first().copied()
+    }
+
     /// Returns an isolation and an order that together imply all requested levels.
     pub(super) fn strongest(&self) -> (Isolation, Order) {
         let isolation = self.asked.iter().map(|level| level.isolation()).max();
@@ -82,8 +87,22 @@ impl Findings {
         self.anomalies.iter().any(|anomaly| level.implies(anomaly.rules_out))
     }
 
+    /// Runs `check` and records its result, unless a known cycle already violates the level.
+    pub(super) fn check_level(
+        &mut self,
+        level: Level,
+        check: impl FnOnce(&Self) -> Result<Option<Anomaly>, Halt>,
+    ) {
+        if !self.has_cycle(level) {
+            match check(self) {
+                Ok(anomaly) => self.anomalies.extend(anomaly),
+                Err(halt) => self.halted(level, halt),
+            }
+        }
+    }
+
     /// Returns whether a cycle violates a level.
-    pub(super) fn has_cycle(&self, level: Level) -> bool {
+    fn has_cycle(&self, level: Level) -> bool {
         self.anomalies.iter().any(|anomaly| {
             level.implies(anomaly.rules_out) && matches!(anomaly.proof, Proof::Cycle(_))
         })

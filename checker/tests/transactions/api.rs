@@ -146,3 +146,38 @@ fn levels_have_names() {
     }
     assert!(!Level::SnapshotIsolation.implies(Level::Serializable));
 }
+
+/// The last of 50 appends to a list comes from a transaction that missed an append of the first.
+#[test]
+fn a_cycle_skips_the_appends_in_between() {
+    let mut history = History::new(DataType::List);
+    let all: Vec<u32> = (0..50).collect();
+    for value in 0..=50 {
+        let txn = history.invoke(u64::from(value));
+        let mut operations = history.complete(txn, Outcome::Ok);
+        match value {
+            0 => operations.write(0, value).write(1, 0),
+            49 => operations.write(0, value).read_list(1, &[]),
+            50 => operations.read_list(0, &all),
+            _ => operations.write(0, value),
+        };
+    }
+    let report = check(&history, &[Level::Serializable], Limits::default(), &|| false);
+    assert_eq!(report.anomalies[0].transactions, [0, 49, 50]);
+}
+
+/// The steps suffice for the stale read, but not for the weaker levels that are checked afterwards.
+#[test]
+fn a_violation_is_kept_if_weaker_levels_reach_the_limit() {
+    let mut history = History::new(DataType::Register);
+    let writer = history.invoke(0);
+    history.complete(writer, Outcome::Ok).write(0, 1);
+    let reader = history.invoke(1);
+    history.complete(reader, Outcome::Ok).read_register(0, None);
+    let is_kept = (1..200).any(|steps| {
+        let levels = [Level::StrictSerializable, Level::Serializable];
+        let report = check(&history, &levels, Limits { steps, ..Limits::default() }, &|| false);
+        [0, 1].map(|place| report.levels[place].ruling) == [Ruling::Invalid, Ruling::Unknown]
+    });
+    assert!(is_kept);
+}

@@ -3,6 +3,10 @@
 use super::{History, KeyId, NONE, OddRead, Outcome, PackedOp, TxnId, ValueId};
 use crate::transactions::text::ListText;
 
+/// The text of a list is freed after this many newer keys, because most tests retire old keys. If
+/// the key is read again, its list is parsed once more.
+const RECENT_KEYS: usize = 4_096;
+
 /// Adds the operations of a transaction that has ended.
 pub struct Operations<'a> {
     pub(super) history: &'a mut History,
@@ -49,8 +53,11 @@ impl Operations<'_> {
         }
         self.add_key(key);
         let texts = &mut self.history.texts;
-        if texts.len() <= key as usize {
-            texts.resize_with(key as usize + 1, ListText::default);
+        while texts.len() <= key as usize {
+            if let Some(old) = texts.len().checked_sub(RECENT_KEYS) {
+                texts[old] = ListText::default();
+            }
+            texts.push(ListText::default());
         }
         if let Some(length) = texts[key as usize].find(text) {
             self.push(PackedOp { key, data: length });
