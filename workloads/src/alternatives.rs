@@ -5,14 +5,13 @@
 //! under these assumptions, the system may still be correct: the user may have meant other assumptions, under which the
 //! history is valid. This module tries the following:
 //!
-//! - **Another initial value** (`start`): for example a register that held 0, or a set that was not empty.
+//! - **Another initial value** (`initial_values`): for example a register that held 0, or a set that was not empty.
 //! - **A weaker promise** (`eventual`): a set or counter whose nodes only agree in the end, or a queue without order.
 //! - **A weaker consistency model**, if the header names one.
 //!
-//! Only one assumption changes at a time. For example, a set that shows a stale read and was also
-//! not empty at first stays invalid, because this takes two changes. Anything that the file or the
-//! caller states is taken as given. Transactions are always judged by the consistency model of
-//! their workload, and locks are always free at first.
+//! If neither of the first two is enough, both are tried together. Anything that the file or the caller states is taken
+//! as given. Transactions are always judged by the consistency model of their workload, and locks are always free at
+//! first.
 //!
 //! This module only runs after an invalid verdict, and under the same limits.
 
@@ -21,7 +20,8 @@ mod initial_values;
 
 use crate::decode::{IMPOSSIBLE, label};
 use crate::judge::{judge, part};
-use crate::promise::truncated;
+use crate::mistakes::are_alike;
+use crate::promise::{answer_and_end, explain_failure, failed, precedes, shortened, truncated};
 use crate::{JudgeOptions, Workload, by_name};
 use checker::{Judgement, Ruling, Violation};
 use history::{History, Name, Operation, Order, Process};
@@ -77,11 +77,13 @@ pub fn alternatives(
         return Some(found);
     }
     let start = history.initial_assumed.then(|| other_initial_values(&case, judgement)).flatten();
-    let promise = history.workload_assumed.then(|| weaker_promise(&case)).flatten();
-    let (legal, strict): (Vec<Assumption>, Vec<DefaultAssumption>) =
+    let promise = history.workload_assumed.then(|| weaker_promise(&case, "")).flatten();
+    let (mut legal, mut strict): (Vec<Assumption>, Vec<DefaultAssumption>) =
         start.into_iter().chain(promise).unzip();
     if legal.is_empty() {
-        return None;
+        let (both, default) = other_start_and_promise(&case, judgement)?;
+        legal.push(both);
+        strict.push(default);
     }
     let legal_if: Vec<&str> = legal.iter().map(|reading| reading.condition.as_str()).collect();
     let illegal_if: Vec<&str> = strict.iter().map(|strict| strict.condition).collect();
@@ -274,9 +276,32 @@ fn is_legal_from(case: &InvalidHistory<'_>, values: &KeyValues) -> bool {
     case.judge(&history).is_none_or(|judgement| judgement.ruling != Ruling::Invalid)
 }
 
+/// Finds an initial value from which the history keeps a weaker promise, if the file states neither.
+fn other_start_and_promise(
+    case: &InvalidHistory<'_>,
+    judgement: &Judgement,
+) -> Option<(Assumption, DefaultAssumption)> {
+    if !(case.history.initial_assumed && case.history.workload_assumed) {
+        return None;
+    }
+    let key = case.operation(*judgement.violations.first()?.operations.first()?)?.key.as_ref();
+    initial_values::shown_at_first(case, key).into_iter().find_map(|value| {
+        let mut history = case.history.clone();
+        history.header.initial.clone_from(&value);
+        let from_value = InvalidHistory::new(case.workload, &history, case.options.clone());
+        let (mut legal, strict) = weaker_promise(&from_value, &format!(" --initial '{value}'"))?;
+        let (name, value) = (case.workload.name(), shortened(&value));
+        legal.condition = format!("the {name} held {value} at first and {}", legal.condition);
+        Some((legal, strict))
+    })
+}
+
 /// Finds a weaker promise that the history keeps. Returns the assumption that the system only makes
-/// this promise, and the default assumption.
-fn weaker_promise(case: &InvalidHistory<'_>) -> Option<(Assumption, DefaultAssumption)> {
+/// this promise, and the default assumption. `flags` are added to the hint.
+fn weaker_promise(
+    case: &InvalidHistory<'_>,
+    flags: &str,
+) -> Option<(Assumption, DefaultAssumption)> {
     const EVENTUAL: (&str, &str) = (
         "reads may be old and all nodes agree in the end",
         "each read must show all that was acknowledged before it",
@@ -300,7 +325,9 @@ fn weaker_promise(case: &InvalidHistory<'_>) -> Option<(Assumption, DefaultAssum
         None | Some(Ruling::Invalid) if case.workload.name() == "queue" => return None,
         _ => "then nothing speaks against it",
     };
-    let hint = weaker.map(|name| format!("`--workload {name}` if {condition} ({then})"));
+    // Not every workload supports an initial value.
+    let weaker = weaker.filter(|_| flags.is_empty() || ruling != Some(Ruling::Invalid));
+    let hint = weaker.map(|name| format!("`--workload {name}{flags}` if {condition} ({then})"));
     let flag = format!("--workload {}", case.workload.name());
     Some((
         Assumption { condition: condition.to_owned(), hint },
@@ -323,7 +350,30 @@ fn conflict(case: &InvalidHistory<'_>, judgement: &Judgement, strict: &str) -> S
         0 => String::new(),
         more => format!(", with {more} before them"),
     };
-    format!("if {strict}, these contradict each other: {}{more}", named.join(", "))
+    let mistake = proof.last().and_then(|last| likely_mistake(case, *last)).unwrap_or_default();
+    format!("if {strict}, these contradict each other: {}{more}{mistake}", named.join(", "))
+}
+
+/// Names a mistake of the recorder that would also explain the answer of an operation.
+fn likely_mistake(case: &InvalidHistory<'_>, index: u64) -> Option<String> {
+    let read = case.operation(index)?;
+    let (answer, _) = answer_and_end(read)?;
+    let shown = answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice);
+    let peers = case.keys.get(&read.key.as_ref())?.iter();
+    let peers = peers.map(|place| &case.history.operations[*place]);
+    let is_write = |one: &&Operation| matches!(one.f.as_str(), "write" | "add" | "enqueue");
+    peers.filter(is_write).filter(|write| !precedes(read, write)).find_map(|write| {
+        let name = || format!("{} (operation {})", case.workload.describe(write), write.index);
+        if failed(write) && shown.contains(&write.input) {
+            return Some(format!(
+                ". The value may come from {}. {}",
+                name(),
+                explain_failure(write)?
+            ));
+        }
+        are_alike(answer, &write.input)
+            .then(|| format!(". {} has this value in another spelling", name()))
+    })
 }
 
 #[cfg(test)]

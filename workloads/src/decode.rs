@@ -24,11 +24,9 @@ pub(crate) mod register;
 pub(crate) mod set;
 pub(crate) mod string;
 
-pub(crate) use keys::judge;
-
-use crate::Datum;
 use crate::promise::{shortened, wrong_answer};
-use checker::{Answer, Blocked, Call, SequentialSpec, Spec, Violation};
+use crate::{Datum, JudgeOptions};
+use checker::{Answer, Blocked, Call, Judgement, SequentialSpec, Spec, Violation};
 use history::{History, Operation, Outcome, Process};
 use serde_json::Value;
 
@@ -107,6 +105,21 @@ pub(crate) trait Decode: Sync {
     /// Returns whether [`Self::key`] always returns the recorded key, so that it need not be called for each operation.
     fn uses_recorded_key(&self) -> bool {
         true
+    }
+}
+
+/// Judges a history key by key.
+pub(crate) fn judge<D: Decode>(
+    decode: &D,
+    initial: &D::Spec,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Judgement, DecodeError> {
+    let keys = keys::KeyedHistory::new(decode, initial, history)?;
+    let parts = keys::parts(decode, history);
+    match process_order::refined(history, &parts) {
+        Some(spans) => process_order::judge(&keys, &parts, &spans, options),
+        None => keys.judge(parts, None, options),
     }
 }
 

@@ -13,6 +13,11 @@
 //! names more operations, they are added and the counterexample is judged again
 //! ([`Explainer::explain_until_stable`]).
 
+mod missing_element;
+mod values;
+
+pub(crate) use values::are_alike;
+
 use crate::decode::{IMPOSSIBLE, label};
 use crate::judge::{self, counterexample_header};
 use crate::promise::{
@@ -24,7 +29,7 @@ use history::{Header, History, Operation, Outcome, Process, value_text};
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::mem::discriminant;
+use values::micros;
 
 /// How many violations are explained. Users only read the first ones.
 const MAX_EXPLAINED: usize = 64;
@@ -61,6 +66,9 @@ pub fn explain(
     let mut violations = std::mem::take(&mut judgement.violations);
     let mut named = BTreeSet::new();
     for (place, violation) in violations.iter_mut().enumerate().take(MAX_EXPLAINED) {
+        if workload.name() == "set" && violation.blocked.is_empty() {
+            missing_element::reduce(history, violation);
+        }
         // An impossible answer needs no explanation. If the counterexample is large, the checker does not say which
         // operations are blocked, so there is nothing to explain.
         if violation.by == IMPOSSIBLE || violation.blocked.is_empty() {
@@ -508,24 +516,6 @@ impl BlockedOperation<'_> {
         let initial = self.history.header.initial_of(self.operation.key.as_deref());
         initial == item.1 || initial.as_array().is_some_and(|items| items.contains(item.1))
     }
-}
-
-/// Returns the micro-operations of a transaction that have the function `f`. Malformed ones are
-/// left out.
-fn micros<'a>(transaction: &'a Value, f: &'a str) -> impl Iterator<Item = &'a Vec<Value>> {
-    let all = transaction.as_array().into_iter().flatten().filter_map(Value::as_array);
-    all.filter(move |micro| micro.len() == 3 && micro[0] == *f)
-}
-
-/// Returns whether two different values look alike, such as `4`, `"4"` and `4.0`.
-fn are_alike(a: &Value, b: &Value) -> bool {
-    let text = |value: &Value| {
-        let text = value_text(value);
-        let text = text.trim_matches('"');
-        text.strip_suffix(".0").unwrap_or(text).to_owned()
-    };
-    let is_other_kind = discriminant(a) != discriminant(b) || a.is_f64() != b.is_f64();
-    is_other_kind && text(a) == text(b)
 }
 
 /// Returns the error of a failed operation. The result is empty for a mismatch.

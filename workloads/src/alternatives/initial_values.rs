@@ -7,7 +7,7 @@ use super::InvalidHistory;
 use crate::decode::{counter::number, counter::sum, elements};
 use crate::eventual_counter::{PossibleSums, visible_adds};
 use crate::judge::{self, select};
-use crate::promise::{answer_and_end, failed};
+use crate::promise::{answer_and_end, failed, may_have_happened};
 use crate::transactions::unwritten_value;
 use crate::{Datum, MISMATCH};
 use checker::{Judgement, Ruling};
@@ -41,6 +41,11 @@ type ExplainingValues = Vec<(Value, bool)>;
 
 /// Finds initial values that explain every violation. Returns `None` if a violation has no such explanation.
 pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<InitialValues> {
+    if case.workload.check() == "isolation" {
+        let value = unwritten_value(&case.history.operations)?;
+        let decided = is_valid_from(case, case.history, &value)?;
+        return Some(InitialValues { values: KeyValues::Same(value), decided });
+    }
     let stated = &case.history.header.initial_values;
     let mut explained: BTreeMap<Option<&Name>, (History, ExplainingValues)> = BTreeMap::new();
     let mut judged = judgement.clone();
@@ -89,6 +94,25 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<I
     Some(InitialValues { values: KeyValues::ByKey(values), decided })
 }
 
+/// Returns the initial values that the first answers of a key show. A weaker promise is only tried together with these
+/// values: with any value, it would excuse an add that was applied twice, or an invented item.
+pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> Vec<Value> {
+    let mut operations = case.of_key(key).operations;
+    let enqueued = first_starts(&operations, "enqueue");
+    let last = operations.iter().find_map(|operation| {
+        let (answer, end) = answer_and_end(operation)?;
+        let is_new = || Datum::from_json(answer).is_none_or(|item| enqueued.contains_key(&item));
+        (operation.f == "read" || operation.f == "dequeue" && is_new()).then_some(end)
+    });
+    operations.retain(|operation| last.is_none_or(|last| operation.start <= last));
+    match case.workload.name() {
+        "set" => of_set(&operations),
+        "counter" => of_counter(&operations, case.options.stop),
+        "queue" => of_queue(&operations),
+        _ => Vec::new(),
+    }
+}
+
 /// Finds one initial value that fits every key, including the keys that are valid without it.
 fn same_value(
     case: &InvalidHistory<'_>,
@@ -126,9 +150,6 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
         "set" => of_set(&part.operations),
         "counter" => of_counter(&part.operations, case.options.stop),
         "queue" | "unordered-queue" => of_queue(&part.operations),
-        _ if case.workload.check() == "isolation" && case.keys.len() == 1 => {
-            unwritten_value(&part.operations).into_iter().collect()
-        }
         _ => Vec::new(),
     };
     // Judge the counterexample alone first, because it is small: if it is invalid with an initial value, so is the
@@ -263,7 +284,11 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
             }
         }
     }
-    let always = always.unwrap_or_default();
+    let mut always = always.unwrap_or_default();
+    let timed_out = operations.iter().filter(|add| add.f == "add" && is_timeout(add));
+    for element in timed_out.filter_map(|add| Datum::from_json(&add.input)) {
+        always.remove(&element);
+    }
     let lists = [early, always].map(|held| held.into_values().collect::<Vec<Value>>());
     let mut candidates: Vec<Value> =
         lists.into_iter().filter(|held| !held.is_empty()).map(Value::Array).collect();
@@ -291,10 +316,17 @@ fn of_queue(operations: &[Operation]) -> Vec<Value> {
     }
 }
 
-/// Returns, for each value, when the first operation `f` with this value started. Ignores operations that failed.
+/// Returns whether an operation is recorded as failed although it got no answer. If a read shows its element, this
+/// mistake of the recorder is the cause, not the initial value.
+fn is_timeout(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if may_have_happened(error))
+}
+
+/// Returns, for each value, when the first operation `f` with this value started. Ignores operations that were refused.
 fn first_starts(operations: &[Operation], f: &str) -> HashMap<Datum, u64> {
     let mut starts: HashMap<Datum, u64> = HashMap::new();
-    for operation in operations.iter().filter(|operation| operation.f == f && !failed(operation)) {
+    for operation in operations.iter().filter(|one| one.f == f && (!failed(one) || is_timeout(one)))
+    {
         if let Some(value) = Datum::from_json(&operation.input) {
             let start = starts.entry(value).or_insert(u64::MAX);
             *start = operation.start.min(*start);

@@ -516,3 +516,34 @@ fn a_set_that_grows_is_invalid_only_if_it_is_from_every_start_value() {
         }
     });
 }
+
+#[test]
+fn another_start_value_and_a_weaker_promise_are_tried_together() {
+    for (workload, start, end) in [("set", "[9]", "[1,9]"), ("counter", "100", "101")] {
+        let both = format!("held {start} at first and reads may be old");
+        let mut lines = [
+            ("", 0, 1, "read", "null", start),
+            ("", 2, 3, "add", "1", "1"),
+            ("", 4, 5, "read", "null", start),
+            ("", 6, 7, "read", "null", end),
+        ];
+        assert!(told(&history(workload, &lines)).contains(&both), "{workload}");
+        lines[3].5 = start;
+        assert_told(workload, &lines, &["invalid"]);
+    }
+}
+
+#[test]
+fn a_start_value_does_not_hide_a_timeout_that_is_recorded_as_fail() {
+    let found = |workload, write, read, answer| {
+        let lines = [("", 0, 1, write, "4", "fail"), ("", 2, 3, read, "null", answer)];
+        let mut history = history(workload, &lines);
+        let error = Some("timeout".into());
+        history.operations[0].outcome = Outcome::Fail { index: 1, time: Nanos(1), error };
+        judge(&history).1
+    };
+    assert_eq!(found("set", "add", "read", "[4]"), None);
+    assert_eq!(found("queue", "enqueue", "dequeue", "4"), None);
+    let conflict = found("register", "write", "read", "4").unwrap().conflict;
+    assert!(conflict.contains("write 4 (operation 0). That is recorded as `fail`"), "{conflict}");
+}

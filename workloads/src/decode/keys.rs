@@ -2,9 +2,9 @@
 //!
 //! The positions of the operations are first sorted by key. The calls of a key are only created when the key is judged,
 //! so that a history of a million operations is in memory once and not twice. If a process used several keys at the
-//! same time, the keys cannot be judged separately, and [`process_order`] takes over.
+//! same time, the keys cannot be judged separately, and `process_order` takes over.
 
-use super::{Decode, DecodeError, Decoded, answer, call, impossible_answer, label, process_order};
+use super::{Decode, DecodeError, Decoded, answer, call, impossible_answer, label};
 use crate::JudgeOptions;
 use checker::{
     Call, Coordinates, Judgement, KeyCalls, Options, Part, Violation, linearizable_keys,
@@ -26,27 +26,6 @@ const PREFETCHED: usize = 32;
 /// thousand keys are in use at a time.
 const MAX_SLOTS: usize = 4096;
 
-/// Judges a history key by key.
-pub(crate) fn judge<D: Decode>(
-    decode: &D,
-    initial: &D::Spec,
-    history: &History,
-    options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
-    let mut starts = HashMap::new();
-    for (key, value) in &history.header.initial_values {
-        let start =
-            decode.initial_state(value).map_err(|why| DecodeError::of_initial(value, why))?;
-        starts.insert(key.as_str(), start);
-    }
-    let keys = KeyedHistory { decode, history, initial, starts };
-    let parts = parts(decode, history);
-    match process_order::refined(history, &parts) {
-        Some(spans) => process_order::judge(&keys, &parts, &spans, options),
-        None => keys.judge(parts, None, options),
-    }
-}
-
 /// A key, with the positions of its operations in the history.
 pub(super) type KeyPositions = Part<Vec<u32>>;
 
@@ -62,7 +41,22 @@ pub(super) struct KeyedHistory<'a, D: Decode> {
     starts: HashMap<&'a str, D::Spec>,
 }
 
-impl<D: Decode> KeyedHistory<'_, D> {
+impl<'a, D: Decode> KeyedHistory<'a, D> {
+    /// Converts the initial values of the keys.
+    pub(super) fn new(
+        decode: &'a D,
+        initial: &'a D::Spec,
+        history: &'a History,
+    ) -> Result<Self, DecodeError> {
+        let mut starts = HashMap::new();
+        for (key, value) in &history.header.initial_values {
+            let start =
+                decode.initial_state(value).map_err(|why| DecodeError::of_initial(value, why))?;
+            starts.insert(key.as_str(), start);
+        }
+        Ok(Self { decode, history, initial, starts })
+    }
+
     /// Returns the initial state of a key.
     pub(super) fn initial(&self, key: Option<&str>) -> &D::Spec {
         key.and_then(|key| self.starts.get(key)).unwrap_or(self.initial)
@@ -208,7 +202,7 @@ fn prefetch(operations: &[Operation], places: &[u32]) {
 }
 
 /// Sorts the operations by key. Returns the positions of the operations of each key.
-fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u32>>> {
+pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u32>>> {
     let mut parts: Vec<Part<Vec<u32>>> = Vec::new();
     let mut numbers: HashMap<Option<String>, usize> = HashMap::new();
     // Key names are shared strings, so most keys can be recognised by their address. Each slot remembers the last key

@@ -3,11 +3,11 @@
 use super::decode::{self, Access, Transaction};
 use super::names::Names;
 use crate::decode::answer;
-use crate::promise::wrong_answer;
+use crate::promise::{failed, precedes, wrong_answer};
 use crate::{Datum, DecodeError};
 use checker::transactions::{self, DataType, KeyId, Outcome, TxnId, ValueId};
 use history::{History, Operation, Process};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The transactions of a history, with the data that explains violations. Each transaction has the number of its
 /// operation.
@@ -16,9 +16,24 @@ pub(super) struct Collected {
     pub(super) names: Names,
     /// The operations with answers that no correct system gives, each with a sentence about the answer.
     pub(super) impossible: Vec<(u64, String)>,
-    /// A key and its initial value, if that value was also written to the key. Then it is unknown whether a read
-    /// returned the initial value or the written one.
-    pub(super) rewritten_initial: Option<(KeyId, ValueId)>,
+    pub(super) rewrites: Rewrites,
+}
+
+/// The keys whose initial value was both read and written, with that value and the place of its first writer. A read
+/// of such a value may have returned the initial version or the written one.
+pub(super) type Rewrites = BTreeMap<(KeyId, ValueId), usize>;
+
+/// Which version a read returned, if its value is both the initial value and a written one.
+#[derive(Clone, Copy)]
+pub(super) enum Attribution {
+    /// The read is left out.
+    Unknown,
+    /// The initial version.
+    Initial,
+    /// The written version, unless the reader ended before the writer began.
+    WrittenOnceBegun,
+    /// The written version, if the writer ended before the reader began.
+    WrittenOnceEnded,
 }
 
 /// Converts the operations of a history.
@@ -26,7 +41,17 @@ pub(super) struct Collected {
 /// # Errors
 /// A [`DecodeError`] that names the first operation that is not a transaction.
 pub(super) fn collect(data_type: DataType, history: &History) -> Result<Collected, DecodeError> {
-    let mut collector = Collector::new(data_type, history);
+    collect_with(data_type, history, &Rewrites::new(), Attribution::Initial)
+}
+
+/// Converts the operations again, with the `rewrites` that [`collect`] found. Keys and values keep their numbers.
+pub(super) fn collect_with(
+    data_type: DataType,
+    history: &History,
+    rewrites: &Rewrites,
+    attribution: Attribution,
+) -> Result<Collected, DecodeError> {
+    let mut collector = Collector::new(data_type, history, rewrites, attribution);
     for event in events(&history.operations) {
         match event {
             Event::Invoke(place) => collector.invoke(place)?,
@@ -71,26 +96,35 @@ struct Collector<'a> {
     collected: Collected,
     /// For each process, its latest operation.
     latest: HashMap<u64, usize>,
-    /// The keys and values that were written. Empty if the history has no initial values.
-    written: HashSet<(KeyId, ValueId)>,
+    rewrites: &'a Rewrites,
+    attribution: Attribution,
+    /// The first writer of each key and value, without failed ones. Empty if the history has no initial values.
+    written: HashMap<(KeyId, ValueId), usize>,
     /// The keys whose initial value was read, with that value.
     initial_reads: HashSet<(KeyId, ValueId)>,
 }
 
 impl<'a> Collector<'a> {
-    fn new(data_type: DataType, history: &'a History) -> Self {
+    fn new(
+        data_type: DataType,
+        history: &'a History,
+        rewrites: &'a Rewrites,
+        attribution: Attribution,
+    ) -> Self {
         let collected = Collected {
             transactions: transactions::History::new(data_type),
             names: Names::default(),
             impossible: Vec::new(),
-            rewritten_initial: None,
+            rewrites: Rewrites::new(),
         };
         Self {
             data_type,
             history,
             collected,
             latest: HashMap::new(),
-            written: HashSet::new(),
+            rewrites,
+            attribution,
+            written: HashMap::new(),
             initial_reads: HashSet::new(),
         }
     }
@@ -126,7 +160,7 @@ impl<'a> Collector<'a> {
         }
         let accesses: Vec<Numbered> = accesses
             .into_iter()
-            .filter_map(|(key, access)| self.number(operation, &key, access))
+            .filter_map(|(key, access)| self.number(place, &key, access))
             .collect();
         let mut operations = self.collected.transactions.complete(place as TxnId, outcome);
         for access in accesses {
@@ -140,18 +174,14 @@ impl<'a> Collector<'a> {
     }
 
     /// Replaces the key and the values of an access by their numbers. Returns `None` if it is unknown what was read.
-    fn number(&mut self, operation: &Operation, key: &str, access: Access) -> Option<Numbered> {
-        // Keys with the same name are different if their operations have different keys.
-        let own = operation.key.as_deref().filter(|own| *own != key);
-        let id = match own {
-            Some(own) => self.collected.names.key(&format!("{own}, {key}")),
-            None => self.collected.names.key(key),
-        };
+    fn number(&mut self, place: usize, key: &str, access: Access) -> Option<Numbered> {
+        let operation = &self.history.operations[place];
+        let id = self.collected.names.key(&decode::full_key(operation.key.as_deref(), key));
         Some(match access {
             Access::Write(value) => {
                 let value = self.collected.names.value(&value);
-                if self.has_initial_values() {
-                    self.written.insert((id, value));
+                if self.has_initial_values() && !failed(operation) {
+                    self.written.entry((id, value)).or_insert(place);
                 }
                 Numbered::Write(id, value)
             }
@@ -160,7 +190,7 @@ impl<'a> Collector<'a> {
                 Numbered::ReadList(id, items?.iter().map(number).collect())
             }
             Access::Read(items) => {
-                Numbered::ReadRegister(id, self.register(id, key, items?.first())?)
+                Numbered::ReadRegister(id, self.register(place, id, key, items?.first())?)
             }
         })
     }
@@ -172,7 +202,13 @@ impl<'a> Collector<'a> {
 
     /// Returns the number of the value that a read of a register returned, or `Some(None)` for the initial value.
     /// Returns `None` if it is unknown what was read.
-    fn register(&mut self, id: KeyId, key: &str, read: Option<&Datum>) -> Option<Option<ValueId>> {
+    fn register(
+        &mut self,
+        place: usize,
+        id: KeyId,
+        key: &str,
+        read: Option<&Datum>,
+    ) -> Option<Option<ValueId>> {
         let initial = Datum::from_json(self.history.header.initial_of(Some(key)));
         let is_initial = read == initial.as_ref();
         let Some(read) = read else {
@@ -187,12 +223,21 @@ impl<'a> Collector<'a> {
             return Some(Some(value));
         }
         self.initial_reads.insert((id, value));
-        Some(None)
+        let Some(writer) = self.rewrites.get(&(id, value)) else { return Some(None) };
+        let operations = &self.history.operations;
+        let is_written = match self.attribution {
+            Attribution::Unknown => return None,
+            _ if *writer == place => self.written.contains_key(&(id, value)),
+            Attribution::Initial => false,
+            Attribution::WrittenOnceBegun => !precedes(&operations[place], &operations[*writer]),
+            Attribution::WrittenOnceEnded => precedes(&operations[*writer], &operations[place]),
+        };
+        Some(is_written.then_some(value))
     }
 
     fn finish(mut self) -> Collected {
-        let rewritten = self.initial_reads.intersection(&self.written).min();
-        self.collected.rewritten_initial = rewritten.copied();
+        self.written.retain(|written, _| self.initial_reads.contains(written));
+        self.collected.rewrites = self.written.into_iter().collect();
         self.collected
     }
 }

@@ -61,7 +61,10 @@ pub(super) fn transaction(
         None | Some(Value::Null) => (None, None),
         Some(answer) => match answers(data_type, answer, &asked) {
             Ok(answers) => (Some(answers), None),
-            Err(why) => (None, Some(why)),
+            Err(why) => {
+                check_spelling(answer, &asked)?;
+                (None, Some(why))
+            }
         },
     };
     let mut answers = answers.into_iter().flatten();
@@ -103,6 +106,37 @@ fn key(name: &Value) -> Cow<'_, str> {
         Value::String(name) if is_plain_name(name) => Cow::Borrowed(name),
         name => Cow::Owned(key_text(name)),
     }
+}
+
+/// Returns the name of a key in the whole history. Keys with the same name are different if their operations have
+/// different keys, as with `--independent`.
+pub(super) fn full_key<'a>(outer: Option<&str>, key: &'a str) -> Cow<'a, str> {
+    match outer.filter(|outer| *outer != key) {
+        Some(outer) => Cow::Owned(format!("{outer}, {key}")),
+        None => Cow::Borrowed(key),
+    }
+}
+
+/// Returns the text of the string `"4"` for the number `4`, and the reverse.
+pub(super) fn other_spelling(text: &str) -> String {
+    match text.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
+        Some(bare) => bare.to_owned(),
+        None => format!("\"{text}\""),
+    }
+}
+
+/// Refuses an answer that spells a key differently from the request. The recorder causes this, not the system.
+fn check_spelling(answer: &Value, asked: &[Micro<'_>]) -> Result<(), String> {
+    for (answered, asked) in answer.as_array().into_iter().flatten().zip(asked) {
+        let (Micro::Write(asked, _) | Micro::Read(asked)) = asked;
+        let answered = key(&answered[1]);
+        if answered == other_spelling(asked) {
+            return Err(format!(
+                "the key {asked} is written as {answered} in the completion; record each key in one way"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether a string cannot be confused with the text of another value.
@@ -207,8 +241,9 @@ pub(super) fn describe_keys(data_type: DataType, operation: &Operation, keys: &[
         return describe(data_type, operation);
     };
     let all = accesses.len();
-    if all > MOST_SHOWN && accesses.iter().any(|(key, _)| keys.contains(&key.as_ref())) {
-        accesses.retain(|(key, _)| keys.contains(&key.as_ref()));
+    let is_shown = |key: &str| keys.contains(&&*full_key(operation.key.as_deref(), key));
+    if all > MOST_SHOWN && accesses.iter().any(|(key, _)| is_shown(key)) {
+        accesses.retain(|(key, _)| is_shown(key));
     }
     match all - accesses.len() {
         0 => text(data_type, &accesses),

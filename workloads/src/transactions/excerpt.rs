@@ -5,7 +5,7 @@
 //! list, only the element, and from a register, the whole read. A legal execution stays legal without a transaction and
 //! its values, so a history that is still illegal afterwards was illegal before.
 
-use super::decode::{self, Access};
+use super::decode::{self, Access, full_key};
 use crate::Datum;
 use crate::judge::select;
 use checker::transactions::DataType;
@@ -39,23 +39,27 @@ type KeyValue = (String, Datum);
 
 /// Returns the values that some operations wrote or read.
 fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashSet<KeyValue> {
-    let transactions = operations.iter().filter_map(|one| decode::transaction(data_type, one).ok());
-    let accesses = transactions.flat_map(|transaction| transaction.accesses);
-    let values = accesses.flat_map(|(key, access)| {
-        let values = match access {
-            Access::Write(value) if written => vec![value],
-            Access::Read(Some(values)) if !written => values,
-            _ => Vec::new(),
-        };
-        values.into_iter().map(move |value| (key.to_string(), value))
-    });
-    values.collect()
+    let mut found = HashSet::new();
+    for operation in operations {
+        let Ok(transaction) = decode::transaction(data_type, operation) else { continue };
+        for (key, access) in transaction.accesses {
+            let values = match access {
+                Access::Write(value) if written => vec![value],
+                Access::Read(Some(values)) if !written => values,
+                _ => continue,
+            };
+            let key = full_key(operation.key.as_deref(), &key);
+            found.extend(values.into_iter().map(|value| (key.to_string(), value)));
+        }
+    }
+    found
 }
 
 /// Removes values from the reads of an operation. Returns false if the whole operation was such a read.
 fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyValue>) -> bool {
     let is_removed = |key: &str, value: &Value| {
-        Datum::from_json(value).is_some_and(|value| removed.contains(&(key.to_owned(), value)))
+        let key = full_key(operation.key.as_deref(), key).into_owned();
+        Datum::from_json(value).is_some_and(|value| removed.contains(&(key, value)))
     };
     let Outcome::Ok { value: answer, .. } = &mut operation.outcome else { return true };
     if operation.f == "read" && !operation.input.is_array() {

@@ -4,7 +4,7 @@ use super::decode;
 use super::names::Names;
 use crate::promise::explain_failure;
 use checker::Violation;
-use checker::transactions::{self, Anomaly, DataType, Proof, Reason, Step, TxnId};
+use checker::transactions::{self, Anomaly, AnomalyKind, DataType, Proof, Reason, Step, TxnId};
 use history::Operation;
 use std::collections::BTreeSet;
 
@@ -82,7 +82,28 @@ impl Explainer<'_> {
         if let Proof::Access { other: Some(other), .. } = anomaly.proof {
             sentences.extend((self.operation)(other).and_then(explain_failure));
         }
+        sentences.extend(self.spelling(anomaly));
         sentences
+    }
+
+    /// Returns advice if a value may only seem unwritten because the recorder spells it, or its key, in two ways.
+    fn spelling(&self, anomaly: &Anomaly) -> Option<String> {
+        let (AnomalyKind::UnwrittenValue, Proof::Access { key, value, .. }) =
+            (anomaly.kind, &anomaly.proof)
+        else {
+            return None;
+        };
+        let (key, value) = (self.names.key_text(*key), self.names.value_text((*value)?));
+        let (other_key, other_value) =
+            (decode::other_spelling(key), decode::other_spelling(&value));
+        let difference = if self.names.has_key(&other_key) {
+            format!("{key} and {other_key} are different keys")
+        } else if other_value.parse::<i64>().is_ok() {
+            format!("{value} and {other_value} are different values")
+        } else {
+            return None;
+        };
+        Some(format!("{difference}. Does the client record reads and writes in the same way?"))
     }
 
     fn descriptions(&self, anomaly: &Anomaly) -> Vec<String> {

@@ -1,12 +1,95 @@
 //! Turns the checker's findings on each level into a verdict on the promised level.
 
 use super::explain::{Explainer, TransactionProof};
-use super::judge::{IsolationJudgement, LevelFinding, Question, STRONGEST_FIRST};
 use super::names::Names;
-use super::promise::Promise;
+use super::promise::{Promise, Question, STRONGEST_FIRST};
+use crate::decode::IMPOSSIBLE;
 use checker::transactions::{DataType, KeyId, Level, Report, TxnId, Undecided, ValueId};
 use checker::{Halt, Judgement, Ruling, UnknownKey, Violation};
 use history::Operation;
+
+/// The result of judging transactions.
+#[derive(Clone, Debug)]
+pub struct IsolationJudgement {
+    /// The verdict on the promised level, with the violations that rule it out.
+    pub judgement: Judgement,
+    /// For each violation, what its transactions did and how they depend on each other. Empty if the general search
+    /// found the violations.
+    pub proofs: Vec<TransactionProof>,
+    /// The promised level, such as `serializable`.
+    pub promise: String,
+    /// The findings on each level, from strong to weak. Empty if the history or the caller stated the promise.
+    pub levels: Vec<LevelFinding>,
+}
+
+impl IsolationJudgement {
+    /// Returns the strongest level that the history satisfies, if all levels were checked.
+    #[must_use]
+    pub fn strongest(&self) -> Option<&'static str> {
+        self.levels.iter().find(|found| found.ruling == Ruling::Valid).map(|found| found.level)
+    }
+
+    /// Replaces the verdict by the verdict of a search for one strict order of all transactions.
+    pub(super) fn decide_strict(&mut self, judgement: Judgement) {
+        let strict = Level::StrictSerializable.name();
+        for found in &mut self.levels {
+            let is_decided = judgement.ruling == Ruling::Valid
+                || judgement.ruling == Ruling::Invalid && found.level == strict;
+            if is_decided {
+                found.ruling = judgement.ruling;
+                found.reason = None;
+            }
+        }
+        self.proofs.clear();
+        self.judgement = judgement;
+    }
+
+    /// Adds the operations with answers that no correct system gives. Such answers violate every level.
+    pub(super) fn add_impossible(&mut self, impossible: &[(u64, String)]) {
+        let Some((_, sentence)) = impossible.first() else { return };
+        let judgement = &mut self.judgement;
+        let message = sentence.trim_end_matches('.');
+        judgement.message = match judgement.ruling {
+            Ruling::Invalid => format!("{message}; {}", judgement.message),
+            Ruling::Valid | Ruling::Unknown => message.to_owned(),
+        };
+        judgement.ruling = Ruling::Invalid;
+        judgement.valid = 0;
+        judgement.unknown.clear();
+        let impossible: Vec<Violation> = impossible.iter().map(impossible_answer).collect();
+        self.proofs.splice(0..0, vec![TransactionProof::default(); impossible.len()]);
+        judgement.violations.splice(0..0, impossible);
+        for found in &mut self.levels {
+            found.ruling = Ruling::Invalid;
+            found.reason = Some("impossible answer".to_owned());
+        }
+    }
+}
+
+fn impossible_answer((index, sentence): &(u64, String)) -> Violation {
+    Violation {
+        key: None,
+        operations: vec![*index],
+        earlier: None,
+        by: IMPOSSIBLE,
+        exact: true,
+        steps: Vec::new(),
+        blocked: Vec::new(),
+        others: Vec::new(),
+        sentences: vec![sentence.clone()],
+    }
+}
+
+/// Whether a history satisfies a level.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LevelFinding {
+    /// The level, such as `serializable`.
+    pub level: &'static str,
+    /// Whether the history satisfies it.
+    pub ruling: Ruling,
+    /// The anomaly that violates the level, such as `G2-item`, or the reason why the ruling is unknown.
+    pub reason: Option<String>,
+}
 
 /// The checker's findings on a history.
 pub(super) struct Findings<'a> {
@@ -15,7 +98,7 @@ pub(super) struct Findings<'a> {
     pub(super) names: &'a Names,
     /// The memory limit of the check, in bytes.
     pub(super) limit_bytes: u64,
-    /// See [`Collected`](super::collect::Collected).
+    /// One of the [`Rewrites`](super::collect::Rewrites), which explains the levels that they leave unknown.
     pub(super) rewritten_initial: Option<(KeyId, ValueId)>,
     /// Returns the operation of a transaction.
     pub(super) operation: &'a dyn Fn(TxnId) -> Option<&'a Operation>,
@@ -24,14 +107,16 @@ pub(super) struct Findings<'a> {
 impl Findings<'_> {
     /// Returns the ruling on a level that was checked, with the reason if it is not valid.
     fn ruling(&self, level: Level) -> (Ruling, Option<String>) {
-        if let Some((key, value)) = self.rewritten_initial {
+        let Some(found) = self.report.levels.iter().find(|found| found.level == level) else {
+            return (Ruling::Unknown, None);
+        };
+        if let (Ruling::Unknown, None, Some((key, value))) =
+            (found.ruling, found.undecided, self.rewritten_initial)
+        {
             let (key, value) = (self.names.key_text(key), self.names.value_text(value));
             let reason = format!("{value}, the initial value of {key}, was also written to {key}");
             return (Ruling::Unknown, Some(reason));
         }
-        let Some(found) = self.report.levels.iter().find(|found| found.level == level) else {
-            return (Ruling::Unknown, None);
-        };
         let anomaly = found.anomaly.and_then(|place| self.report.anomalies.get(place));
         let reason = anomaly.map(|anomaly| anomaly.name());
         (found.ruling, reason.or_else(|| found.undecided.map(|undecided| self.reason(undecided))))

@@ -58,6 +58,11 @@ impl Names {
         }
     }
 
+    /// Returns whether the history has a key with this text.
+    pub(super) fn has_key(&self, key: &str) -> bool {
+        self.keys.numbers.contains_key(key)
+    }
+
     /// Returns the text of a key.
     pub(super) fn key_text(&self, key: KeyId) -> &str {
         self.keys.text(key)

@@ -1,6 +1,7 @@
 //! The isolation level that a system promises.
 
 use checker::transactions::Level;
+use history::Header;
 
 /// A promised consistency model, as levels that the checker knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +45,48 @@ impl Promise {
 impl From<Level> for Promise {
     fn from(level: Level) -> Self {
         Self { name: level.name().to_owned(), sufficient: level, necessary: Some(level) }
+    }
+}
+
+/// All levels from strong to weak. If several levels hold, the first of them is reported as the strongest.
+pub(super) const STRONGEST_FIRST: [Level; 15] = [
+    Level::StrictSerializable,
+    Level::StrongSessionSerializable,
+    Level::Serializable,
+    Level::RepeatableRead,
+    Level::StrongSnapshotIsolation,
+    Level::StrongSessionSnapshotIsolation,
+    Level::SnapshotIsolation,
+    Level::Causal,
+    Level::ReadAtomic,
+    Level::StrongReadCommitted,
+    Level::StrongSessionReadCommitted,
+    Level::ReadCommitted,
+    Level::StrongReadUncommitted,
+    Level::StrongSessionReadUncommitted,
+    Level::ReadUncommitted,
+];
+
+/// Which levels to check.
+pub(super) struct Question {
+    pub(super) promise: Promise,
+    /// Whether the history or the caller stated the promise. Otherwise all levels are checked.
+    pub(super) is_stated: bool,
+}
+
+impl Question {
+    pub(super) fn new(default: Level, header: &Header) -> Self {
+        let stated = header.consistency.as_deref().map(Promise::from_name);
+        let is_stated = stated.is_some();
+        Self { promise: stated.unwrap_or_else(|| default.into()), is_stated }
+    }
+
+    pub(super) fn levels(&self) -> Vec<Level> {
+        let mut levels =
+            if self.is_stated { self.promise.levels() } else { STRONGEST_FIRST.to_vec() };
+        // The checker gives priority to the first level, so that level must decide the verdict.
+        levels.sort_by_key(|level| Some(*level) != self.promise.necessary);
+        levels
     }
 }
 

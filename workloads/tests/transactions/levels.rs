@@ -113,3 +113,21 @@ fn a_register_with_a_repeated_value_is_unknown() {
     assert_eq!(judged.ruling, Ruling::Unknown);
     assert!(judged.message.contains("1 was written to x more than once"), "{}", judged.message);
 }
+
+#[test]
+fn an_initial_value_may_be_written_again() {
+    let judged = |second, last| {
+        let transactions = [
+            (0, 0, 1, r#"[["r","x",null],["w","x",1]]"#, r#"[["r","x",0],["w","x",1]]"#),
+            (1, 2, 3, r#"[["r","x",null]]"#, second),
+            (2, 4, 5, r#"[["w","x",0]]"#, r#"[["w","x",0]]"#),
+            (3, 6, 7, r#"[["r","x",null]]"#, last),
+        ];
+        let judged = judge(&history("rw-register", ",\"initial\":0", &transactions));
+        (judged.judgement.ruling, ruling(&judged, "serializable"))
+    };
+    let (zero, one) = (r#"[["r","x",0]]"#, r#"[["r","x",1]]"#);
+    assert_eq!(judged(one, zero), (Ruling::Valid, Ruling::Valid));
+    assert_eq!(judged(one, one), (Ruling::Invalid, Ruling::Valid));
+    assert_eq!(judged(zero, zero), (Ruling::Unknown, Ruling::Valid));
+}

@@ -2,8 +2,8 @@
 
 use crate::recorded::{Recorded, Store};
 use crate::{Txn, history, judge};
-use checker::Ruling;
-use workloads::by_name;
+use checker::{Limits, Ruling};
+use workloads::{JudgeOptions, by_name};
 
 /// A transaction that saw half of another, among others that do not matter.
 const HALF_SEEN: [Txn; 5] = [
@@ -59,4 +59,38 @@ fn proofs_stand_alone() {
         }
     }
     assert!(found.len() >= 10, "too few kinds of violations: {found:#?}");
+}
+
+/// Under the outer key `a`, no transaction appended 1. The append under `b` must not remove it from the read.
+#[test]
+fn an_excerpt_keeps_independent_keys_apart() {
+    let transactions = [
+        (0, 0, 1, r#"[["append","x",1]]"#, r#"[["append","x",1]]"#),
+        (1, 2, 3, r#"[["r","x",null]]"#, r#"[["r","x",[1]]]"#),
+    ];
+    let mut history = history("append", "", &transactions);
+    history.operations[0].key = Some("b".into());
+    history.operations[1].key = Some("a".into());
+    let part = by_name("append").expect("a workload").excerpt(&history, &[2].into());
+    assert_eq!(part.expect("a violation").operations, history.operations[1..]);
+}
+
+#[test]
+fn two_spellings_of_a_key_or_value_are_named() {
+    let with_read = |asked, answered| {
+        let append = r#"[["append",1,4]]"#;
+        history("append", "", &[(0, 0, 1, append, append), (1, 2, 3, asked, answered)])
+    };
+    for (asked, answered, advice) in [
+        (r#"[["r","1",null]]"#, r#"[["r","1",[4]]]"#, r#""1" and 1 are different keys"#),
+        (r#"[["r",1,null]]"#, r#"[["r",1,["4"]]]"#, r#""4" and 4 are different values"#),
+    ] {
+        let text = judge(&with_read(asked, answered)).judgement.violations[0].sentences.concat();
+        assert!(text.contains(advice), "{text}");
+    }
+    let history = with_read(r#"[["r",1,null]]"#, r#"[["r","1",[4]]]"#);
+    let (limits, stop) = (Limits::default(), &|| false);
+    let options = JudgeOptions { limits, stop, threads: 1, certify: false };
+    let refused = by_name("append").expect("a workload").judge(&history, &options);
+    assert!(refused.is_err_and(|error| error.to_string().contains("record each key in one way")));
 }

@@ -63,19 +63,43 @@ fn unusual_files_are_left_to_the_general_reader() {
     let text = Recorded::random(1, "append", Store::Correct, 20).jsonl();
     assert!(streamed(&text, Format::Jsonl).is_some());
     let unusual = [
-        ("no newline at the end", text.trim_end().to_owned()),
-        ("a blank line", text.replacen("}\n", "}\n\n", 3)),
+        ("a last line that is cut", text[..text.len() - 2].to_owned()),
+        ("a field twice", text.replace("\"f\":", "\"time\":0,\"f\":")),
         ("an escaped key", text.replace("\"k1\"", "\"k\\u0031\"")),
         ("a list as a key", text.replace("\"k1\"", "[1]")),
-        (
-            "another order of the fields",
-            text.replace("\"f\":\"txn\",", "").replace("}\n", ",\"f\":\"txn\"}\n"),
-        ),
         ("an index that does not grow", text.replace("\"index\":5,", "\"index\":4,")),
         ("another workload", text.replacen("append", "kv", 1)),
         ("an initial value", text.replacen("\"append\"", "\"append\",\"initial\":1", 1)),
     ];
     for (what, text) in unusual {
         assert!(streamed(&text, Format::Jsonl).is_none(), "{what}");
+    }
+}
+
+#[test]
+fn files_of_other_recorders_are_streamed() {
+    let recorded = Recorded::random(2, "append", Store::Faulty, 60);
+    let (jsonl, edn) = (recorded.jsonl(), recorded.edn(false));
+    let nemesis =
+        r#"{"index":999,"time":999,"process":"nemesis","type":"info","f":"kill","value":{"a":1}}"#;
+    let exception = r#":exception #error {:via [{:message "a \"}\""}], :at (a \])}, :f"#;
+    let texts = [
+        (Format::Jsonl, jsonl.trim_end().to_owned()),
+        (Format::Jsonl, jsonl.replace('\n', "\r\n\r\n")),
+        (Format::Jsonl, jsonl.replace(",\"", ", \"").replace(':', ": ")),
+        (Format::Jsonl, jsonl.replace(r#""f":"txn","#, "").replace(r#""n1""#, r#""n1","f":"txn""#)),
+        (Format::Jsonl, jsonl.replace(r#""fail","#, r#""fail","error":"a \"b\"","#)),
+        (Format::Jsonl, format!("{jsonl}{nemesis}\n")),
+        (Format::Edn, format!("{{:type :invoke, :f :start, :process :nemesis}}\n{edn}")),
+        (Format::Edn, format!("{{:type :info, :value {{1 #{{2}}}}, :process :nemesis}}\n{edn}")),
+        (Format::Edn, edn.replace(":info, :f", &format!(":info, {exception}"))),
+    ];
+    for (format, text) in texts {
+        assert!(text != jsonl && text != edn);
+        let history =
+            read_foreign(text.as_bytes(), &ForeignOptions::new(format)).expect("a history");
+        let (judged, part) = streamed(&text, format).unwrap_or_else(|| panic!("declined:\n{text}"));
+        assert_eq!(judged.judgement.ruling, Ruling::Invalid);
+        assert_eq!(shown(&judged, &part), shown(&judge(&history), &history), "{text}");
     }
 }

@@ -1,6 +1,7 @@
 //! Reads an input in blocks of whole lines. One thread reads and parses a block while another handles the previous one.
 
 use super::events::{self, EventLine};
+use super::text::find;
 use history::Format;
 use std::io::{ErrorKind, Read};
 use std::ops::Range;
@@ -90,12 +91,12 @@ impl<R: Read + Send> Blocks<R> {
         text.append(&mut self.rest);
         loop {
             let is_end = fill(&mut self.input, &mut text)? == 0;
+            // A last line without a newline is complete if it can be parsed.
+            if is_end {
+                text.push(b'\n');
+            }
             let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
             let mut rest = text.split_off(whole);
-            // A last line without a newline may be incomplete.
-            if is_end && !rest.is_empty() {
-                return None;
-            }
             block.text = String::from_utf8(text).ok()?;
             block.parse(self.format)?;
             if !is_end {
@@ -141,8 +142,13 @@ impl Block {
         let parse = if format == Format::Jsonl { events::jsonl } else { events::edn };
         self.events.clear();
         let mut start = 0;
-        for line in self.text.split_inclusive('\n') {
-            let content = line.trim_end_matches(['\n', '\r']);
+        while let Some(length) = find(&self.text[start..], b'\n') {
+            let line = &self.text[start..=start + length];
+            let content = line.trim_ascii_end();
+            if content.is_empty() {
+                start += line.len();
+                continue;
+            }
             let event = parse(content)?;
             let value = event.value.as_ptr() as usize - self.text.as_ptr() as usize;
             self.events.push(Parsed {

@@ -1,7 +1,7 @@
 //! Parses the events of a history, but leaves their values as text.
 
 use super::text::Cursor;
-use history::Kind;
+use history::{Event, Kind, Process};
 
 /// One line of a history.
 #[derive(Clone, Copy, Debug)]
@@ -12,13 +12,19 @@ pub(super) struct EventLine<'a> {
     /// The client process, or `None` for the nemesis.
     pub(super) process: Option<u64>,
     pub(super) kind: Kind,
-    /// The micro-operations as text.
+    /// The micro-operations as text. This is always a part of the line.
     pub(super) value: &'a str,
 }
 
-/// Parses a line of this project's format. The fields must be in the order in which recorders write them.
+/// Parses a line of this project's format.
 #[inline]
 pub(super) fn jsonl(line: &str) -> Option<EventLine<'_>> {
+    compact_json(line).or_else(|| loose_json(line)).or_else(|| json_without_answer(line))
+}
+
+/// Parses a line as the harness writes it: without blanks, and with the fields in their usual order.
+#[inline]
+fn compact_json(line: &str) -> Option<EventLine<'_>> {
     let mut cursor = Cursor(line);
     cursor.expect("{\"index\":")?;
     let index = Some(cursor.natural()?);
@@ -38,14 +44,70 @@ pub(super) fn jsonl(line: &str) -> Option<EventLine<'_>> {
     (cursor.0 == "}").then_some(EventLine { index, time, process, kind, value })
 }
 
+/// Parses a line with its fields in any order and a blank after each separator, as Python writes it.
+fn loose_json(line: &str) -> Option<EventLine<'_>> {
+    let mut cursor = Cursor(line);
+    cursor.expect("{")?;
+    let (mut index, mut time, mut process) = (None, None, None);
+    let (mut found_kind, mut f, mut value, mut node, mut error) = (None, None, None, None, None);
+    loop {
+        cursor.skip(" ");
+        let field = cursor.word().filter(|word| word.is_name)?.text;
+        cursor.expect(":")?;
+        cursor.skip(" ");
+        let is_repeated = match field {
+            "index" => index.replace(cursor.natural()?).is_some(),
+            "time" => time.replace(cursor.natural()?).is_some(),
+            "process" => process.replace(cursor.natural()?).is_some(),
+            "type" => found_kind.replace(kind(cursor.word()?.text)?).is_some(),
+            "f" => f.replace(cursor.word()?.text).is_some(),
+            "value" => value.replace(cursor.value()?).is_some(),
+            "node" => node.replace(cursor.word()?).is_some(),
+            "error" => error.replace(cursor.word()?).is_some(),
+            _ => return None,
+        };
+        if is_repeated {
+            return None;
+        }
+        if !cursor.skip(",") {
+            break;
+        }
+    }
+    let (index, process) = (Some(index?), Some(process?));
+    let event = EventLine { index, time: time?, process, kind: found_kind?, value: value? };
+    (f == Some("txn") && cursor.0.trim_start() == "}").then_some(event)
+}
+
+/// Parses a line whose value is not needed: an event of the nemesis, or a transaction that ended with an error.
+#[cold]
+fn json_without_answer(line: &str) -> Option<EventLine<'_>> {
+    let Event { index, time, process, kind, f, key, .. } = serde_json::from_str(line).ok()?;
+    let process = match (process, kind) {
+        (Process::Nemesis, Kind::Info) => None,
+        (Process::Client(number), Kind::Fail | Kind::Info) if f == "txn" && key.is_none() => {
+            Some(number)
+        }
+        _ => return None,
+    };
+    Some(EventLine { index: Some(index), time: time.0, process, kind, value: &line[..0] })
+}
+
 /// Parses a line of Jepsen's `history.edn`.
 #[inline]
 pub(super) fn edn(line: &str) -> Option<EventLine<'_>> {
+    edn_with(line, Cursor::value).or_else(|| edn_with(line, Cursor::any_value))
+}
+
+#[inline]
+fn edn_with<'a>(
+    line: &'a str,
+    read_value: impl Fn(&mut Cursor<'a>) -> Option<&'a str>,
+) -> Option<EventLine<'a>> {
     let mut cursor = Cursor(line);
     cursor.skip("#jepsen.history.Op");
     cursor.expect("{")?;
     let (mut index, mut time, mut process, mut found_kind, mut value) =
-        (None, 0, None, None, "nil");
+        (None, 0, None, None, &line[..0]);
     let mut f = "";
     loop {
         cursor.skip_separators();
@@ -62,15 +124,16 @@ pub(super) fn edn(line: &str) -> Option<EventLine<'_>> {
             "process" => process = Some(Some(cursor.natural()?)),
             "type" => found_kind = Some(kind(cursor.word()?.text)?),
             "f" => f = cursor.word()?.text,
-            "value" => value = cursor.value()?,
-            // Reads at the end of a run have a special meaning, which the general reader knows.
-            "final?" => return None,
+            "value" => value = read_value(&mut cursor)?,
+            // The general reader keeps the transactions of different keys apart.
+            "key" => return None,
             _ => {
-                cursor.value()?;
+                cursor.any_value()?;
             }
         }
     }
     let (process, kind) = (process?, found_kind?);
+    let kind = if process.is_none() { Kind::Info } else { kind };
     let is_usual = cursor.0.is_empty() && (f == "txn" || process.is_none());
     is_usual.then_some(EventLine { index, time, process, kind, value })
 }

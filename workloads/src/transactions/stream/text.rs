@@ -55,16 +55,48 @@ impl<'a> Cursor<'a> {
     #[inline]
     pub(super) fn word(&mut self) -> Option<Word<'a>> {
         if self.skip("\"") {
-            let end = self.0.find('"')?;
-            let text = &self.0[..end];
-            self.0 = &self.0[end + 1..];
-            return (!text.contains('\\')).then_some(Word { text, is_name: true });
+            return Some(Word { text: self.rest_of_string()?, is_name: true });
         }
         let is_name = self.skip(":");
         let end = self.0.bytes().take_while(|byte| !ENDS_WORD[usize::from(*byte)]).count();
         let (text, rest) = self.0.split_at(end);
         self.0 = rest;
         (end > 0).then_some(Word { text, is_name })
+    }
+
+    /// Reads a string without escapes, after its opening quote.
+    #[inline]
+    fn rest_of_string(&mut self) -> Option<&'a str> {
+        let end = self.0.bytes().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        let (text, rest) = self.0.split_at(end);
+        self.0 = rest.strip_prefix('"')?;
+        Some(text)
+    }
+
+    /// Reads any value of EDN up to its end, such as the map of an exception.
+    pub(super) fn any_value(&mut self) -> Option<&'a str> {
+        let (whole, mut depth, mut is_quoted) = (self.0, 0_usize, false);
+        // A blank may stand between a tag such as `#error` and its value.
+        let mut is_tag = whole.starts_with('#') && !whole.starts_with("##");
+        let mut bytes = whole.bytes().enumerate();
+        loop {
+            let (place, byte) = bytes.next()?;
+            is_tag &= depth == 0 && !is_quoted;
+            match byte {
+                b'\\' => _ = bytes.next(),
+                b'"' => is_quoted = !is_quoted,
+                _ if is_quoted => {}
+                b' ' if is_tag => is_tag = false,
+                b' ' | b',' | b'\t' | b'}' if depth == 0 => {
+                    self.0 = &whole[place..];
+                    return (place > 0).then(|| &whole[..place]);
+                }
+                b'[' | b'(' | b'{' => depth += 1,
+                b']' | b')' | b'}' => depth = depth.checked_sub(1)?,
+                b';' => return None,
+                _ => {}
+            }
+        }
     }
 
     /// Reads a value up to its end: a word, or a list of lists of words and lists.
@@ -77,26 +109,20 @@ impl<'a> Cursor<'a> {
         }
         let mut depth = 0;
         loop {
-            let next = self.0.bytes().position(|byte| b"[]\"".contains(&byte))?;
+            let next = self.0.bytes().position(|byte| matches!(byte, b'[' | b']' | b'"'))?;
             let found = self.0.as_bytes()[next];
             self.0 = &self.0[next + 1..];
             match found {
                 b'[' => depth += 1,
                 b']' => depth -= 1,
-                _ => {
-                    let end = self.0.find('"')?;
-                    if self.0[..end].contains('\\') {
-                        return None;
-                    }
-                    self.0 = &self.0[end + 1..];
-                }
+                _ => _ = self.rest_of_string()?,
             }
             if depth == 0 {
                 return Some(&whole[..whole.len() - self.0.len()]);
             }
             // Lists that were read are long, and most contain only numbers.
             if depth == 3 {
-                let end = self.0.find(']')?;
+                let end = find(self.0, b']')?;
                 // In any other list, a bracket may be part of a string. A list that only begins with numbers is
                 // refused when it is read.
                 if !self.0.starts_with(['"', '[']) {
@@ -127,8 +153,17 @@ impl Word<'_> {
 #[inline]
 pub(super) fn flat_list<'a>(cursor: &mut Cursor<'a>) -> Option<&'a str> {
     cursor.expect("[")?;
-    let end = cursor.0.find(']')?;
+    let end = find(cursor.0, b']')?;
     let list = &cursor.0[..end];
     cursor.0 = &cursor.0[end + 1..];
     Some(list)
+}
+
+/// Returns the position of an ASCII character. Unlike `str::find`, this compiles to inline vector instructions.
+#[inline]
+pub(super) fn find(text: &str, wanted: u8) -> Option<usize> {
+    let has_it = |chunk: &[u8; 16]| chunk.iter().fold(false, |has, byte| has | (*byte == wanted));
+    let bytes = text.as_bytes();
+    let start = 16 * bytes.as_chunks().0.iter().take_while(|chunk| !has_it(chunk)).count();
+    Some(start + bytes[start..].iter().position(|byte| *byte == wanted)?)
 }
