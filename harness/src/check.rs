@@ -10,6 +10,7 @@
 
 pub mod certificate;
 mod input;
+mod limited;
 mod load;
 mod memory;
 mod streamed;
@@ -298,15 +299,16 @@ fn check_workload(
     let judged = verdict::workload(workload, facts, &judge_options(options, &stop), &|| {
         stop_reason(options)
     });
-    judged.map_err(|error| {
-        let failure = Failure::usage(format!("{name}: {error}"));
-        match &error {
-            DecodeError::Operation { .. } => failure.hint(format!(
+    judged.map_err(|error| match &error {
+        DecodeError::Operation { operation, .. } => {
+            let line = input::line_of_event(Path::new(name), options.format, *operation);
+            let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
+            Failure::usage(format!("{name}: {error}{line}")).hint(format!(
                 "it was read as workload `{}`; name another with `--workload`",
                 workload.name()
-            )),
-            DecodeError::Initial { .. } => failure,
+            ))
         }
+        DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),
     })
 }
 

@@ -101,6 +101,13 @@ pub(super) fn open_plain(path: &Path, format: Option<Format>) -> Option<Opened> 
     Some(Opened { format, input: Box::new(Cursor::new(beginning).chain(rest)) })
 }
 
+/// Returns the line of the event with this index. Returns `None` unless `path` is a file that can be read again.
+pub(super) fn line_of_event(path: &Path, format: Option<Format>, index: u64) -> Option<u64> {
+    let size = path.metadata().ok().filter(|file| file.is_file())?.len();
+    let Opened { format, mut input } = open_plain(path, format)?;
+    history::line_of_event(&read_rest(path, Vec::new(), &mut input, size).ok()?, format, index)
+}
+
 /// Reads the rest of an input that cannot be parsed as it streams in, up to a limit.
 fn read_rest(
     path: &Path,

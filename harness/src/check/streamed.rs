@@ -4,10 +4,13 @@
 //! to the general reader, which gives the same verdict.
 
 use super::input::{self, Opened};
+use super::limited::LimitedReader;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason};
 use crate::verdict::{
-    self, Coverage, Facts, HarnessFacts, OutcomeCounts, Seconds, VerdictDocument,
+    self, Check, Coverage, Facts, HarnessFacts, OutcomeCounts, Ruling, Seconds, VerdictDocument,
 };
+use checker::Halt;
+use history::{Header, History, Order};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -25,9 +28,13 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
     }
     let Opened { format, input } = input::open_plain(path, options.format)?;
     let (workload, consistency) = (options.workload.as_deref(), options.consistency.as_deref());
-    let transactions = StreamedTransactions::read(input, format, workload, consistency)?;
-    let started = Instant::now();
     let stop = super::stop(options);
+    let mut input = LimitedReader::new(input, options.memory_bytes, &stop);
+    let Some(transactions) = StreamedTransactions::read(&mut input, format, workload, consistency)
+    else {
+        return unread(path, options, input.halt?);
+    };
+    let started = Instant::now();
     let again = || input::open_plain(path, options.format).map(|opened| opened.input);
     let judge_options = judge_options(options, &stop);
     // If the checker panics, the general reader's path reports that.
@@ -69,5 +76,33 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
         recorded: CheckInput::of_history(input::name(path), history),
         document,
         orders,
+    })
+}
+
+/// Returns the verdict on a file that was not read to its end, because a limit was reached.
+fn unread(path: &Path, options: &CheckOptions, halt: Halt) -> Option<CheckOutput> {
+    let (reason, hint) = match halt {
+        Halt::Bytes => (
+            format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
+            "allow more memory: `harness check … --memory 8GiB`",
+        ),
+        _ => (stop_reason(options), "allow more time: `harness check … --budget 10m`"),
+    };
+    let message = format!("{reason} before the whole file was read");
+    let mut check = Check::new("isolation", Ruling::Unknown, message);
+    check.hints.push(hint.to_owned());
+    let name = input::name(path);
+    let document = VerdictDocument {
+        provisional: false,
+        verdict: Ruling::Unknown,
+        checks: vec![check],
+        ..VerdictDocument::provisional(&name)
+    };
+    let history =
+        History::from_events(Header::new("transactions"), Vec::new(), Order::Time).ok()?;
+    Some(CheckOutput {
+        recorded: CheckInput::of_history(name, history),
+        document,
+        orders: Vec::new(),
     })
 }
