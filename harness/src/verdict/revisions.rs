@@ -64,7 +64,8 @@ pub fn name_known_bug(
         return;
     }
     let explained = |check: &&mut Check| {
-        check.verdict == Ruling::Invalid && ["linearizable", "revisions"].contains(&&*check.name)
+        check.verdict == Ruling::Invalid
+            && ["linearizable", "isolation", "revisions"].contains(&&*check.name)
     };
     for check in checks.iter_mut().filter(explained) {
         check.message.push_str(&format!("; probably a known bug: {bug}"));

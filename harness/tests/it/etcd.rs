@@ -73,6 +73,23 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
     assert!(again.stdout.contains("found revision 2; "), "{}", again.stdout);
 }
 
+#[test]
+fn etcd_serves_transactions_ranges_locks_and_watches() {
+    if !there_is_etcd() {
+        return;
+    }
+    for workload in ["append", "set", "lock", "watch"] {
+        let place = Place::new();
+        let left = place.harness(&format!(
+            "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
+             --faults none --time 1s --clients 4 --keys 2 --attempt 20s --seed 1"
+        ));
+        // On a busy machine, no lock may change hands in so short a run.
+        assert!(left.code == 0 || (workload, left.code) == ("lock", 2), "{left:?}");
+        assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
+    }
+}
+
 /// Without network namespaces the members share a network, and the proxies have to find out who is calling.
 #[test]
 fn etcd_survives_where_namespaces_are_forbidden() {

@@ -5,7 +5,7 @@
 //! and 3.6. The status code is ignored, because transports produce the same codes.
 //!
 //! An error is *definite* only if every place in etcd's code that returns it does so before
-//! anything is proposed. This was checked in `v3rpc` (checks before a call is accepted), in
+//! anything is changed. This was checked in `v3rpc` (checks before a call is accepted), in
 //! `processInternalRaftRequestOnce` (checks before a proposal) and in the `Step` function of etcd's
 //! Raft. Every other error is indefinite, and so is every transport error. etcd has no sessions
 //! that would let it recognise a second attempt, so a write is never retried after an indefinite
@@ -68,6 +68,12 @@ table! {
     MALFORMED = "malformed", ["etcdserver: key is not provided",
         "etcdserver: too many operations in txn request", "etcdserver: duplicate key given in txn request"], Definite, Stop,
         "the member could not make sense of the call and never took it";
+    LEASE_NOT_FOUND = "lease-not-found", ["etcdserver: requested lease not found"], Definite, Stop,
+        "the request went through the log, and was rejected as a whole because its lease had ended";
+    COMPACTED = "compacted", [], Definite, Stop,
+        "the member no longer has the changes that a watch asked for";
+    UNCONFIRMED = "unconfirmed", [], Indefinite, Retry,
+        "a renewal was answered, but perhaps by a deposed leader";
     NO_SPACE = "no-space", ["etcdserver: mvcc: database space exceeded"], Indefinite, Retry,
         "the store has its size; the write that brings it there is applied and answered so, those after it are not";
     NODE_TIMEOUT = "node-timeout", ["etcdserver: request timed out",
@@ -112,6 +118,12 @@ impl AttemptError {
     #[must_use]
     pub fn new(row: Row, message: impl Into<String>) -> Self {
         Self { row, message: message.into() }
+    }
+}
+
+impl From<tonic::Status> for AttemptError {
+    fn from(status: tonic::Status) -> Self {
+        of_status(&status)
     }
 }
 
@@ -177,8 +189,12 @@ pub fn of_txn(response: &TxnResponse) -> Answer {
 }
 
 fn answered(answer: KvAnswer, header: Option<&Header>, wrote: bool) -> Answer {
-    let revision = header.and_then(|header| u64::try_from(header.revision).ok());
-    Answer { answer, revision: revision.filter(|revision| *revision > 0), wrote }
+    Answer { answer, revision: revision(header), wrote }
+}
+
+/// Returns the revision in a header, if it has one.
+pub(super) fn revision(header: Option<&Header>) -> Option<u64> {
+    u64::try_from(header?.revision).ok().filter(|revision| *revision > 0)
 }
 
 /// Parses a value. Values are stored as decimal text, so that a dump of a member's store is
@@ -205,7 +221,7 @@ mod tests {
     /// The list of definite errors is repeated here on purpose, so that no error becomes definite
     /// by accident.
     #[test]
-    fn only_what_is_said_before_a_proposal_is_definite() {
+    fn only_errors_before_any_change_are_definite() {
         let definite: Vec<_> =
             TABLE.iter().filter(|row| row.class == Definite).flat_map(|row| row.messages).collect();
         assert_eq!(
@@ -219,6 +235,7 @@ mod tests {
                 &"etcdserver: key is not provided",
                 &"etcdserver: too many operations in txn request",
                 &"etcdserver: duplicate key given in txn request",
+                &"etcdserver: requested lease not found",
             ]
         );
     }
@@ -251,12 +268,16 @@ mod tests {
     }
 
     fn head(revision: i64) -> Option<Header> {
-        Some(Header { member_id: 7, revision })
+        Some(Header { member_id: 7, revision, raft_term: 1 })
     }
 
     #[test]
     fn only_an_answer_to_the_question_is_one() {
-        let pair = |key: &str, value: &str| Pair { key: key.into(), value: value.into() };
+        let pair = |key: &str, value: &str| Pair {
+            key: key.into(),
+            value: value.into(),
+            ..Pair::default()
+        };
         let read = |pairs: Vec<Pair>| of_range("k", &RangeResponse { header: head(9), pairs });
         let value =
             |value| Answer { answer: KvAnswer::Value(value), revision: Some(9), wrote: false };
@@ -273,7 +294,8 @@ mod tests {
     fn what_makes_no_revision_says_so() {
         let deleted = |deleted| of_delete(&DeleteRangeResponse { header: head(3), deleted }).wrote;
         assert!(deleted(1) && !deleted(0));
-        let txn = |succeeded| of_txn(&TxnResponse { header: head(3), succeeded });
+        let txn =
+            |succeeded| of_txn(&TxnResponse { header: head(3), succeeded, responses: Vec::new() });
         assert_eq!((txn(true).answer, txn(true).wrote), (KvAnswer::Swapped, true));
         assert_eq!((txn(false).answer, txn(false).wrote), (KvAnswer::Mismatch, false));
         assert!(of_put(&PutResponse { header: head(3) }).wrote);

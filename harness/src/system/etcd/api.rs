@@ -7,6 +7,14 @@
 //! five seconds. Each attempt has its own timeout instead, and a connection is not used again after
 //! a timeout.
 
+mod kv;
+mod lease;
+mod watch;
+
+pub use kv::*;
+pub use lease::*;
+pub use watch::*;
+
 use prost::Message;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
@@ -15,167 +23,7 @@ use tonic::client::Grpc;
 use tonic::codec::{DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Status};
-
-/// The header of every response.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Header {
-    /// The ID of the member that answers.
-    #[prost(uint64, tag = "2")]
-    pub member_id: u64,
-    /// The revision of the whole store when the member answered.
-    #[prost(int64, tag = "3")]
-    pub revision: i64,
-}
-
-/// Reads one key. The read is linearizable, which is etcd's default.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct RangeRequest {
-    /// The key.
-    #[prost(bytes = "vec", tag = "1")]
-    pub key: Vec<u8>,
-}
-
-/// The answer to a read.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct RangeResponse {
-    /// The response header.
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<Header>,
-    /// The key with its value; empty if the key does not exist.
-    #[prost(message, repeated, tag = "2")]
-    pub pairs: Vec<Pair>,
-}
-
-/// A key and its value.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Pair {
-    /// The key.
-    #[prost(bytes = "vec", tag = "1")]
-    pub key: Vec<u8>,
-    /// The value of the key.
-    #[prost(bytes = "vec", tag = "5")]
-    pub value: Vec<u8>,
-}
-
-/// Reads a range of keys from the member's own store, without asking the other members.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct LocalRangeRequest {
-    /// The first key of the range. If this and `range_end` are both a single zero byte, the range
-    /// is all keys.
-    #[prost(bytes = "vec", tag = "1")]
-    pub key: Vec<u8>,
-    /// The end of the range, which is not part of it.
-    #[prost(bytes = "vec", tag = "2")]
-    pub range_end: Vec<u8>,
-    /// The maximum number of keys in the answer.
-    #[prost(int64, tag = "3")]
-    pub limit: i64,
-    /// The revision to read.
-    #[prost(int64, tag = "4")]
-    pub revision: i64,
-    /// Whether the member answers from its own store. Must be true.
-    #[prost(bool, tag = "7")]
-    pub serializable: bool,
-}
-
-/// The answer to a [`LocalRangeRequest`].
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct LocalRangeResponse {
-    /// The keys with their values.
-    #[prost(message, repeated, tag = "2")]
-    pub pairs: Vec<Pair>,
-    /// Whether the range has more keys than the limit.
-    #[prost(bool, tag = "3")]
-    pub more: bool,
-}
-
-/// Sets one key.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct PutRequest {
-    /// The key.
-    #[prost(bytes = "vec", tag = "1")]
-    pub key: Vec<u8>,
-    /// The new value of the key.
-    #[prost(bytes = "vec", tag = "2")]
-    pub value: Vec<u8>,
-}
-
-/// The answer to a write.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct PutResponse {
-    /// The response header.
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<Header>,
-}
-
-/// Removes one key.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct DeleteRangeRequest {
-    /// The key.
-    #[prost(bytes = "vec", tag = "1")]
-    pub key: Vec<u8>,
-}
-
-/// The answer to a delete.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct DeleteRangeResponse {
-    /// The response header.
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<Header>,
-    /// How many keys were deleted.
-    #[prost(int64, tag = "2")]
-    pub deleted: i64,
-}
-
-/// A condition of a transaction: the key has this value. The condition is false if the key does not
-/// exist.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Compare {
-    /// The comparison operator; 0 means equal.
-    #[prost(int32, tag = "1")]
-    pub result: i32,
-    /// What is compared; 3 means the value.
-    #[prost(int32, tag = "2")]
-    pub target: i32,
-    /// The key.
-    #[prost(bytes = "vec", tag = "3")]
-    pub key: Vec<u8>,
-    /// The expected value. It is a `oneof` field, so it must be sent even if it is empty.
-    #[prost(bytes = "vec", optional, tag = "7")]
-    pub value: Option<Vec<u8>>,
-}
-
-/// One operation of a transaction.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct RequestOp {
-    /// A write.
-    #[prost(message, optional, tag = "2")]
-    pub put: Option<PutRequest>,
-}
-
-/// Writes if all comparisons hold. A transaction that contains a write goes through etcd's log even
-/// if the comparisons fail, so its answer is as linearizable as that of a write.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct TxnRequest {
-    /// The comparisons that must hold.
-    #[prost(message, repeated, tag = "1")]
-    pub compare: Vec<Compare>,
-    /// The operations to execute if all comparisons hold.
-    #[prost(message, repeated, tag = "2")]
-    pub success: Vec<RequestOp>,
-}
-
-/// The answer to a transaction.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct TxnResponse {
-    /// The response header.
-    #[prost(message, optional, tag = "1")]
-    pub header: Option<Header>,
-    /// Whether all comparisons held.
-    #[prost(bool, tag = "2")]
-    pub succeeded: bool,
-}
+use tonic::{Request, Status, Streaming};
 
 /// Asks a member for its status.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -290,6 +138,12 @@ calls! {
     delete_range(DeleteRangeRequest) -> DeleteRangeResponse = "/etcdserverpb.KV/DeleteRange";
     /// Writes if the comparisons hold.
     txn(TxnRequest) -> TxnResponse = "/etcdserverpb.KV/Txn";
+    /// Creates a lease.
+    lease_grant(LeaseGrantRequest) -> LeaseResponse = "/etcdserverpb.Lease/LeaseGrant";
+    /// Renews a lease, over a stream with one request.
+    lease_keep_alive(LeaseRequest) -> LeaseResponse = "/etcdserverpb.Lease/LeaseKeepAlive";
+    /// Ends a lease and deletes its keys.
+    lease_revoke(LeaseRequest) -> LeaseResponse = "/etcdserverpb.Lease/LeaseRevoke";
     /// Reads the member's status.
     status(StatusRequest) -> StatusResponse = "/etcdserverpb.Maintenance/Status";
     /// Reads the hash of the member's own store.
@@ -303,6 +157,23 @@ impl Stub {
     #[must_use]
     pub fn new(channel: Channel) -> Self {
         Self { grpc: Grpc::new(channel) }
+    }
+
+    /// Opens a watch. etcd keeps sending after the stream of requests has ended.
+    ///
+    /// # Errors
+    /// An error of the member or of the transport.
+    pub async fn watch(
+        &mut self,
+        request: WatchRequest,
+    ) -> Result<Streaming<WatchResponse>, Status> {
+        self.grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
+        Ok(self
+            .grpc
+            .server_streaming(Request::new(request), path, Codec::default())
+            .await?
+            .into_inner())
     }
 
     async fn call<A, B>(&mut self, path: PathAndQuery, request: A) -> Result<B, Status>

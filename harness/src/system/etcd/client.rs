@@ -13,8 +13,11 @@
 //! after each failed attempt. While no leader is known, and after a member has failed to answer,
 //! the client tries one member after the other.
 //!
-//! Every answer carries the revision of the whole store. The client records it in [`RevisionLog`],
+//! Every answer about keys carries the revision of the whole store. The client records it in [`RevisionLog`],
 //! with the time just before the successful attempt was sent and just after its answer was read.
+
+mod store;
+mod watch;
 
 use super::answer::{self, Answer, AttemptError, MALFORMED, Next, PROTOCOL, TIMEOUT};
 use super::api::{self, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, Stub};
@@ -28,9 +31,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::Status;
 use tonic::transport::Channel;
-use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
+use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store};
 
 /// The first pause between two attempts. Each further pause is twice as long.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
@@ -42,6 +44,32 @@ const LOCATE_LIMIT: Duration = Duration::from_millis(100);
 const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
 /// The minimum timeout of an attempt. If less time is left, the operation ends.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+
+/// When a failed attempt may be repeated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Repeat {
+    /// The request does no harm if it happens twice.
+    Always,
+    /// Only if the attempt certainly had no effect.
+    IfRefused,
+}
+
+/// The answer of an attempt, with its revision if that is linearizable.
+type AttemptResult<T> = Result<(T, Option<SeenRevision>), AttemptError>;
+
+/// The fields of a [`Revision`] that come from the request and its answer.
+struct SeenRevision {
+    f: String,
+    key: String,
+    revision: u64,
+    wrote: bool,
+}
+
+impl SeenRevision {
+    fn new(f: &str, key: &str, revision: Option<u64>, wrote: bool) -> Option<Self> {
+        Some(Self { f: f.to_owned(), key: key.to_owned(), revision: revision?, wrote })
+    }
+}
 
 /// A client of etcd; see the [module](self).
 pub struct EtcdClient {
@@ -61,6 +89,9 @@ pub struct EtcdClient {
     channels: BTreeMap<NodeId, Channel>,
     asked: Option<NodeId>,
     revisions: Option<Arc<RevisionLog>>,
+    /// When the current operation must end.
+    deadline: Instant,
+    watch: Option<watch::OpenWatch>,
 }
 
 impl EtcdClient {
@@ -87,15 +118,18 @@ impl EtcdClient {
             channels: BTreeMap::new(),
             asked: None,
             revisions,
+            deadline: Instant::now(),
+            watch: None,
         }
     }
 
-    async fn perform(
+    /// Makes attempts until one succeeds or the operation must end. `send` makes an attempt on a member.
+    async fn perform<T, F: Future<Output = AttemptResult<T>>>(
         &mut self,
-        operation: &KvOperation,
-        deadline: Instant,
-    ) -> Result<KvAnswer, ClientError> {
-        let reads = matches!(operation, KvOperation::Read { .. });
+        repeat: Repeat,
+        mut send: impl FnMut(NodeId, Stub) -> F,
+    ) -> Result<T, ClientError> {
+        let deadline = self.deadline;
         let (mut worst, mut pause) = (None::<AttemptError>, FIRST_PAUSE);
         let left = || {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -104,12 +138,12 @@ impl EtcdClient {
         while let Some(before) = left() {
             self.locate(before.min(LOCATE_LIMIT)).await;
             let Some(now) = left() else { break };
-            let error = match self.attempt(operation, now.min(self.attempt)).await {
+            let error = match self.attempt(&mut send, now.min(self.attempt)).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
             let indefinite = error.row.class == ErrorClass::Indefinite;
-            let retries = reads || (self.retries_writes && !indefinite);
+            let retries = repeat == Repeat::Always || (self.retries_writes && !indefinite);
             let over = error.row.next == Next::Stop || !retries;
             let is_timeout = error.row == TIMEOUT;
             self.select_next(is_timeout);
@@ -130,28 +164,24 @@ impl EtcdClient {
     }
 
     /// Makes one attempt, and records the revision of the answer.
-    async fn attempt(
+    async fn attempt<T, F: Future<Output = AttemptResult<T>>>(
         &mut self,
-        operation: &KvOperation,
+        send: &mut impl FnMut(NodeId, Stub) -> F,
         limit: Duration,
-    ) -> Result<KvAnswer, AttemptError> {
-        let Some((node, mut stub)) = self.stub(limit) else {
+    ) -> Result<T, AttemptError> {
+        let Some((node, stub)) = self.stub(limit) else {
             return Err(AttemptError::new(MALFORMED, "there is no such member"));
         };
         self.asked = Some(node);
         let begin = self.revisions.as_ref().map(|revisions| revisions.now());
-        let answer = match timeout(limit, send(&mut stub, operation)).await {
-            Ok(Ok(answer)) => answer?,
-            Ok(Err(status)) => return Err(answer::of_status(&status)),
-            Err(_) => return Err(AttemptError::new(TIMEOUT, "no answer in time")),
-        };
-        if let (Some(log), Some(begin), Some(revision)) = (&self.revisions, begin, answer.revision)
-        {
-            let f = function(operation).to_owned();
-            let (key, end) = (operation.key().to_owned(), log.now());
-            log.append(&Revision { begin, end, node, f, key, revision, wrote: answer.wrote });
+        let answered = timeout(limit, send(node, stub)).await;
+        let (answer, seen) =
+            answered.map_err(|_| AttemptError::new(TIMEOUT, "no answer in time"))??;
+        if let (Some(log), Some(begin), Some(seen)) = (&self.revisions, begin, seen) {
+            let SeenRevision { f, key, revision, wrote } = seen;
+            log.append(&Revision { begin, end: log.now(), node, f, key, revision, wrote });
         }
-        Ok(answer.answer)
+        Ok(answer)
     }
 
     /// Asks a member for the leader, and makes the leader the next target unless it has just timed
@@ -206,7 +236,15 @@ impl KvClient for EtcdClient {
         operation: &'a KvOperation,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
-        Box::pin(self.perform(operation, Instant::now() + deadline))
+        self.deadline = Instant::now() + deadline;
+        let reads = matches!(operation, KvOperation::Read { .. });
+        let repeat = if reads { Repeat::Always } else { Repeat::IfRefused };
+        Box::pin(self.perform(repeat, |_, stub| send(stub, operation)))
+    }
+
+    fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
+        self.deadline = Instant::now() + deadline;
+        Some(self)
     }
 
     fn stop_retrying(&mut self) {
@@ -239,32 +277,31 @@ fn final_error(worst: Option<AttemptError>) -> ClientError {
     }
 }
 
-async fn send(
-    stub: &mut Stub,
-    operation: &KvOperation,
-) -> Result<Result<Answer, AttemptError>, Status> {
+async fn send(mut stub: Stub, operation: &KvOperation) -> AttemptResult<KvAnswer> {
     let key = operation.key().as_bytes().to_vec();
-    Ok(match operation {
+    let Answer { answer, revision, wrote } = match operation {
         KvOperation::Read { key: name } => {
-            answer::of_range(name, &stub.range(RangeRequest { key }).await?)
+            answer::of_range(name, &stub.range(RangeRequest { key, range_end: Vec::new() }).await?)?
         }
         KvOperation::Write { value, .. } => {
-            Ok(answer::of_put(&stub.put(PutRequest { key, value: text(*value) }).await?))
+            answer::of_put(&stub.put(PutRequest { key, value: text(*value), lease: 0 }).await?)
         }
         KvOperation::Delete { .. } => {
-            Ok(answer::of_delete(&stub.delete_range(DeleteRangeRequest { key }).await?))
+            answer::of_delete(&stub.delete_range(DeleteRangeRequest { key }).await?)
         }
         KvOperation::Cas { from, to, .. } => {
-            Ok(answer::of_txn(&stub.txn(swap(key, *from, *to)).await?))
+            answer::of_txn(&stub.txn(swap(key, *from, *to)).await?)
         }
-    })
+    };
+    Ok((answer, SeenRevision::new(function(operation), operation.key(), revision, wrote)))
 }
 
 /// Returns a transaction that writes `to` if the value of the key is `from`.
 fn swap(key: Vec<u8>, from: i64, to: i64) -> api::TxnRequest {
-    let compare = Compare { result: 0, target: 3, key: key.clone(), value: Some(text(from)) };
-    let put = Some(PutRequest { key, value: text(to) });
-    api::TxnRequest { compare: vec![compare], success: vec![RequestOp { put }] }
+    let (target, value) = (Compare::VALUE, Some(text(from)));
+    let compare = vec![Compare { target, key: key.clone(), value, ..Compare::default() }];
+    let put = Some(PutRequest { key, value: text(to), lease: 0 });
+    api::TxnRequest { compare, success: vec![RequestOp { put, ..RequestOp::default() }] }
 }
 
 /// Encodes a value as decimal text, so that a dump of a member's store is readable.

@@ -19,7 +19,7 @@
 //!
 //! `docs/systems.md` describes etcd for users: flags, errors, and what it is assumed to survive.
 //!
-//! Not supported: authentication, TLS, leases, watches and membership changes. etcd's own settings
+//! Not supported: authentication, TLS and membership changes. etcd's own settings
 //! can be given after `--`; they are recorded in the plan.
 
 pub mod answer;
@@ -239,6 +239,10 @@ impl NodeProgram for Etcd {
 }
 
 impl ClientFactory for Etcd {
+    fn is_store(&self) -> bool {
+        true
+    }
+
     fn has_revisions(&self) -> bool {
         true
     }

@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     fn only_a_store_that_was_never_compacted_is_compared() {
-        let header = Some(Header { member_id: 5, revision: 9 });
+        let header = Some(Header { member_id: 5, revision: 9, raft_term: 1 });
         let mut response = HashKvResponse { header, hash: 10, compact_revision: -1 };
         let state = replica_state(&response).unwrap();
         assert_eq!((state.index, state.digests["data"].as_str()), (9, "0000000a"));
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn who_takes_itself_for_the_leader_leads() {
         let mut status = StatusResponse {
-            header: Some(Header { member_id: 5, revision: 0 }),
+            header: Some(Header { member_id: 5, revision: 0, raft_term: 1 }),
             leader: 5,
             raft_index: 9,
             raft_term: 3,

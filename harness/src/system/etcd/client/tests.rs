@@ -13,6 +13,7 @@ use std::convert::Infallible;
 use std::io::{BufReader, Seek};
 use std::sync::Mutex;
 use std::task::{Context, Poll};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture as Answering, Service};
@@ -35,6 +36,8 @@ enum Line {
     Done(i64),
     /// Answers a transaction: whether the comparison held, and the revision.
     Compared(bool, i64),
+    /// Answers a renewal with this time to live and this term. All other answers have term 2.
+    Renewed(i64, u64),
 }
 
 #[derive(Default)]
@@ -56,11 +59,11 @@ struct Fake {
 /// Answers one call, whatever the request is. `None` never answers.
 struct Answers<B>(Option<Result<B, Status>>);
 
-impl<B: Send + 'static> UnaryService<Vec<u8>> for Answers<B> {
+impl<B: Send + 'static> UnaryService<()> for Answers<B> {
     type Response = B;
     type Future = Answering<tonic::Response<B>, Status>;
 
-    fn call(&mut self, _: tonic::Request<Vec<u8>>) -> Self::Future {
+    fn call(&mut self, _: tonic::Request<()>) -> Self::Future {
         let answer = self.0.take();
         Box::pin(async move {
             match answer {
@@ -75,14 +78,14 @@ async fn reply<B: prost::Message + Default + 'static>(
     request: Request<Body>,
     answer: Option<Result<B, Status>>,
 ) -> Result<Response<Body>, Infallible> {
-    // Decoding the request as bytes accepts every message type. Only the path is checked.
-    let mut grpc = Grpc::new(Codec::<B, Vec<u8>>::default());
+    // Decoding the request as an empty message accepts every message type. Only the path is checked.
+    let mut grpc = Grpc::new(Codec::<B, ()>::default());
     Ok(grpc.unary(Answers(answer), request).await)
 }
 
 impl Fake {
     fn header(&self, revision: i64) -> Option<Header> {
-        Some(Header { member_id: self.member, revision })
+        Some(Header { member_id: self.member, revision, raft_term: 2 })
     }
 
     async fn answer(self, request: Request<Body>) -> Result<Response<Body>, Infallible> {
@@ -120,7 +123,11 @@ impl Fake {
                 reply::<PutResponse>(request, Some(Err(Status::unavailable(word)))).await
             }
             ("Range", Some(Line::Value(value, revision))) => {
-                let pair = |value: &str| Pair { key: b"k".to_vec(), value: value.into() };
+                let pair = |value: &str| Pair {
+                    key: b"k".to_vec(),
+                    value: value.into(),
+                    ..Pair::default()
+                };
                 let pairs = value.into_iter().map(pair).collect();
                 reply(request, Some(Ok(RangeResponse { header: head(revision), pairs }))).await
             }
@@ -128,15 +135,20 @@ impl Fake {
                 reply(request, Some(Ok(PutResponse { header: head(revision) }))).await
             }
             ("Txn", Some(Line::Compared(succeeded, revision))) => {
-                let answer = TxnResponse { header: head(revision), succeeded };
+                let answer =
+                    TxnResponse { header: head(revision), succeeded, responses: Vec::new() };
                 reply(request, Some(Ok(answer))).await
+            }
+            ("LeaseKeepAlive", Some(Line::Renewed(ttl_seconds, raft_term))) => {
+                let header = Some(api::LeaseHeader { raft_term });
+                reply(request, Some(Ok(api::LeaseResponse { header, id: 7, ttl_seconds }))).await
             }
             (_, Some(line)) => panic!("{line:?} for {method}"),
         }
     }
 }
 
-/// One of the three services of a fake member, which share a port. tonic's router selects a service
+/// One of the services of a fake member, which share a port. tonic's router selects a service
 /// by the name of its type, so each service needs a type of its own.
 #[derive(Clone)]
 struct Named<const N: usize>(Fake);
@@ -149,6 +161,9 @@ impl NamedService for Named<1> {
 }
 impl NamedService for Named<2> {
     const NAME: &'static str = "etcdserverpb.Cluster";
+}
+impl NamedService for Named<3> {
+    const NAME: &'static str = "etcdserverpb.Lease";
 }
 
 impl<const N: usize> Service<Request<Body>> for Named<N> {
@@ -185,11 +200,12 @@ fn members(route: Route, leader: u64, lines: &[Line]) -> Members3 {
         let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener).unwrap());
         let fake = Fake { member, script: Arc::clone(&script) };
         let (kv, maintenance, cluster) =
-            (Named::<0>(fake.clone()), Named::<1>(fake.clone()), Named::<2>(fake));
+            (Named::<0>(fake.clone()), Named::<1>(fake.clone()), Named::<2>(fake.clone()));
         let server = Server::builder()
             .add_service(kv)
             .add_service(maintenance)
             .add_service(cluster)
+            .add_service(Named::<3>(fake))
             .serve_with_incoming(incoming);
         tokio::spawn(server);
     }
@@ -345,4 +361,20 @@ async fn a_client_that_follows_goes_to_the_leader_and_away_from_one_that_is_sile
     assert_eq!(members.calls(), ["n3 Put", "n3 Range", "n1 Range"]);
     let nobody = self::members(Route::Leader, 0, &[Line::Done(2)]);
     assert_eq!(nobody.ends(&write()).await, "Done", "any member passes it on");
+}
+
+#[tokio::test]
+async fn a_renewal_counts_only_if_the_log_confirms_it() {
+    let ended = Line::Word("etcdserver: requested lease not found");
+    for (lines, expected) in [
+        ([Line::Renewed(2, 2), Line::Done(5)], Ok(true)),
+        ([Line::Renewed(2, 2), ended], Ok(false)),
+        ([Line::Renewed(2, 1), Line::Done(5)], Err(ErrorClass::Indefinite)),
+        ([Line::Renewed(0, 2), Line::Done(5)], Err(ErrorClass::Indefinite)),
+    ] {
+        let members = members(Route::Node(NodeId(1)), 1, &lines);
+        let renewed = members.client().store(DEADLINE).unwrap().renew(7).await;
+        assert_eq!(renewed.map_err(|error| error.class), expected, "{lines:?}");
+        assert_eq!(members.told(), [], "the revision of a renewal may be stale");
+    }
 }

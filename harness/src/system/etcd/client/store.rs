@@ -1,0 +1,179 @@
+//! Transactions, ranges, leases and locks: the calls of a [`Store`] as requests of etcd.
+//!
+//! A lock is a key with a lease. Its fencing token is the revision that created the key.
+
+use super::super::answer::{self, AttemptError, LEASE_NOT_FOUND, UNCONFIRMED};
+use super::super::api::{
+    Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRequest, PutRequest, RangeRequest,
+    RequestOp, Stub, TxnRequest, prefix_end,
+};
+use super::watch::OpenWatch;
+use super::{EtcdClient, Repeat, SeenRevision};
+use workloads::{
+    ClientError, Committed, Guard, Store, StoreEntry, StoreFuture, StoreStep, WatchBatch,
+};
+
+/// The key that is written to confirm a renewal.
+const RENEWAL_KEY: &str = "renewal";
+
+impl EtcdClient {
+    /// Executes a transaction. The keys that it writes belong to `lease`, unless that is 0.
+    async fn txn(
+        &mut self,
+        guards: Vec<Guard>,
+        steps: Vec<StoreStep>,
+        lease: u64,
+    ) -> Result<Option<Committed>, ClientError> {
+        let success = steps.iter().map(|step| request_op(step, lease)).collect::<Result<_, _>>()?;
+        let request = &TxnRequest { compare: guards.into_iter().map(compare).collect(), success };
+        let (f, repeat) = match steps.iter().all(|step| matches!(step, StoreStep::Read(_))) {
+            true => ("read", Repeat::Always),
+            false => ("txn", Repeat::IfRefused),
+        };
+        let key = steps.first().map_or("", key_of);
+        let send = |_, mut stub: Stub| async move {
+            let response = stub.txn(request.clone()).await?;
+            let revision = answer::revision(response.header.as_ref());
+            let wrote = response.responses.iter().any(|one| {
+                one.put.is_some() || one.delete.as_ref().is_some_and(|delete| delete.deleted > 0)
+            });
+            let ranges = response.responses.iter().filter_map(|one| one.range.as_ref());
+            let reads = ranges.map(|range| range.pairs.first().map(StoreEntry::from)).collect();
+            let committed = Committed { revision: revision.unwrap_or(0), reads };
+            Ok((
+                response.succeeded.then_some(committed),
+                SeenRevision::new(f, key, revision, wrote),
+            ))
+        };
+        self.perform(repeat, send).await
+    }
+}
+
+impl Store for EtcdClient {
+    fn has_append(&self) -> bool {
+        false
+    }
+
+    fn transact(
+        &mut self,
+        guards: Vec<Guard>,
+        steps: Vec<StoreStep>,
+    ) -> StoreFuture<'_, Option<Committed>> {
+        Box::pin(self.txn(guards, steps, 0))
+    }
+
+    fn range(&mut self, prefix: String) -> StoreFuture<'_, Vec<StoreEntry>> {
+        Box::pin(self.perform(Repeat::Always, move |_, mut stub| {
+            let prefix = prefix.clone();
+            async move {
+                let request =
+                    RangeRequest { key: prefix.clone().into(), range_end: prefix_end(&prefix) };
+                let response = stub.range(request).await?;
+                let revision = answer::revision(response.header.as_ref());
+                let entries = response.pairs.iter().map(StoreEntry::from).collect();
+                Ok((entries, SeenRevision::new("read", &prefix, revision, false)))
+            }
+        }))
+    }
+
+    fn grant(&mut self, ttl_ms: u32) -> StoreFuture<'_, u64> {
+        let ttl_seconds = ttl_ms.div_ceil(1000).into();
+        Box::pin(self.perform(Repeat::IfRefused, move |_, mut stub| async move {
+            Ok((stub.lease_grant(LeaseGrantRequest { ttl_seconds }).await?.id, None))
+        }))
+    }
+
+    fn renew(&mut self, lease: u64) -> StoreFuture<'_, bool> {
+        Box::pin(self.perform(Repeat::Always, move |_, stub| async move {
+            Ok((renew_and_confirm(stub, lease).await?, None))
+        }))
+    }
+
+    fn revoke(&mut self, lease: u64) -> StoreFuture<'_, ()> {
+        Box::pin(self.perform(Repeat::IfRefused, move |_, mut stub| async move {
+            match stub.lease_revoke(LeaseRequest { id: lease }).await.map_err(AttemptError::from) {
+                Err(error) if error.row != LEASE_NOT_FOUND => Err(error),
+                _ => Ok(((), None)),
+            }
+        }))
+    }
+
+    fn acquire(&mut self, lock: String, lease: u64) -> StoreFuture<'_, Option<u64>> {
+        let guards = vec![Guard::Absent(lock.clone())];
+        let acquired = self.txn(guards, vec![StoreStep::Write(lock, lease.to_string())], lease);
+        Box::pin(async { Ok(acquired.await?.map(|committed| committed.revision)) })
+    }
+
+    fn release(&mut self, lock: String, token: u64) -> StoreFuture<'_, bool> {
+        let guards = vec![Guard::CreatedAt(lock.clone(), token)];
+        let released = self.txn(guards, vec![StoreStep::Delete(lock)], 0);
+        Box::pin(async { Ok(released.await?.is_some()) })
+    }
+
+    fn watch(&mut self, prefix: String, from: u64) -> StoreFuture<'_, WatchBatch> {
+        Box::pin(async move {
+            let (mut open, prefix, wait) = (self.watch.take(), prefix.as_str(), self.attempt / 3);
+            let send = |node, mut stub| {
+                let open = open.take().filter(|open| open.is_at(node, prefix, from));
+                async move {
+                    let mut open = match open {
+                        Some(open) => open,
+                        None => OpenWatch::open(&mut stub, node, prefix, from).await?,
+                    };
+                    Ok(((open.next(&mut stub, wait).await?, open), None))
+                }
+            };
+            let (batch, open) = self.perform(Repeat::Always, send).await?;
+            self.watch = Some(open);
+            Ok(batch)
+        })
+    }
+}
+
+/// Renews a lease, and returns whether it existed.
+///
+/// A renewal does not go through Raft, so a deposed leader may answer it, and neither answer proves anything. A write
+/// with the lease follows. It shows whether the lease exists. If the term is still the same, it also shows that the
+/// real leader made the renewal.
+async fn renew_and_confirm(mut stub: Stub, lease: u64) -> Result<bool, AttemptError> {
+    let renewal = stub.lease_keep_alive(LeaseRequest { id: lease }).await?;
+    let term = renewal.header.map(|header| header.raft_term);
+    let write = PutRequest { key: RENEWAL_KEY.into(), value: Vec::new(), lease };
+    let written = stub.put(write).await.map(|put| put.header.map(|header| header.raft_term));
+    match written.map_err(AttemptError::from) {
+        Ok(later_term) if renewal.ttl_seconds > 0 && later_term == term => Ok(true),
+        Ok(_) => Err(AttemptError::new(UNCONFIRMED, "the leader has changed")),
+        Err(error) if error.row == LEASE_NOT_FOUND => Ok(false),
+        Err(error) => Err(AttemptError::new(UNCONFIRMED, error.message)),
+    }
+}
+
+fn compare(guard: Guard) -> Compare {
+    let (key, target, created, changed) = match guard {
+        Guard::Absent(key) => (key, Compare::CREATED, Some(0), None),
+        Guard::CreatedAt(key, revision) => (key, Compare::CREATED, Some(revision), None),
+        Guard::ChangedAt(key, revision) => (key, Compare::CHANGED, None, Some(revision)),
+    };
+    Compare { key: key.into(), target, created, changed, ..Compare::default() }
+}
+
+fn key_of(step: &StoreStep) -> &str {
+    use StoreStep::{Append, Delete, Read, Write};
+    let (Read(key) | Write(key, _) | Append(key, _) | Delete(key)) = step;
+    key
+}
+
+fn request_op(step: &StoreStep, lease: u64) -> Result<RequestOp, ClientError> {
+    let (mut op, key) = (RequestOp::default(), key_of(step).into());
+    match step {
+        StoreStep::Read(_) => op.range = Some(RangeRequest { key, range_end: Vec::new() }),
+        StoreStep::Write(_, value) => {
+            op.put = Some(PutRequest { key, value: value.clone().into(), lease })
+        }
+        StoreStep::Delete(_) => op.delete = Some(DeleteRangeRequest { key }),
+        StoreStep::Append(..) => {
+            return Err(ClientError::definite("unsupported", "etcd cannot append"));
+        }
+    }
+    Ok(op)
+}

@@ -1,0 +1,77 @@
+//! A watch that stays open between operations.
+//!
+//! A batch claims to be complete only up to its last event. Progress notifications are not requested, because older
+//! releases send them ahead of the events.
+
+use super::super::answer::{AttemptError, COMPACTED, STATUS};
+use super::super::api::{
+    StatusRequest, Stub, WatchCreateRequest, WatchRequest, WatchResponse, prefix_end,
+};
+use history::NodeId;
+use std::time::Duration;
+use tokio::time::timeout;
+use tonic::Streaming;
+use workloads::{StoreEntry, WatchBatch};
+
+/// The maximum number of responses in one batch.
+const RESPONSES_MAX: usize = 1024;
+
+/// The stream of a watch, and its position.
+pub(super) struct OpenWatch {
+    node: NodeId,
+    prefix: String,
+    /// The first revision that was not reported yet.
+    from: u64,
+    stream: Streaming<WatchResponse>,
+}
+
+impl OpenWatch {
+    pub(super) async fn open(
+        stub: &mut Stub,
+        node: NodeId,
+        prefix: &str,
+        from: u64,
+    ) -> Result<Self, AttemptError> {
+        let (key, range_end) = (prefix.into(), prefix_end(prefix));
+        let create = Some(WatchCreateRequest { key, range_end, start_revision: from });
+        let stream = stub.watch(WatchRequest { create }).await?;
+        Ok(Self { node, prefix: prefix.to_owned(), from, stream })
+    }
+
+    /// Returns whether this stream delivers what a new one with these arguments would.
+    pub(super) fn is_at(&self, node: NodeId, prefix: &str, from: u64) -> bool {
+        self.node == node && self.prefix == prefix && self.from == from
+    }
+
+    /// Waits up to `wait` for a change, and returns it together with the others that have arrived.
+    pub(super) async fn next(
+        &mut self,
+        stub: &mut Stub,
+        wait: Duration,
+    ) -> Result<WatchBatch, AttemptError> {
+        let mut changes: Vec<StoreEntry> = Vec::new();
+        for _ in 0..RESPONSES_MAX {
+            let wait = if changes.is_empty() { wait } else { Duration::ZERO };
+            let Ok(response) = timeout(wait, self.stream.message()).await else { break };
+            match response? {
+                Some(WatchResponse { compact_revision: 1.., .. }) => {
+                    return Err(AttemptError::new(COMPACTED, "the watch was cancelled"));
+                }
+                Some(WatchResponse { canceled: false, events, .. }) => {
+                    changes.extend(
+                        events.iter().filter_map(|one| one.pair.as_ref()).map(StoreEntry::from),
+                    );
+                }
+                _ => return Err(AttemptError::new(STATUS, "the watch has ended")),
+            }
+        }
+        if changes.is_empty() {
+            // Silence is an answer only if the member can still be reached.
+            stub.status(StatusRequest {}).await?;
+        }
+        let revisions = changes.iter().map(|change| change.revision);
+        let through = revisions.fold(self.from.saturating_sub(1), u64::max);
+        self.from = through.saturating_add(1);
+        Ok(WatchBatch { through, changes })
+    }
+}
