@@ -21,6 +21,7 @@ mod eventual_counter;
 mod generator;
 mod growing_set;
 mod judge;
+mod kafka;
 mod keyed;
 mod keys;
 mod kv;

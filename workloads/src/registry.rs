@@ -17,6 +17,7 @@ const ALL: &[&dyn Workload] = &[
     &crate::queue::Queues::Unordered,
     &crate::lock::Locks,
     &crate::watch::Watches,
+    &crate::kafka::Kafka,
     &crate::transactions::Transactions::Append,
     &crate::transactions::Transactions::RwRegister,
     &crate::transactions::Transactions::LongFork,
@@ -32,9 +33,15 @@ pub fn all() -> &'static [&'static dyn Workload] {
     ALL
 }
 
-/// Returns the workload with this name.
+/// Returns the workload with this name. Maelstrom's names are accepted too.
 #[must_use]
 pub fn by_name(name: &str) -> Option<&'static dyn Workload> {
+    let name = match name {
+        "lin-kv" => "register",
+        "txn-list-append" => "append",
+        "txn-rw-register" => "rw-register",
+        name => name,
+    };
     ALL.iter().copied().find(|workload| workload.name() == name)
 }
 
@@ -62,7 +69,10 @@ mod tests {
             let mut issued = std::collections::BTreeSet::new();
             for _ in 0..500 {
                 let invocation = generator.next(&caller);
-                let ok = crate::Completion::Ok(serde_json::json!(3));
+                let ok = crate::Completion::Ok(match invocation.f {
+                    "poll" => serde_json::json!({"1": [[3, 1]]}),
+                    _ => serde_json::json!(3),
+                });
                 generator.complete(&caller, &invocation, &ok);
                 issued.insert(invocation.f);
             }

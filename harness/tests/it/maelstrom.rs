@@ -21,6 +21,9 @@ mod gossip;
 #[expect(dead_code, reason = "as a program of its own it has a `main`")]
 #[path = "../../examples/lin_kv.rs"]
 mod lin_kv;
+#[expect(dead_code, reason = "as a program of its own it has a `main`")]
+#[path = "../../examples/primary.rs"]
+mod primary;
 
 /// The variable that turns [`program`] into a node. It holds the node's arguments.
 const ARGUMENTS: &str = "MAELSTROM_TEST_ARGUMENTS";
@@ -41,6 +44,7 @@ fn program() {
     let served = match std::env::var(WHICH).unwrap().as_str() {
         "counter" => counter::serve(&arguments, input, output),
         "gossip" => gossip::serve(&arguments, input, output),
+        "primary" => primary::serve(&arguments, input, output),
         _ => lin_kv::serve(&arguments, input, output),
     };
     served.unwrap();
@@ -93,6 +97,19 @@ fn left_behind(place: &Place) -> Vec<String> {
             return left;
         }
         std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+#[test]
+fn transactions_and_logs_run_under_their_maelstrom_names() {
+    let place = Place::new();
+    node(&place, "primary");
+    for (words, code) in [("txn-list-append", 0), ("txn-rw-register -- --local", 1), ("kafka", 0)] {
+        let left = place.harness(&format!(
+            "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --time 1s --attempt 20s --workload {words}"
+        ));
+        assert_eq!(left.code, code, "{} {}", left.stdout, left.stderr);
+        assert_eq!(check(&verdict(&place), "protocol")["verdict"], "valid");
     }
 }
 

@@ -149,7 +149,7 @@ fn every_workload_is_valid_on_a_correct_store() {
 #[test]
 fn each_defect_is_found_before_the_end_by_the_workloads_for_it() {
     for (defect, names) in [
-        (Defect::IgnoresGuards, "counter queue unordered-queue lock append rw-register bank"),
+        (Defect::IgnoresGuards, "counter queue unordered-queue lock append rw-register bank kafka"),
         (
             Defect::LosesWrite,
             "set counter queue lock watch append rw-register causal bank-overdraft",

@@ -1,7 +1,8 @@
 //! Translates the operations of the harness's workloads to Maelstrom's requests, and reads the
 //! answers.
 //!
-//! Maelstrom's `lin-kv` is the harness's `register`. The other workloads and their operations have
+//! Maelstrom's `lin-kv`, `txn-list-append` and `txn-rw-register` are the harness's `register`,
+//! `append` and `rw-register`. The other workloads and their operations have
 //! the same names as in Maelstrom (`src/maelstrom/workload/`). The bridge checks that an answer has
 //! the right fields.
 
@@ -9,8 +10,18 @@ use serde_json::{Map, Value, json};
 use workloads::{Invocation, KvOperation};
 
 /// The workloads that Maelstrom nodes can run.
-pub(super) const WORKLOADS: &[&str] =
-    &["register", "unique-ids", "echo", "broadcast", "g-set", "g-counter", "pn-counter"];
+pub(super) const WORKLOADS: &[&str] = &[
+    "register",
+    "unique-ids",
+    "echo",
+    "broadcast",
+    "g-set",
+    "g-counter",
+    "pn-counter",
+    "append",
+    "rw-register",
+    "kafka",
+];
 /// The workload in which nodes must know their neighbours before the first operation.
 pub(super) const WITH_TOPOLOGY: &str = "broadcast";
 
@@ -77,6 +88,15 @@ impl RequestFormat {
             ("g-set", "read") => ("read", None, AnswerField::List("value")),
             ("g-counter" | "pn-counter", "add") => ("add", Some("delta"), AnswerField::Nothing),
             ("g-counter" | "pn-counter", "read") => ("read", None, AnswerField::Whole("value")),
+            ("append" | "rw-register", "txn") => ("txn", Some("txn"), AnswerField::List("txn")),
+            ("kafka", "send") => ("send", Some("msg"), AnswerField::Whole("offset")),
+            ("kafka", "poll") => ("poll", Some("offsets"), AnswerField::Any("msgs")),
+            ("kafka", "commit_offsets") => {
+                ("commit_offsets", Some("offsets"), AnswerField::Nothing)
+            }
+            ("kafka", "list_committed_offsets") => {
+                ("list_committed_offsets", Some("keys"), AnswerField::Any("offsets"))
+            }
             _ => return None,
         };
         Some(Self { kind, argument, answer })
@@ -85,6 +105,9 @@ impl RequestFormat {
     /// Returns the body of the request.
     pub(super) fn body(self, invocation: &Invocation) -> Value {
         let mut body = json!({"type": self.kind});
+        if let Some(key) = &invocation.key {
+            body["key"] = json!(key);
+        }
         if let Some(argument) = self.argument {
             body[argument] = invocation.value.clone();
         }
@@ -200,6 +223,9 @@ mod tests {
         pn-counter | add | -3 | {"type":"add","delta":-3} | {"type":"add_ok"} | -3
         g-counter | read | null | {"type":"read"} | {"type":"read_ok","value":7} | 7
         g-counter | read | null | {"type":"read"} | {"type":"read_ok","value":7.5} |
+        append | txn | [["r",1,null]] | {"type":"txn","txn":[["r",1,null]]} | {"type":"txn_ok","txn":[["r",1,[2]]]} | [["r",1,[2]]]
+        append | txn | [] | {"type":"txn","txn":[]} | {"type":"txn_ok","txn":null} |
+        kafka | poll | {"1":0} | {"type":"poll","offsets":{"1":0}} | {"type":"poll_ok","msgs":{}} | {}
     "#;
 
     #[test]

@@ -182,7 +182,13 @@ pub(super) fn check_answer(body: &Value) -> Result<(), String> {
         "read_ok" => &["value"],
         "generate_ok" => &["id"],
         "echo_ok" => &["echo"],
-        "write_ok" | "cas_ok" | "add_ok" | "broadcast_ok" | "topology_ok" => &[],
+        "txn_ok" => &["txn"],
+        "send_ok" => &["offset"],
+        "poll_ok" => &["msgs"],
+        "list_committed_offsets_ok" => &["offsets"],
+        "commit_offsets_ok" | "write_ok" | "cas_ok" | "add_ok" | "broadcast_ok" | "topology_ok" => {
+            &[]
+        }
         "error" if body.get("code").is_some_and(Value::is_i64) => return Ok(()),
         "error" => return Err("its error has no integer `code`".to_owned()),
         other => return Err(format!("nothing is answered with a `{other}` here")),
@@ -307,7 +313,7 @@ mod tests {
             (with("write_ok", "msg_id", json!("a")), "its `msg_id` is no integer"),
             (head("error"), "its error has no integer `code`"),
             (head("echo_ok"), "a `echo_ok` without `echo`"),
-            (head("txn_ok"), "nothing is answered with a `txn_ok` here"),
+            (head("scan_ok"), "nothing is answered with a `scan_ok` here"),
         ] {
             let error = check_answer(&bad).expect_err("wrong");
             assert!(error.starts_with(said), "{bad}: {error}");

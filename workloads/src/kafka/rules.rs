@@ -1,0 +1,170 @@
+//! Judges logs. Offsets may have gaps, and a poll may lag by any amount. The rules for each log:
+//!
+//! 1. The offsets of a poll grow, from the one that it asked for. So do the offsets of one client's sends.
+//! 2. An offset has one message, and a message has one offset.
+//! 3. A poll skips no message that any client knows of.
+//! 4. A consumer that starts at the committed offset skips only messages that were committed.
+//! 5. Every message comes from a send that may have happened.
+//!
+//! Only the first broken rule is reported. A counterexample leaves out most sends, so it also breaks the last rule.
+//! A message that no poll returns may be lost or late, and makes the verdict unknown.
+
+use super::decode::{LogHistory, LogOperations, Placement};
+use crate::promise::{
+    PromiseViolation, WorkloadVerdict, explain_failure, failed, pluralized, precedes,
+    process_and_node, truncated,
+};
+use history::Operation;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+type Checked<T = ()> = Result<T, PromiseViolation>;
+/// The message at each offset.
+type Contents<'a> = BTreeMap<i64, &'a Placement<'a>>;
+
+/// Judges a history by the rules of this module.
+pub(super) fn judge(LogHistory { logs, impossible }: LogHistory<'_>) -> WorkloadVerdict {
+    let each = |check: fn(&LogOperations<'_>) -> Checked| {
+        logs.iter().find_map(|(name, log)| {
+            let mut found = check(log).err()?;
+            found.message += &format!(" in log {}", truncated((*name).to_owned()));
+            Some(found)
+        })
+    };
+    let (mut seen, mut unseen) = (0, 0);
+    for log in logs.values().filter(|log| !log.polls.is_empty()) {
+        let offsets: HashSet<i64> = polled(log).map(|one| one.offset).collect();
+        seen += offsets.len();
+        unseen += log.acknowledged.iter().filter(|one| !offsets.contains(&one.offset)).count();
+    }
+    impossible.and(match each(check_offsets).or_else(|| each(check_sources)) {
+        Some(found) => WorkloadVerdict::Invalid(vec![found]),
+        None if seen == 0 => {
+            WorkloadVerdict::Unknown("no poll returned a message, so nothing was shown".to_owned())
+        }
+        None if unseen > 0 => WorkloadVerdict::Unknown(format!(
+            "no poll returned {}, which may be lost or only late",
+            pluralized(unseen, "acknowledged message")
+        )),
+        None => WorkloadVerdict::Valid(format!(
+            "{} polled in order, none skipped",
+            pluralized(seen, "message")
+        )),
+    })
+}
+
+fn polled<'a>(log: &'a LogOperations<'a>) -> impl Iterator<Item = &'a Placement<'a>> {
+    log.polls.iter().flat_map(|(_, messages)| messages)
+}
+
+/// Checks rules 1 to 4.
+fn check_offsets(log: &LogOperations<'_>) -> Checked {
+    check_order(log)?;
+    let contents = agreed_contents(log)?;
+    check_complete(log, &contents)?;
+    check_committed(log, &contents)
+}
+
+/// Checks rule 1.
+fn check_order(log: &LogOperations<'_>) -> Checked {
+    for (from, messages) in &log.polls {
+        let mut least = *from;
+        for one in messages {
+            if one.offset < least {
+                let sentence = format!("{}, where {least} or a later offset was due.", one.text());
+                return violation("a poll went back", &[one.by], sentence);
+            }
+            least = one.offset.saturating_add(1);
+        }
+    }
+    let mut latest = HashMap::new();
+    for one in &log.acknowledged {
+        if let Some(earlier) = latest.insert(one.by.process, one)
+            && earlier.offset > one.offset
+        {
+            let sentence = format!("{}, and later {}.", earlier.text(), one.text());
+            return violation("the sends of a client went back", &[earlier.by, one.by], sentence);
+        }
+    }
+    Ok(())
+}
+
+/// Checks rule 2.
+fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
+    let (mut contents, mut by_message) = (Contents::new(), HashMap::new());
+    for one in log.acknowledged.iter().chain(polled(log)) {
+        for (other, message) in [
+            (*contents.entry(one.offset).or_insert(one), "an offset has two messages"),
+            (*by_message.entry(&one.message).or_insert(one), "a message has two offsets"),
+        ] {
+            if (other.offset, &other.message) != (one.offset, &one.message) {
+                let sentence = format!("{}, but {}.", other.text(), one.text());
+                return violation(message, &[other.by, one.by], sentence);
+            }
+        }
+    }
+    Ok(contents)
+}
+
+/// Checks rule 3.
+fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
+    for (from, messages) in &log.polls {
+        let mut pairs = contents.range(from..).zip(messages);
+        if let Some(((_, due), got)) = pairs.find(|((offset, _), got)| **offset != got.offset) {
+            let sentence = format!(
+                "{}, but {} without it, in a poll from offset {from}.",
+                due.text(),
+                got.text()
+            );
+            return violation("a poll skipped a message", &[due.by, got.by], sentence);
+        }
+    }
+    Ok(())
+}
+
+/// Checks rule 4.
+fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
+    for (offset, list) in &log.listed {
+        let Some((_, skipped)) = contents.range(..offset).next_back() else { continue };
+        if !log.commits.iter().any(|(to, commit)| *to >= skipped.offset && !precedes(list, commit))
+        {
+            let sentence = format!(
+                "{}, and no client had committed that far. But {} was told to continue at offset {offset}.",
+                skipped.text(),
+                process_and_node(list)
+            );
+            return violation(
+                "the committed offset skips a message",
+                &[skipped.by, list],
+                sentence,
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Checks rule 5.
+fn check_sources(log: &LogOperations<'_>) -> Checked {
+    for (_, messages) in &log.polls {
+        let mut proof = Vec::new();
+        for one in messages {
+            let send = log.sends.get(&one.message).copied();
+            proof.extend(send);
+            if send.is_none_or(|send| failed(send) || precedes(one.by, send)) {
+                let why = send.and_then(explain_failure);
+                let why = why.as_deref().unwrap_or("No client had sent that.");
+                proof.push(one.by);
+                return violation(
+                    "a message that was not sent is",
+                    &proof,
+                    format!("{}. {why}", one.text()),
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+fn violation<T>(message: &str, proof: &[&Operation], sentence: String) -> Checked<T> {
+    let operations = proof.iter().map(|operation| operation.index).collect();
+    Err(PromiseViolation { message: message.to_owned(), operations, sentences: vec![sentence] })
+}
