@@ -77,14 +77,17 @@ pub struct RunArgs {
     /// The program that the nodes run, for systems that take one, such as `maelstrom`
     #[arg(long, value_name = "PATH")]
     pub bin: Option<PathBuf>,
-    /// What clients do; `harness list workloads`
-    #[arg(long, value_name = "NAME", default_value = "kv")]
-    pub workload: String,
+    /// What clients do; `harness list workloads` [default: kv, or the system's first]
+    #[arg(long, value_name = "NAME")]
+    pub workload: Option<String>,
+    /// Judge by this level, such as `serializable`, instead of what the system promises
+    #[arg(long, value_name = "LEVEL", value_parser = consistency)]
+    pub consistency: Option<String>,
     /// Faults to inject, separated by commas, or `none`, `all` or `swarm` (a random part of all);
-    /// `harness list faults`
-    #[arg(long, value_name = "NAMES", default_value = "partition")]
-    pub faults: String,
-    /// Number of nodes, 1 to 9 [default: 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
+    /// `harness list faults` [default: partition; for a single server, kill and pause]
+    #[arg(long, value_name = "NAMES")]
+    pub faults: Option<String>,
+    /// Number of nodes, 1 to 9 [default: the system's, or 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
     #[arg(long, value_name = "N")]
     pub nodes: Option<u16>,
     /// Number of concurrent clients, 1 to 1000. With the default, each node of a usual cluster has clients of its own
@@ -171,7 +174,7 @@ pub struct OutputArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 19] = [
+const FIXED_BY_PLAN: [&str; 20] = [
     "system",
     "bin",
     "arguments",
@@ -179,6 +182,7 @@ const FIXED_BY_PLAN: [&str; 19] = [
     "election",
     "pre_vote",
     "workload",
+    "consistency",
     "faults",
     "nodes",
     "clients",

@@ -10,6 +10,8 @@ mod choice;
 mod machine;
 mod resolve;
 mod schedule_file;
+mod single_node;
+mod workload;
 
 use crate::duration::as_text;
 use crate::seed::Seed;
@@ -53,6 +55,9 @@ pub struct Plan {
     /// supports all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<String>,
+    /// The consistency model by which the history is judged. `None` leaves it to the workload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<String>,
     /// The source of all random choices.
     pub seed: Seed,
     /// The number of nodes.

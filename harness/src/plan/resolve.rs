@@ -1,6 +1,7 @@
 //! Turns the command line into a plan, in which every default and every random choice is decided.
 
-use super::{ClientCounts, Omitted, Plan, budget, choice, machine, schedule_file};
+use super::workload::{find_consistency, find_operations, find_workload};
+use super::{ClientCounts, Omitted, Plan, budget, choice, machine, schedule_file, single_node};
 use crate::cli::RunArgs;
 use crate::exit::Failure;
 use crate::seed::Seed;
@@ -46,7 +47,8 @@ impl Plan {
             arguments: args.arguments.clone(),
         };
         let system = system::select(&selection)?;
-        let workload = find_workload(&args.workload, system)?;
+        let workload =
+            find_workload(args.workload.as_deref().unwrap_or(system.default_workload()), system)?;
         let nodes = find_nodes(args, system, seed);
         check_ranges(args, nodes)?;
         system.check_nodes(nodes)?;
@@ -71,6 +73,7 @@ impl Plan {
             shared_network,
             workload: workload.name().to_owned(),
             operations: find_operations(workload, system),
+            consistency: find_consistency(args.consistency.as_deref(), system, workload, nodes),
             seed,
             nodes,
             clients: ClientCounts::divide(args.clients, nodes),
@@ -102,7 +105,7 @@ impl Plan {
         };
         match &args.schedule {
             Some(path) => plan.load_schedule(path)?,
-            None => plan.draw_schedule(is_drawn(&args.faults))?,
+            None => plan.draw_schedule(is_drawn(args))?,
         }
         plan.size_segments();
         Ok(plan)
@@ -126,7 +129,7 @@ impl Plan {
                 work: self.time,
                 seed: self.seed.derive("schedule"),
             };
-            match faults::schedule(&settings) {
+            match single_node::schedule(settings) {
                 Ok(schedule) => {
                     self.schedule = schedule;
                     self.repeat_ineffective = true;
@@ -260,40 +263,6 @@ fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
     Ok(())
 }
 
-/// Finds a workload that can be run with this system.
-fn find_workload(name: &str, system: &dyn System) -> Result<&'static dyn Workload, Failure> {
-    let runs = |workload: &&&dyn Workload| workload.runs();
-    let known: Vec<&str> =
-        workloads::all().iter().filter(runs).map(|workload| workload.name()).collect();
-    match workloads::by_name(name) {
-        None => Err(Failure::unknown_name("workload", name, "--workload", &known)),
-        Some(workload) if !known.contains(&name) => Err(Failure::usage(format!(
-            "histories of workload `{}` can be judged, and nothing here can be run with it; there are: {}",
-            workload.name(),
-            known.join(", ")
-        ))),
-        Some(workload) if system.supports(workload) => Ok(workload),
-        Some(_) => {
-            let supported = workloads::all().iter().filter(|one| system.supports(**one));
-            let supported: Vec<&str> = supported.map(|one| one.name()).collect();
-            Err(Failure::usage(format!(
-                "system `{}` has not the operations of workload `{name}`; it has those of: {}",
-                system.name(),
-                supported.join(", ")
-            )))
-        }
-    }
-}
-
-/// Returns the operations of the workload that the system supports. The list is empty if the system supports all of
-/// them.
-fn find_operations(workload: &dyn Workload, system: &dyn System) -> Vec<String> {
-    let Some(there) = system.operations() else { return Vec::new() };
-    let (here, lacked): (Vec<&str>, Vec<&str>) =
-        workload.functions().iter().partition(|f| there.contains(f));
-    if lacked.is_empty() { Vec::new() } else { here.into_iter().map(str::to_owned).collect() }
-}
-
 fn find_timing(args: &RunArgs, system: &dyn System) -> Result<Timing, Failure> {
     let usual = system.timing();
     let given = [
@@ -380,7 +349,7 @@ struct SelectedFaults {
     omitted: Vec<Omitted>,
 }
 
-/// Returns the number of nodes: what was typed, or for `all` and `swarm` what the seed chooses.
+/// Returns the number of nodes: what was typed, the system's default, or for `all` and `swarm` what the seed chooses.
 fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
     let is_possible = |nodes: u16| {
         // A system file may state the budget as a number, which is meant for clusters that are large enough for it.
@@ -390,15 +359,15 @@ fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
             && (1..=most).contains(&down)
             && args.slow_node.is_none_or(|slow| slow.0 <= nodes)
     };
-    let drawn = || choice::nodes(seed, is_possible).filter(|_| is_drawn(&args.faults));
-    args.nodes.or_else(drawn).unwrap_or(USUAL_NODES)
+    let drawn = || choice::nodes(seed, is_possible).filter(|_| is_drawn(args));
+    args.nodes.or(system.default_nodes()).or_else(drawn).unwrap_or(USUAL_NODES)
 }
 
 /// Returns after how many entries nodes take a snapshot: what was typed, or what the system prefers. For `all` and
 /// `swarm`, the seed may choose fewer snapshots.
 fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Option<u64> {
     let usual = system.snapshot_every(args.rate);
-    let drawn = usual.map(|usual| match is_drawn(&args.faults) {
+    let drawn = usual.map(|usual| match is_drawn(args) {
         true => choice::snapshot_every(seed, usual),
         false => usual,
     });
@@ -406,8 +375,8 @@ fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Optio
 }
 
 /// Returns whether the seed chooses among all classes.
-fn is_drawn(faults: &str) -> bool {
-    matches!(faults, "all" | "swarm")
+fn is_drawn(args: &RunArgs) -> bool {
+    matches!(args.faults.as_deref(), Some("all" | "swarm"))
 }
 
 /// Selects the named classes, or for `all` and `swarm` some of those that are available.
@@ -417,13 +386,13 @@ fn find_faults(
     nodes: u16,
     seed: Seed,
 ) -> Result<SelectedFaults, Failure> {
-    let text = args.faults.as_str();
+    let text = args.faults.as_deref().unwrap_or(single_node::default_faults(system, nodes));
     if text == "none" {
         return Ok(SelectedFaults::default());
     }
     let mut chosen = BTreeSet::new();
     let mut omitted = Vec::new();
-    if is_drawn(text) {
+    if is_drawn(args) {
         for fault in faults::registry::all() {
             let wanted = fault.left_out_of_all().map_or(Ok(()), |why| Err(why.to_owned()));
             let named =

@@ -122,6 +122,7 @@ impl Files {
     ) -> Result<Self, Failure> {
         let mut header = Header::new(plan.workload.clone());
         header.initial = workload.initial();
+        header.consistency.clone_from(&plan.consistency);
         header.seed = Some(plan.seed.to_string());
         header.start = Some(jiff::Timestamp::now().to_string());
         header.operations = (!plan.operations.is_empty()).then(|| plan.operations.clone());

@@ -14,6 +14,17 @@ pub trait ClientFactory {
         &["kv", "register"]
     }
 
+    /// Returns the default of `--workload`.
+    fn default_workload(&self) -> &str {
+        "kv"
+    }
+
+    /// Returns the consistency model that a cluster of this size promises for a workload, one of
+    /// [`history::CONSISTENCY_MODELS`]. `None` stands for the workload's own promise.
+    fn consistency(&self, _workload: &dyn Workload, _nodes: u16) -> Option<&'static str> {
+        None
+    }
+
     /// Returns whether the clients implement [`workloads::Store`]. Every workload for stores then runs on the system.
     fn is_store(&self) -> bool {
         false

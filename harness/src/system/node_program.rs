@@ -22,6 +22,11 @@ pub trait NodeProgram {
         Ok(())
     }
 
+    /// Returns the default of `--nodes`, if the system has its own.
+    fn default_nodes(&self) -> Option<u16> {
+        None
+    }
+
     /// Returns how the system's nodes reach each other.
     fn wiring(&self) -> Addressing {
         Addressing::Pairs

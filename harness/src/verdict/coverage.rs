@@ -27,7 +27,8 @@ pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
     }
     if !facts.injections.is_empty() {
         let bit = coverage.faults.values().any(|class| class.effective > 0);
-        if bit && coverage.ok_during_faults == 0 {
+        // A single node serves nothing while it is down.
+        if bit && facts.nodes != 1 && coverage.ok_during_faults == 0 {
             missing.push("no operation succeeded during a fault".to_owned());
         }
         if coverage.ok_after_heal == 0 {

@@ -127,6 +127,18 @@ fn the_page_shows_the_example_as_it_is() {
 }
 
 #[test]
+fn a_file_alone_runs_transactions_on_a_single_server() {
+    let Some(place) = place_to_run() else { return };
+    let left = place.harness("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --time 4s --seed 1");
+    // A busy machine may make the verdict unknown, but nothing worse.
+    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
+    assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
+    assert!(place.read("results/latest/history.jsonl").contains(r#""consistency":"serializable""#));
+}
+
+#[test]
 fn a_system_of_a_file_is_run_broken_and_judged() {
     let Some(place) = place_to_run() else { return };
     let left = place.harness(

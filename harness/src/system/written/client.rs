@@ -21,14 +21,16 @@
 mod child;
 
 use super::protocol::{self, LINE_LIMIT_BYTES, quoted};
+use super::request::Request;
 use crate::system::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
 use child::{Process, Reply, UnsolicitedOutput};
 use history::NodeId;
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
-use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
+use workloads::{BoxFuture, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation};
 
 /// How long a process may take to start and read its first line.
 const START_LIMIT: Duration = Duration::from_secs(20);
@@ -67,7 +69,7 @@ impl ChildClient {
             Route::Node(node) => Some(node),
             Route::Leader => None,
         };
-        let init = protocol::init(pinned, &settings.addresses, settings.attempt);
+        let init = protocol::init(pinned, &settings.addresses, settings.attempt, settings.workload);
         let nodes = settings.addresses.keys().copied().collect();
         let mut client =
             Self { command, init, nodes, pinned, notes, process: None, id: 0, answered: None };
@@ -158,11 +160,11 @@ impl ChildClient {
         Finding { node: self.node(), what, text, stderr_lines, is_late: false }
     }
 
-    async fn perform(
+    async fn perform<R: Request>(
         &mut self,
-        operation: &KvOperation,
+        operation: &R,
         deadline: Instant,
-    ) -> Result<KvAnswer, ClientError> {
+    ) -> Result<R::Output, ClientError> {
         // Wait for at most half of the time. If the process is not ready by then, a later operation
         // can still use it.
         let soon = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
@@ -207,12 +209,12 @@ impl ChildClient {
     }
 
     /// Returns the outcome that `line` reports, if it is a valid answer and nothing follows it.
-    fn parse_answer(
+    fn parse_answer<R: Request>(
         &mut self,
         line: &str,
         process: &mut Process,
-        operation: &KvOperation,
-    ) -> Result<Result<KvAnswer, ClientError>, String> {
+        operation: &R,
+    ) -> Result<Result<R::Output, ClientError>, String> {
         let answer = protocol::answer(line, self.id, operation, &self.nodes)
             .map_err(|why| format!("it wrote {}, which {why}", quoted(line)))?;
         // If the process has ended, its answer still counts. The end is noticed before the next
@@ -233,6 +235,14 @@ impl KvClient for ChildClient {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
         Box::pin(self.perform(operation, Instant::now() + deadline))
+    }
+
+    fn request<'a>(
+        &'a mut self,
+        invocation: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        Box::pin(self.perform(invocation, Instant::now() + deadline))
     }
 
     /// A pinned client always reports the node that it is pinned to, even if another node answered.

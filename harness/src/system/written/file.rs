@@ -10,7 +10,7 @@
 //!
 //! These five keys are required. The others are optional: `version`, `needs`, `stop`, `probe`,
 //! `environment`, `powers`, `file_system`, `survives`, `recovery_limit`, `shared_network`, `workloads`,
-//! `operations`, `crashes`. `docs/systems.md` explains all keys.
+//! `operations`, `consistency`, `nodes`, `crashes`. `docs/systems.md` explains all keys.
 //!
 //! The whole file is checked before any of it is used. Each error names its line and what was
 //! expected there. Unknown keys are errors. Errors that depend on the number of nodes are found
@@ -18,18 +18,19 @@
 //! exist.
 
 mod keys;
+mod workloads;
 
 use super::command::{Command, Scope};
 use crate::duration;
 use faults::disk::Promises;
 use faults::{Budget, Power};
 use history::NodeId;
+use keys::FileError;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use toml::Spanned;
-use workloads::{OPTIONAL_FUNCTIONS, Workload};
 
 /// The default of the key `recovery_limit`: how long after the last fault every node must serve
 /// requests again.
@@ -41,8 +42,6 @@ const POWERS: [(&str, Power); 4] =
     [("cut", Power::Cut), ("kill", Power::Kill), ("pause", Power::Pause), ("disk", Power::Disk)];
 /// The default for the key `powers`.
 const DEFAULT_POWERS: [Power; 3] = [Power::Cut, Power::Kill, Power::Pause];
-/// The possible values of the key `operations`.
-const FUNCTIONS: [&str; 4] = ["read", "write", "cas", "delete"];
 
 /// The contents of a system's file, after all checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +71,10 @@ pub(super) struct Description {
     pub(super) workloads: Vec<&'static str>,
     /// The operations that the client supports, or `None` if it supports all.
     pub(super) operations: Option<Vec<&'static str>>,
+    /// The consistency model that the system promises.
+    pub(super) consistency: Option<&'static str>,
+    /// The default number of nodes.
+    pub(super) nodes: Option<u16>,
     pub(super) crashes: Vec<String>,
     /// The folder that contains the file.
     pub(super) here: PathBuf,
@@ -82,6 +85,15 @@ pub(super) struct Description {
 }
 
 impl Description {
+    /// Returns the fault budget. A system that is meant to have one node claims that this node can be stopped and
+    /// restarted without losing data, unless the file says otherwise.
+    pub(super) fn budget(&self, nodes: u16) -> Budget {
+        match (self.nodes, nodes, self.survives) {
+            (Some(1), 1, Survives::Minority) => Budget { down: 1, crash: 1, ..Budget::default() },
+            _ => self.survives.budget(nodes),
+        }
+    }
+
     /// Checks everything in the file that depends on the number of nodes.
     ///
     /// # Errors
@@ -167,6 +179,8 @@ struct File {
     shared_network: bool,
     workloads: Option<Vec<Spanned<String>>>,
     operations: Option<Spanned<Vec<Spanned<String>>>>,
+    consistency: Option<Spanned<String>>,
+    nodes: Option<Spanned<u64>>,
     #[serde(default)]
     crashes: Vec<Spanned<String>>,
 }
@@ -181,7 +195,7 @@ enum CommandText {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a table")]
 struct Ports {
-    peers: Vec<u16>,
+    peers: Option<Vec<u16>>,
     client: u16,
 }
 
@@ -204,9 +218,6 @@ pub(super) fn parse(text: &str, here: &Path) -> Result<Description, String> {
     describe(file, here, &|offset| line_of(text, offset)).map_err(told)
 }
 
-/// The byte offset of an error in the file, and its description.
-type FileError = (usize, String);
-
 fn describe(
     file: File,
     here: &Path,
@@ -214,13 +225,7 @@ fn describe(
 ) -> Result<Description, FileError> {
     check_name(&file.name)?;
     check_text("about", &file.about)?;
-    let version = match file.version {
-        None => Version::Unknown,
-        Some(value) if matches!(value.get_ref(), CommandText::Line(_)) => {
-            Version::Text(version_text(value)?)
-        }
-        Some(value) => Version::Command(command("version", value, Scope::File)?),
-    };
+    let version = file.version.map_or(Ok(Version::Unknown), version)?;
     let optional = |name, value: Option<Spanned<CommandText>>, scope| {
         value.map(|value| command(name, value, scope)).transpose()
     };
@@ -241,6 +246,8 @@ fn describe(
     let named = named.flat_map(|(command, word, span)| {
         command.nodes().map(move |node| (line(span.start), word, node))
     });
+    let workloads = workloads::names(file.workloads)?;
+    let operations = file.operations.map(|words| workloads::operations(&words, &workloads));
     Ok(Description {
         named: named.collect(),
         survives_line,
@@ -259,8 +266,10 @@ fn describe(
         claims_recovery: file.recovery_limit.is_some(),
         recovery_limit: file.recovery_limit.map_or(Ok(RECOVERY_LIMIT), recovery_limit)?,
         shareable: file.shared_network,
-        workloads: workloads(file.workloads)?,
-        operations: file.operations.map(operations).transpose()?,
+        workloads,
+        operations: operations.transpose()?,
+        consistency: file.consistency.map(workloads::consistency).transpose()?,
+        nodes: file.nodes.map(nodes).transpose()?,
         crashes: file.crashes.into_iter().map(Spanned::into_inner).collect(),
         name: file.name.into_inner(),
         about: file.about.into_inner(),
@@ -286,6 +295,13 @@ fn check_text(key: &str, text: &Spanned<String>) -> Result<(), FileError> {
     Ok(())
 }
 
+fn version(value: Spanned<CommandText>) -> Result<Version, FileError> {
+    match value.get_ref() {
+        CommandText::Line(_) => version_text(value).map(Version::Text),
+        CommandText::List(_) => command("version", value, Scope::File).map(Version::Command),
+    }
+}
+
 /// Extracts a version that is given as text.
 fn version_text(value: Spanned<CommandText>) -> Result<String, FileError> {
     let start = value.span().start;
@@ -307,6 +323,7 @@ fn command(key: &str, value: Spanned<CommandText>, scope: Scope) -> Result<Comma
 fn ports(value: Spanned<Ports>) -> Result<(Vec<u16>, u16), FileError> {
     let start = value.span().start;
     let Ports { peers, client } = value.into_inner();
+    let peers = peers.unwrap_or_else(|| vec![client]);
     let wrong = |why: &str| Err((start, format!("`ports`: {why}")));
     if peers.is_empty() {
         return wrong("expected at least one port in `peers`");
@@ -388,47 +405,11 @@ fn recovery_limit(value: Spanned<String>) -> Result<Duration, FileError> {
     Ok(limit)
 }
 
-/// Parses the names of workloads. Only workloads whose operations the client protocol supports are
-/// valid.
-fn workloads(names: Option<Vec<Spanned<String>>>) -> Result<Vec<&'static str>, FileError> {
-    let asks = |one: &&&dyn Workload| one.functions().iter().all(|f| FUNCTIONS.contains(f));
-    let run = || {
-        let runs = workloads::all().iter().filter(|one| one.runs());
-        runs.filter(asks).map(|one| one.name())
-    };
-    let Some(names) = names else { return Ok(run().collect()) };
-    let one = |word: &Spanned<String>| {
-        run().find(|name| name == word.get_ref()).ok_or_else(|| {
-            let known = run().collect::<Vec<_>>().join(", ");
-            let why = format!("`workloads`: unknown `{}`; write some of {known}", word.get_ref());
-            (word.span().start, why)
-        })
-    };
-    names.iter().map(one).collect()
-}
-
-/// Parses the operations that a client supports, and returns them in their usual order without
-/// duplicates. `read` and `write` are required: without `read` nothing can be observed, and without
-/// `write` there is nothing to compare or delete.
-fn operations(names: Spanned<Vec<Spanned<String>>>) -> Result<Vec<&'static str>, FileError> {
-    let wrong = |at: usize, why: String| Err((at, format!("`operations`: {why}")));
-    let start = names.span().start;
-    let names = names.into_inner();
-    if let Some(word) = names.iter().find(|word| !FUNCTIONS.contains(&word.get_ref().as_str())) {
-        let known = FUNCTIONS.join(", ");
-        let why = format!("unknown `{}`; write some of {known}", word.get_ref());
-        return wrong(word.span().start, why);
-    }
-    let is_listed = |f: &&str| names.iter().any(|word| word.get_ref() == f);
-    let missing =
-        FUNCTIONS.iter().filter(|f| !OPTIONAL_FUNCTIONS.contains(f)).find(|f| !is_listed(f));
-    match missing {
-        Some(&"read") => {
-            wrong(start, "there is no `read`, and without it nothing can be judged".to_owned())
-        }
-        Some(f) => wrong(start, format!("there is no `{f}`, and without it nothing ever changes")),
-        None => Ok(FUNCTIONS.into_iter().filter(is_listed).collect()),
-    }
+fn nodes(value: Spanned<u64>) -> Result<u16, FileError> {
+    let count = u16::try_from(*value.get_ref()).ok().filter(|count| (1..=9).contains(count));
+    count.ok_or_else(|| {
+        (value.span().start, format!("`nodes`: {} is out of range: 1 to 9", value.get_ref()))
+    })
 }
 
 fn line_of(text: &str, offset: usize) -> usize {

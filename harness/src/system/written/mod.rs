@@ -9,6 +9,7 @@
 //! | `file` | parses and checks the file |
 //! | `command` | the commands in the file, and the placeholders in them |
 //! | `protocol` | the messages between the harness and a client |
+//! | `request` | the operations in these messages, and their results |
 //! | `client` | a client that runs as a separate process |
 //! | `probe` | reads a node's role by running a command |
 //! | `process` | starts clients and commands as processes |
@@ -29,6 +30,7 @@ mod keeper;
 mod probe;
 mod process;
 mod protocol;
+mod request;
 
 use super::{
     Addressing, ClientFactory, ClientObservers, ClientSettings, FaultTolerance, NodeCommand,
@@ -47,7 +49,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use workloads::KvClient;
+use workloads::{KvClient, Workload};
 
 /// The maximum size of a system's file, in bytes.
 const FILE_LIMIT_BYTES: u64 = 1 << 20;
@@ -203,6 +205,10 @@ impl NodeProgram for DescribedSystem {
         self.description.check_nodes(nodes).map_err(|why| unusable(&self.file, &why))
     }
 
+    fn default_nodes(&self) -> Option<u16> {
+        self.description.nodes
+    }
+
     fn wiring(&self) -> Addressing {
         let unshared = (!self.description.shareable).then(|| {
             format!(
@@ -259,6 +265,15 @@ impl ClientFactory for DescribedSystem {
         &self.description.workloads
     }
 
+    fn default_workload(&self) -> &str {
+        let workloads = &self.description.workloads;
+        workloads.first().filter(|_| !workloads.contains(&"kv")).unwrap_or(&"kv")
+    }
+
+    fn consistency(&self, _: &dyn Workload, _: u16) -> Option<&'static str> {
+        self.description.consistency
+    }
+
     fn operations(&self) -> Option<&[&'static str]> {
         self.description.operations.as_deref()
     }
@@ -275,7 +290,7 @@ impl FaultTolerance for DescribedSystem {
     }
 
     fn fault_budget(&self, nodes: u16) -> Budget {
-        self.description.survives.budget(nodes)
+        self.description.budget(nodes)
     }
 
     fn disk_promises(&self) -> Promises {

@@ -17,22 +17,24 @@
 //!   error `mismatch`.
 //! - `info`: the outcome is unknown.
 //!
+//! In workloads other than `kv` and `register`, requests and answers have the `value` that a history
+//! records, and the first line also has the `workload` and its `initial` state.
+//!
 //! A client that follows the leader may name the `node` that answered. Other fields are ignored.
 //!
 //! An answer in any other form proves nothing, even if parts of it can be understood.
 
+use super::request::Request;
 use history::NodeId;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use workloads::{
-    ClientError, ErrorClass, KvAnswer, KvOperation, MISMATCH, WRONG_ANSWER, wrong_answer,
-};
+use workloads::{ClientError, ErrorClass, MISMATCH, WRONG_ANSWER, wrong_answer};
 
 /// The maximum length of a line from a client, in bytes.
-pub(super) const LINE_LIMIT_BYTES: usize = 64 * 1024;
+pub(super) const LINE_LIMIT_BYTES: usize = 1024 * 1024;
 /// The maximum length of a quoted line, in characters. The rest of the line is cut off.
 const QUOTE_LIMIT: usize = 200;
 /// The maximum length of a client's error text in the history, in bytes.
@@ -45,34 +47,34 @@ pub(super) fn init(
     node: Option<NodeId>,
     addresses: &BTreeMap<NodeId, SocketAddr>,
     attempt: Duration,
+    workload: &str,
 ) -> String {
     let nodes: BTreeMap<String, String> =
         addresses.iter().map(|(node, address)| (node.to_string(), address.to_string())).collect();
     let node = node.map(|node| node.to_string());
     let attempt_ms = u64::try_from(attempt.as_millis()).unwrap_or(u64::MAX);
-    json!({ "type": "init", "node": node, "nodes": nodes, "attempt_ms": attempt_ms }).to_string()
+    let mut init =
+        json!({ "type": "init", "node": node, "nodes": nodes, "attempt_ms": attempt_ms });
+    // Clients of key-value workloads may be older than these fields, and refuse them.
+    if let Some(workload) = workloads::by_name(workload).filter(|one| !one.is_key_value()) {
+        init["workload"] = json!(workload.name());
+        init["initial"] = workload.initial();
+    }
+    init.to_string()
 }
 
 /// Returns the request for an operation.
-pub(super) fn request(id: u64, operation: &KvOperation) -> String {
-    match operation {
-        KvOperation::Read { key } => json!({ "id": id, "f": "read", "key": key }),
-        KvOperation::Write { key, value } => {
-            json!({ "id": id, "f": "write", "key": key, "value": value })
-        }
-        KvOperation::Cas { key, from, to } => {
-            json!({ "id": id, "f": "cas", "key": key, "value": [from, to] })
-        }
-        KvOperation::Delete { key } => json!({ "id": id, "f": "delete", "key": key }),
-    }
-    .to_string()
+pub(super) fn request(id: u64, operation: &impl Request) -> String {
+    let mut fields = operation.fields();
+    fields["id"] = json!(id);
+    fields.to_string()
 }
 
 /// A well-formed answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Answer {
+pub(super) struct Answer<T> {
     /// The outcome of the operation.
-    pub(super) outcome: Result<KvAnswer, ClientError>,
+    pub(super) outcome: Result<T, ClientError>,
     /// The node that answered, if the client named one.
     pub(super) node: Option<NodeId>,
 }
@@ -81,12 +83,12 @@ pub(super) struct Answer {
 ///
 /// # Errors
 /// Says why the answer is invalid, as a sentence fragment that follows the quoted line.
-pub(super) fn answer(
+pub(super) fn answer<R: Request>(
     line: &str,
     id: u64,
-    operation: &KvOperation,
+    operation: &R,
     nodes: &BTreeSet<NodeId>,
-) -> Result<Answer, String> {
+) -> Result<Answer<R::Output>, String> {
     let value: Value = serde_json::from_str(line).map_err(|_| "is not JSON".to_owned())?;
     let Value::Object(fields) = value else { return Err("is no JSON object".to_owned()) };
     match fields.get("id") {
@@ -107,33 +109,15 @@ pub(super) fn answer(
         _ => Err("has no `error` that is a text".to_owned()),
     };
     let outcome = match fields.get("type").and_then(Value::as_str) {
-        Some("ok") => Ok(ok(operation, fields.get("value"))?),
-        Some("fail") => match (error()?, operation) {
-            (MISMATCH, KvOperation::Cas { .. }) => Ok(KvAnswer::Mismatch),
-            (MISMATCH, _) => return Err("is a mismatch, and no cas was asked".to_owned()),
-            (error, _) => Err(refused(ErrorClass::Definite, error)),
+        Some("ok") => Ok(operation.ok(fields.get("value"))?),
+        Some("fail") => match error()? {
+            MISMATCH => Ok(operation.mismatch().ok_or("is a mismatch, and no cas was asked")?),
+            error => Err(refused(ErrorClass::Definite, error)),
         },
         Some("info") => Err(refused(ErrorClass::Indefinite, error()?)),
         _ => return Err("has no `type` that is \"ok\", \"fail\" or \"info\"".to_owned()),
     };
     Ok(Answer { outcome, node })
-}
-
-/// Converts an `ok` answer. Only reads have a value.
-fn ok(operation: &KvOperation, value: Option<&Value>) -> Result<KvAnswer, String> {
-    match operation {
-        KvOperation::Read { .. } => match value {
-            None => Err("has no `value`, and a read was asked".to_owned()),
-            Some(Value::Null) => Ok(KvAnswer::Value(None)),
-            Some(value) => {
-                let number = value.as_i64();
-                let number = number.ok_or("has a `value` that is neither null nor an integer")?;
-                Ok(KvAnswer::Value(Some(number)))
-            }
-        },
-        KvOperation::Write { .. } | KvOperation::Delete { .. } => Ok(KvAnswer::Done),
-        KvOperation::Cas { .. } => Ok(KvAnswer::Swapped),
-    }
 }
 
 fn refused(class: ErrorClass, error: &str) -> ClientError {
@@ -182,6 +166,7 @@ pub(super) fn quoted(line: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use workloads::{KvAnswer, KvOperation};
 
     fn read() -> KvOperation {
         KvOperation::Read { key: "k".to_owned() }
@@ -195,7 +180,7 @@ mod tests {
         KvOperation::Cas { key: "k".to_owned(), from: 1, to: 2 }
     }
 
-    fn heard(line: &str, operation: &KvOperation) -> Result<Answer, String> {
+    fn heard(line: &str, operation: &KvOperation) -> Result<Answer<KvAnswer>, String> {
         answer(line, 7, operation, &BTreeSet::from([NodeId(1), NodeId(2)]))
     }
 
@@ -208,8 +193,9 @@ mod tests {
         let nodes = BTreeMap::from([(NodeId(1), "127.0.0.1:4001".parse().unwrap())]);
         let expected =
             r#"{"attempt_ms":500,"node":null,"nodes":{"n1":"127.0.0.1:4001"},"type":"init"}"#;
-        assert_eq!(init(None, &nodes, Duration::from_millis(500)), expected);
-        assert!(init(Some(NodeId(1)), &nodes, Duration::ZERO).contains(r#""node":"n1""#));
+        assert_eq!(init(None, &nodes, Duration::from_millis(500), "kv"), expected);
+        assert!(init(None, &nodes, Duration::ZERO, "bank").contains(r#""initial":{"a":10,"#));
+        assert!(init(Some(NodeId(1)), &nodes, Duration::ZERO, "kv").contains(r#""node":"n1""#));
         let delete = KvOperation::Delete { key: "a\"b".to_owned() };
         for (operation, expected) in [
             (read(), r#"{"f":"read","id":7,"key":"k"}"#),

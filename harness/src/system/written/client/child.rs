@@ -107,6 +107,10 @@ impl Process {
     }
 
     fn take_line(&mut self) -> Option<String> {
+        // A long line is searched again after each read, and `contains` is much faster than `position`.
+        if !self.read.contains(&b'\n') {
+            return None;
+        }
         let end = self.read.iter().position(|byte| *byte == b'\n')?;
         let line: Vec<u8> = self.read.drain(..=end).take(end).collect();
         Some(text(&line))

@@ -123,7 +123,7 @@ async fn a_client_is_told_whom_to_ask() {
 /// the next operation uses a new process that works.
 #[tokio::test]
 async fn whatever_else_it_does_is_info_and_a_finding_and_a_new_process() {
-    let huge = "head -c 100000 /dev/zero | tr '\\0' x";
+    let huge = "head -c 1100000 /dev/zero | tr '\\0' x";
     for (does, code, told) in [
         (r#"echo hello"#, "client-answer", "it wrote `hello`, which is not JSON; it was asked `{"),
         (
@@ -141,7 +141,7 @@ async fn whatever_else_it_does_is_info_and_a_finding_and_a_new_process() {
             "client-answer",
             r#"it wrote `{"id":1,"type":"fail","error":"mismatch"}`, which is a mismatch"#,
         ),
-        (huge, "client-answer", "it wrote more than 65536 bytes without an end of line: `xxx"),
+        (huge, "client-answer", "it wrote more than 1048576 bytes without an end of line: `xxx"),
         ("exit 3", "client-ended", "it ended with exit code 3; it was asked `{"),
         (
             "echo one >&2; echo '  no such thing' >&2; exit 3",

@@ -6,8 +6,11 @@
 use crate::exit::nearest;
 use toml::de::{DeTable, Error};
 
+/// The byte offset of an error in the file, and its description.
+pub(super) type FileError = (usize, String);
+
 /// Every key with an example. The required keys come first.
-const KEYS: [(&str, &str); 18] = [
+const KEYS: [(&str, &str); 20] = [
     ("name", r#"name = "my-store""#),
     ("about", r#"about = "what it is, in one sentence""#),
     ("start", r#"start = ["my-store", "--listen", "{address}:7001", "--data", "{data}"]"#),
@@ -23,18 +26,21 @@ const KEYS: [(&str, &str); 18] = [
     ("survives", r#"survives = 1, or survives = "minority""#),
     ("recovery_limit", r#"recovery_limit = "60s""#),
     ("shared_network", "shared_network = true"),
-    ("workloads", r#"workloads = ["kv", "register"], or one of them"#),
+    ("workloads", r#"workloads = ["kv", "append"]"#),
     ("operations", r#"operations = ["read", "write"], and "cas" and "delete" if it has them"#),
+    ("consistency", r#"consistency = "serializable""#),
+    ("nodes", "nodes = 1"),
     ("crashes", r#"crashes = ["PANIC"], pieces of lines in a node's log"#),
 ];
 /// The number of required keys.
 const REQUIRED_KEYS: usize = 5;
 /// Phrases in the error messages of the TOML parser, each with the phrase that users see instead.
-const PARSER_PHRASES: [(&str, &str); 6] = [
+const PARSER_PHRASES: [(&str, &str); 7] = [
     ("expected a string", "expected a text in quotes"),
     ("expected a sequence", "expected a list in brackets"),
     ("expected a map", "expected a table in braces"),
     ("expected u16", "expected a port"),
+    ("expected u64", "expected a number"),
     ("unknown field", "unknown word"),
     ("missing field", "there is no"),
 ];
@@ -43,7 +49,7 @@ const PARSER_PHRASES: [(&str, &str); 6] = [
 ///
 /// # Errors
 /// The byte offset of the error, and its description.
-pub(super) fn check(text: &str) -> Result<(), (usize, String)> {
+pub(super) fn check(text: &str) -> Result<(), FileError> {
     // If the text is not TOML, the parser reports it later.
     let Ok(table) = DeTable::parse(text) else { return Ok(()) };
     for word in table.get_ref().keys() {
@@ -64,7 +70,7 @@ pub(super) fn check(text: &str) -> Result<(), (usize, String)> {
 }
 
 /// Converts an error of the parser, and adds the key that it concerns and an example.
-pub(super) fn explain(text: &str, error: &Error) -> (usize, String) {
+pub(super) fn explain(text: &str, error: &Error) -> FileError {
     let at = error.span().map_or(0, |span| span.start);
     let mut why = error.message().to_owned();
     for (theirs, ours) in PARSER_PHRASES {

@@ -63,6 +63,19 @@ fn the_other_words_say_more() {
     assert_eq!((said.workloads, said.crashes), (vec!["register"], vec!["PANIC".to_owned()]));
 }
 
+#[test]
+fn a_file_names_other_workloads_and_what_it_promises() {
+    let with = |more: &str| read(&format!("{LEAST}workloads = ['set']\n{more}"));
+    let single = with("operations = ['add', 'read']\nconsistency = 'causal'\nnodes = 1").unwrap();
+    assert_eq!((single.budget(1).down, with("").unwrap().budget(1).down), (1, 0));
+    assert_eq!(
+        (single.operations, single.consistency),
+        (Some(vec!["read", "add"]), Some("causal"))
+    );
+    assert!(with("operations = ['read']").unwrap_err().contains("there is no `add`"));
+    assert!(with("consistency = 'strong'").unwrap_err().contains("line 7: `consistency`: unknown"));
+}
+
 /// Each mistake is one line. It is added to a minimal valid file, or replaces a line of that file.
 #[test]
 fn every_mistake_is_told_with_its_line_and_what_was_expected() {
@@ -90,7 +103,8 @@ fn every_mistake_is_told_with_its_line_and_what_was_expected() {
         "recovery_limit = \"1h\"",
         "recovery_limit = 30",
         "recovery_limt = \"30s\"",
-        "workloads = [\"queue\"]",
+        "workloads = [\"stack\"]",
+        "nodes = 0",
         "operations = [\"read\", \"append\"]",
         "operations = [\"read\", \"cas\", \"delete\"]",
         "operations = [\"write\"]",

@@ -1,0 +1,34 @@
+//! How the faults of a single server differ from those of a cluster.
+
+use crate::system::System;
+use faults::{Power, Schedule, ScheduleError, Settings};
+
+/// A single server has faults for at most one of this many parts of the time.
+const STRETCH: u32 = 3;
+
+/// Returns the default of `--faults`. A single server has no links to cut, so it is killed and paused if it allows that.
+pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
+    let is_single = nodes == 1 && system.fault_budget(nodes).down > 0;
+    match [Power::Kill, Power::Pause].map(|power| is_single && system.powers().contains(&power)) {
+        [true, true] => "kill,pause",
+        [true, false] => "kill",
+        [false, true] => "pause",
+        [false, false] => "partition",
+    }
+}
+
+/// Draws a schedule. A single server serves nothing during most faults. Its schedule is therefore drawn for a part of
+/// the time and then spread out, if all classes fit into that part.
+pub(super) fn schedule(settings: Settings) -> Result<Schedule, ScheduleError> {
+    if settings.nodes == 1
+        && let Ok(mut schedule) =
+            faults::schedule(&Settings { work: settings.work / STRETCH, ..settings.clone() })
+    {
+        for entry in &mut schedule.entries {
+            let time = entry.trigger.latest() * STRETCH;
+            entry.trigger = faults::Trigger::At { time };
+        }
+        return Ok(schedule);
+    }
+    faults::schedule(&settings)
+}
