@@ -133,7 +133,7 @@ impl Body {
         self
     }
 
-    fn attributes(&mut self, inode: u64, of: Attributes) -> &mut Self {
+    fn attributes(&mut self, inode: u64, of: Attributes, owner: u32) -> &mut Self {
         let kind = if of.directory { 0o040_000 } else { 0o100_000 };
         let links = if of.directory { 2 } else { 1 };
         self.u64(inode).u64(of.size).u64(of.taken / 512);
@@ -141,7 +141,7 @@ impl Body {
         // of the last write is used instead.
         self.u64(0).u64(of.written).u64(of.written).u32(0).u32(0).u32(0);
         self.u32(kind | of.mode).u32(links);
-        self.u32(nix::unistd::geteuid().as_raw()).u32(nix::unistd::getegid().as_raw());
+        self.u32(owner).u32(nix::unistd::getegid().as_raw());
         self.u32(0).u32(4096).u32(0)
     }
 }
@@ -167,16 +167,16 @@ pub(super) fn init_reply(mut arguments: Arguments<'_>) -> Option<Vec<u8>> {
 
 /// Returns the reply to a lookup. The kernel may not cache any of it, so a power loss is visible at
 /// once.
-pub(super) fn lookup_reply(inode: u64, of: Attributes) -> Vec<u8> {
+pub(super) fn lookup_reply(inode: u64, of: Attributes, owner: u32) -> Vec<u8> {
     let mut body = Body::default();
-    body.u64(inode).u64(0).u64(0).u64(0).u32(0).u32(0).attributes(inode, of);
+    body.u64(inode).u64(0).u64(0).u64(0).u32(0).u32(0).attributes(inode, of, owner);
     body.0
 }
 
 /// Returns the reply to a request for attributes.
-pub(super) fn attributes_reply(inode: u64, of: Attributes) -> Vec<u8> {
+pub(super) fn attributes_reply(inode: u64, of: Attributes, owner: u32) -> Vec<u8> {
     let mut body = Body::default();
-    body.u64(0).u32(0).u32(0).attributes(inode, of);
+    body.u64(0).u32(0).u32(0).attributes(inode, of, owner);
     body.0
 }
 
@@ -234,8 +234,8 @@ mod tests {
 
     #[test]
     fn answers_have_the_sizes_that_the_kernel_expects() {
-        assert_eq!(lookup_reply(2, OF).len(), 128);
-        assert_eq!(attributes_reply(2, OF).len(), 104);
+        assert_eq!(lookup_reply(2, OF, 0).len(), 128);
+        assert_eq!(attributes_reply(2, OF, 0).len(), 104);
         assert_eq!(
             (open_reply().len(), write_reply(1).len(), statfs_reply(1 << 20, 0).len()),
             (16, 8, 80)

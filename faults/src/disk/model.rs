@@ -324,7 +324,9 @@ impl Tree {
             return;
         }
         for inode in self.inodes.values_mut() {
-            if let Kind::Directory { live, durable } = &mut inode.kind {
+            if let Kind::Directory { live, durable } = &mut inode.kind
+                && durable != live
+            {
                 durable.clone_from(live);
             }
         }
@@ -423,6 +425,14 @@ impl Tree {
 
     /// Deletes inodes that have neither a live nor a durable name, unless `uses` says that they are still in use.
     pub fn sweep(&mut self, uses: impl Fn(u64) -> bool) {
+        // An inode has at most one name. Usually every inode but the root has one, and the search can be skipped.
+        let names = self.inodes.values().map(|inode| match &inode.kind {
+            Kind::Directory { live, .. } => live.len(),
+            Kind::File(_) => 0,
+        });
+        if names.sum::<usize>() + 1 == self.inodes.len() {
+            return;
+        }
         let mut reached = BTreeSet::new();
         let mut next: Vec<u64> =
             self.inodes.keys().copied().filter(|number| uses(*number)).collect();

@@ -56,6 +56,8 @@ pub struct Mount {
     fail_next_sync: bool,
     sync_delay: Duration,
     hangs: bool,
+    /// The user that owns all files: the owner of the root directory.
+    owner: u32,
     power_loss: Option<PendingPowerLoss>,
     /// Files that were closed while the disk hung. [`Tree::close`] is called for them when the disk is healed.
     closed: Vec<u64>,
@@ -103,6 +105,7 @@ impl Mount {
             fail_next_sync: false,
             sync_delay: Duration::ZERO,
             hangs: false,
+            owner: nix::unistd::geteuid().as_raw(),
             power_loss: None,
             closed: Vec::new(),
             figures: DiskCounters::default(),
@@ -257,7 +260,9 @@ impl Mount {
                 let found = self.tree.lookup(inode, name_field(fields)?)?;
                 self.entry(found)
             }
-            op::GETATTR => Ok(fuse::attributes_reply(inode, self.tree.attributes(inode)?)),
+            op::GETATTR => {
+                Ok(fuse::attributes_reply(inode, self.tree.attributes(inode)?, self.owner))
+            }
             op::SETATTR => self.set_attributes(inode, fields),
             op::MKDIR => {
                 let (mode, _umask) = (u32_field(fields)?, u32_field(fields)?);
@@ -314,7 +319,7 @@ impl Mount {
     fn entry(&mut self, inode: u64) -> KernelReply {
         let attributes = self.tree.attributes(inode)?;
         self.references.entry(inode).or_default().lookups += 1;
-        Ok(fuse::lookup_reply(inode, attributes))
+        Ok(fuse::lookup_reply(inode, attributes, self.owner))
     }
 
     fn create(&mut self, directory: u64, fields: &mut Arguments<'_>) -> KernelReply {
@@ -329,19 +334,24 @@ impl Mount {
 
     fn set_attributes(&mut self, inode: u64, fields: &mut Arguments<'_>) -> KernelReply {
         const MODE: u32 = 1;
+        const OWNER: u32 = 2;
         const SIZE: u32 = 8;
         let which = u32_field(fields)?;
         fields.skip(12).ok_or(Errno::EINVAL)?;
         let size = u64_field(fields)?;
         fields.skip(44).ok_or(Errno::EINVAL)?;
         let mode = u32_field(fields)?;
+        if which & OWNER != 0 && inode == super::model::ROOT {
+            fields.skip(4).ok_or(Errno::EINVAL)?;
+            self.owner = u32_field(fields)?;
+        }
         if which & SIZE != 0 {
             self.tree.resize(inode, size)?;
         }
         if which & MODE != 0 {
             self.tree.set_mode(inode, mode)?;
         }
-        Ok(fuse::attributes_reply(inode, self.tree.attributes(inode)?))
+        Ok(fuse::attributes_reply(inode, self.tree.attributes(inode)?, self.owner))
     }
 
     fn read_directory(&self, inode: u64, fields: &mut Arguments<'_>) -> KernelReply {

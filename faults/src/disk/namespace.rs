@@ -91,7 +91,9 @@ pub fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
     let mut text = [0_u8; 96];
     let mut left = &mut text[..];
     let fd = device.as_raw_fd();
-    write!(left, "fd={fd},rootmode=40000,user_id={uid},group_id={gid}")
+    // Nodes that root starts may change their user. Only processes in the namespace see the mount.
+    let others = if uid.is_root() { ",allow_other" } else { "" };
+    write!(left, "fd={fd},rootmode=40000,user_id={uid},group_id={gid}{others}")
         .map_err(|_| Errno::E2BIG)?;
     let length = 96 - left.len();
     let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
