@@ -1,4 +1,4 @@
-//! Starts a child of the guardian, and finds descendants that the guardian did not start.
+//! Starts a child of the guardian.
 //!
 //! A child leads its own process group, so signals reach its descendants, and Ctrl-C in the
 //! terminal does not reach it. The child is killed when the guardian dies. If the program supports
@@ -165,14 +165,4 @@ fn set_up_child(command: &mut Command, ready: &OwnedFd, door: Option<NamespaceHa
     // SAFETY: the closure runs between fork and exec in a single-threaded process and only makes
     // system calls; it allocates nothing and takes no lock.
     unsafe { command.pre_exec(prepare) };
-}
-
-/// Returns the children of this process, including adopted descendants.
-pub(super) fn own_children() -> Vec<i32> {
-    let own = std::process::id();
-    std::fs::read_to_string(format!("/proc/self/task/{own}/children"))
-        .unwrap_or_default()
-        .split_whitespace()
-        .filter_map(|text| text.parse().ok())
-        .collect()
 }

@@ -32,6 +32,7 @@ pub mod evidence;
 mod message;
 mod process;
 mod stop_schedule;
+mod tree;
 
 pub use message::{ExitStatus, NamespacePaths, NodeSignal, READY_FD, Spawn};
 

@@ -8,6 +8,7 @@
 use super::child::{self, Child};
 use super::message::{self, ExitStatus, LineBuffer, NodeSignal, Notice, Request};
 use super::stop_schedule::StopSchedule;
+use super::tree;
 use faults::CpuShare;
 use faults::disk::namespace::IdMaps;
 use history::NodeId;
@@ -262,7 +263,7 @@ impl GuardianProcess {
         };
         // The child became a group leader before exec and has not been reaped, so its ID cannot
         // have been reused.
-        killpg(Pid::from_raw(pid), signal).map_err(|errno| format!("send {signal}: {errno}"))?;
+        tree::signal(pid, signal).map_err(|errno| format!("send {signal}: {errno}"))?;
         Ok(pid)
     }
 
@@ -284,7 +285,7 @@ impl GuardianProcess {
                 child.stop_schedule.as_mut().and_then(|schedule| schedule.next_signal(now))
             {
                 // ESRCH only means that the group has already ended.
-                let _ = killpg(Pid::from_raw(*pid), signal);
+                let _ = tree::signal(*pid, signal);
             }
         }
     }
@@ -351,8 +352,8 @@ impl GuardianProcess {
                     if Instant::now() >= deadline {
                         return false;
                     }
-                    for pid in child::own_children() {
-                        let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+                    for pid in tree::children(Pid::this()) {
+                        let _ = kill(pid, Signal::SIGKILL);
                     }
                     let _ = poll(&mut [], PollTimeout::from(REAP_PAUSE_MS));
                 }

@@ -118,6 +118,22 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
 }
 
 #[test]
+fn pauses_and_kills_reach_children_in_sessions_of_their_own() {
+    let folder = tempfile::tempdir().unwrap();
+    let guardian = guardian();
+    // The child reports that it is ready only once it has left the group.
+    let script = "setsid sh -c 'echo $$ > /proc/self/fd/200; exec sleep 600' & wait";
+    let pid = guardian.spawn(shell(folder.path(), 1, script)).unwrap();
+    let child = guardian.await_ready(pid, LIMIT).unwrap().parse().unwrap();
+    guardian.signal(NodeId(1), NodeSignal::Stop).unwrap();
+    evidence::await_stopped(child, LIMIT).unwrap();
+    guardian.signal(NodeId(1), NodeSignal::Continue).unwrap();
+    evidence::await_running(child, LIMIT).unwrap();
+    guardian.signal(NodeId(1), NodeSignal::Kill).unwrap();
+    assert_gone(&[pid, child]);
+}
+
+#[test]
 fn files_to_sweep_are_gone_with_the_processes() {
     let folder = tempfile::tempdir().unwrap();
     let guardian = guardian();

@@ -77,7 +77,7 @@ impl NodeProgram for Housed {
             // With this flag the program would end when nothing reads its ready line any more.
             command.args.retain(|argument| !argument.starts_with("--ready-fd"));
             let program = env!("CARGO_BIN_EXE_harness").to_owned();
-            let line = r#"setsid sh -c '"$@" & wait' sh "$@" & wait"#.to_owned();
+            let line = r#"(setsid sh -c '"$@" & wait' sh "$@" &); sleep 600"#.to_owned();
             let before = ["-c".to_owned(), line, "sh".to_owned(), program];
             command.args.splice(0..0, before);
             command.program = "/bin/sh".into();
