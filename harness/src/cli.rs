@@ -11,6 +11,7 @@ pub use parse::parse;
 
 use crate::duration;
 use crate::seed::Seed;
+use crate::system::Isolation;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use history::NodeId;
 use std::path::PathBuf;
@@ -54,6 +55,9 @@ pub enum Verb {
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
     Maelstrom(crate::system::maelstrom::bridge::Args),
+    /// Run one PostgreSQL server; started by a deployment
+    #[command(hide = true)]
+    Postgres(crate::system::postgres::node::Args),
     /// Own the processes of one run; started by `run` itself
     #[command(hide = true)]
     Guardian(crate::guardian::Args),
@@ -74,23 +78,30 @@ pub struct RunArgs {
     /// The system under test, or a FILE.toml that describes yours; `harness list systems`
     #[arg(long, value_name = "NAME|FILE", default_value = "reference")]
     pub system: String,
-    /// The program that the nodes run, for systems that take one, such as `maelstrom`
+    /// The program that the nodes run, for systems such as `maelstrom`
     #[arg(long, value_name = "PATH")]
     pub bin: Option<PathBuf>,
-    /// What clients do; `harness list workloads` [default: kv, or the system's first]
+    /// What clients do; `harness list workloads` [default: mostly kv]
     #[arg(long, value_name = "NAME")]
     pub workload: Option<String>,
-    /// Judge by this level, such as `serializable`, instead of what the system promises
+    /// PostgreSQL's read-committed, repeatable-read or serializable (default)
+    #[arg(long, value_name = "LEVEL", hide_possible_values = true)]
+    pub isolation: Option<Isolation>,
+    /// Judge by this level instead of what the system promises
     #[arg(long, value_name = "LEVEL", value_parser = consistency)]
     pub consistency: Option<String>,
     /// Faults to inject, separated by commas, or `none`, `all` or `swarm` (a random part of all);
-    /// `harness list faults` [default: partition; for a single server, kill and pause]
+    /// `harness list faults` [default: partition]
+    ///
+    /// A system that is a single server is killed and paused by default.
     #[arg(long, value_name = "NAMES")]
     pub faults: Option<String>,
     /// Number of nodes, 1 to 9 [default: the system's, or 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
     #[arg(long, value_name = "N")]
     pub nodes: Option<u16>,
-    /// Number of concurrent clients, 1 to 1000. With the default, each node of a usual cluster has clients of its own
+    /// Number of concurrent clients, 1 to 1000
+    ///
+    /// With the default, each node of a usual cluster has clients of its own
     #[arg(long, value_name = "N", default_value = "20")]
     pub clients: usize,
     /// Operations per second, of all clients together
@@ -174,7 +185,7 @@ pub struct OutputArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 20] = [
+const FIXED_BY_PLAN: [&str; 21] = [
     "system",
     "bin",
     "arguments",
@@ -182,6 +193,7 @@ const FIXED_BY_PLAN: [&str; 20] = [
     "election",
     "pre_vote",
     "workload",
+    "isolation",
     "consistency",
     "faults",
     "nodes",

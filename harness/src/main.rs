@@ -41,6 +41,7 @@ fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         Verb::Node(args) => harness::node::execute(args),
         Verb::Client(args) => harness::client::execute(args),
         Verb::Maelstrom(args) => harness::system::maelstrom::bridge::execute(&args),
+        Verb::Postgres(args) => harness::system::postgres::node::execute(&args),
         Verb::Guardian(args) => harness::guardian::execute(args),
         Verb::Disk(args) => harness::disk::execute(args),
     }

@@ -15,7 +15,7 @@ mod workload;
 
 use crate::duration::as_text;
 use crate::seed::Seed;
-use crate::system::Selection;
+use crate::system::{Isolation, Selection};
 use faults::Power;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,9 @@ pub struct Plan {
     /// supports all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<String>,
+    /// The level that transactions request, if the system allows a choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<Isolation>,
     /// The consistency model by which the history is judged. `None` leaves it to the workload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<String>,
@@ -150,6 +153,7 @@ impl Plan {
             name: self.system.clone(),
             program: self.program.clone(),
             arguments: self.arguments.clone(),
+            isolation: self.isolation,
         };
         match &self.base_directory {
             Some(folder) => typed.typed_in(folder),

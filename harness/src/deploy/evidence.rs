@@ -135,6 +135,14 @@ impl Deployment {
 }
 
 impl Inner {
+    pub(super) fn ready_limit(&self) -> Duration {
+        self.settings.system.ready_limit().unwrap_or(READY_LIMIT)
+    }
+
+    pub(super) fn not_ready_in_time(&self) -> String {
+        format!("did not become ready in {} s", self.ready_limit().as_secs())
+    }
+
     fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
         let pid = lock(&self.process_log)
             .record_intent(node, Intent::Kill)
@@ -175,7 +183,7 @@ impl Inner {
             None => {
                 self.await_closed_ports(node)?;
                 let pid = self.spawn(node)?;
-                if let Err(error) = self.connect(node, pid, Instant::now() + READY_LIMIT) {
+                if let Err(error) = self.connect(node, pid, Instant::now() + self.ready_limit()) {
                     self.kill_unready(node, pid);
                     return Err(error);
                 }

@@ -65,7 +65,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The timeout for a node to become ready after its start.
+/// The default timeout for a node to become ready after its start.
 pub const READY_LIMIT: Duration = Duration::from_secs(10);
 /// The interval between checks whether a node listens.
 const LISTENING_PAUSE: Duration = Duration::from_millis(10);
@@ -310,7 +310,7 @@ impl Deployment {
             networks,
             relays,
         };
-        let deadline = Instant::now() + READY_LIMIT;
+        let deadline = Instant::now() + inner.ready_limit();
         let pids = ids
             .iter()
             .map(|node| Ok((*node, inner.spawn(*node)?)))
@@ -524,7 +524,7 @@ impl Inner {
         let line = match self.guardian.await_ready(pid, left) {
             Ok(line) => line,
             Err(GuardianError::Timeout { .. }) => {
-                return Err(self.not_ready(node, not_ready_in_time())?);
+                return Err(self.not_ready(node, self.not_ready_in_time())?);
             }
             Err(GuardianError::Refused(reason)) => return Err(self.not_ready(node, reason)?),
             Err(error) => return Err(error.into()),
@@ -553,7 +553,7 @@ impl Inner {
                 Err(GuardianError::Timeout { .. }) => {
                     let reason = format!(
                         "{}: nobody listens at {}",
-                        not_ready_in_time(),
+                        self.not_ready_in_time(),
                         networks.closed_ports(node)
                     );
                     return Err(self.not_ready(node, reason)?);
@@ -575,10 +575,6 @@ impl Inner {
     fn paths(&self, node: NodeId) -> Result<&NodePaths, DeployError> {
         self.settings.nodes.get(&node).ok_or(DeployError::NoSuchNode(node))
     }
-}
-
-fn not_ready_in_time() -> String {
-    format!("did not become ready in {} s", READY_LIMIT.as_secs())
 }
 
 /// Describes the first of the given connections, all of which bypass the proxies.

@@ -41,17 +41,14 @@ impl Plan {
     /// # Errors
     /// When a name is unknown, a number is out of range, or a fault could have no effect.
     pub fn resolve(args: &RunArgs, seed: Seed) -> Result<Self, Failure> {
-        let selection = Selection {
-            name: args.system.clone(),
-            program: args.bin.clone(),
-            arguments: args.arguments.clone(),
-        };
+        let selection = selection(args);
         let system = system::select(&selection)?;
         let workload =
             find_workload(args.workload.as_deref().unwrap_or(system.default_workload()), system)?;
         let nodes = find_nodes(args, system, seed);
         check_ranges(args, nodes)?;
         system.check_nodes(nodes)?;
+        system.check_clients(args.clients, nodes)?;
         let shared_network = machine::check(system)?;
         let timing = find_timing(args, system)?;
         let bug = args.bug.as_deref().map(|name| find_bug(name, system, workload)).transpose()?;
@@ -73,6 +70,7 @@ impl Plan {
             shared_network,
             workload: workload.name().to_owned(),
             operations: find_operations(workload, system),
+            isolation: system.isolation(),
             consistency: find_consistency(args.consistency.as_deref(), system, workload, nodes),
             seed,
             nodes,
@@ -261,6 +259,11 @@ fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
         return Err(format!("a {} has no `heal`; leave it out", entry.fault));
     }
     Ok(())
+}
+
+fn selection(args: &RunArgs) -> Selection {
+    let (name, program) = (args.system.clone(), args.bin.clone());
+    Selection { name, program, arguments: args.arguments.clone(), isolation: args.isolation }
 }
 
 fn find_timing(args: &RunArgs, system: &dyn System) -> Result<Timing, Failure> {

@@ -1,6 +1,7 @@
 //! How the clients of a system are created, and which operations they support.
 
-use super::ClientObservers;
+use super::{ClientObservers, Isolation};
+use crate::exit::Failure;
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,6 +24,19 @@ pub trait ClientFactory {
     /// [`history::CONSISTENCY_MODELS`]. `None` stands for the workload's own promise.
     fn consistency(&self, _workload: &dyn Workload, _nodes: u16) -> Option<&'static str> {
         None
+    }
+
+    /// Returns the isolation level that the clients request, if the system allows a choice.
+    fn isolation(&self) -> Option<Isolation> {
+        None
+    }
+
+    /// Checks that the nodes accept this many clients.
+    ///
+    /// # Errors
+    /// Names the limit, and says how to raise it.
+    fn check_clients(&self, _clients: usize, _nodes: u16) -> Result<(), Failure> {
+        Ok(())
     }
 
     /// Returns whether the clients implement [`workloads::Store`]. Every workload for stores then runs on the system.

@@ -36,8 +36,10 @@ mod client_factory;
 mod client_notes;
 mod companion;
 pub mod etcd;
+mod isolation;
 pub mod maelstrom;
 mod node_program;
+pub mod postgres;
 pub mod reference;
 mod selection;
 mod status;
@@ -48,6 +50,7 @@ pub use administrator::{Administrator, AdministratorView, Change};
 pub use client_factory::{ClientFactory, ClientSettings, Route};
 pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
 pub use companion::Companion;
+pub use isolation::Isolation;
 pub use node_program::{
     Addressing, Home, LIVES, NodeAddresses, NodeCommand, NodeProgram, NodeSettings, NodeSpec,
     ProtocolMarks, Timing,

@@ -80,6 +80,11 @@ pub trait NodeProgram {
         None
     }
 
+    /// Returns how long a node may take to become ready, if it needs longer than most systems.
+    fn ready_limit(&self) -> Option<Duration> {
+        None
+    }
+
     /// Returns how to start the node that `spec` describes.
     fn command(&self, spec: &NodeSpec) -> NodeCommand;
 

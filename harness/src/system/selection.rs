@@ -1,6 +1,6 @@
 //! The list of built-in systems, and the choice of one by name or file.
 
-use super::{System, etcd, maelstrom, reference, written};
+use super::{Isolation, System, etcd, maelstrom, postgres, reference, written};
 use crate::exit::Failure;
 use std::path::{Path, PathBuf};
 
@@ -13,6 +13,8 @@ pub struct Selection {
     pub program: Option<PathBuf>,
     /// Additional arguments for each node.
     pub arguments: Vec<String>,
+    /// The level that transactions request, if the system allows a choice.
+    pub isolation: Option<Isolation>,
 }
 
 impl Selection {
@@ -37,14 +39,20 @@ impl Selection {
             true => folder.join(&self.name).display().to_string(),
             false => self.name,
         };
-        Self { name, program, arguments: self.arguments }
+        Self { name, program, ..self }
     }
 }
 
 /// Returns every built-in system.
 #[must_use]
 pub fn all() -> &'static [&'static dyn System] {
-    static ALL: [&dyn System; 3] = [&reference::Reference, &etcd::ON_PATH, &maelstrom::UNSELECTED];
+    static ALL: [&dyn System; 5] = [
+        &reference::Reference,
+        &etcd::ON_PATH,
+        &postgres::FIXED_PRIMARY,
+        &postgres::FAILOVER,
+        &maelstrom::UNSELECTED,
+    ];
     &ALL
 }
 
@@ -52,9 +60,18 @@ pub fn all() -> &'static [&'static dyn System] {
 /// process, so a system file is read only once.
 ///
 /// # Errors
-/// The name is unknown, or the system accepts no program or arguments.
+/// The name is unknown, or the system accepts no program, arguments or isolation level.
 pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
     let name = selection.name.as_str();
+    if let Some(system) = postgres::select(selection) {
+        return Ok(system);
+    }
+    if selection.isolation.is_some() {
+        // A mistake in the name is reported first.
+        select(&Selection::named(name))?;
+        return Err(Failure::usage(format!("`--isolation`: system `{name}` leaves no choice"))
+            .hint("`--consistency LEVEL` names the level by which a run is judged"));
+    }
     if written::is_file(name) {
         return written::select(selection);
     }

@@ -20,6 +20,7 @@ mod maelstrom;
 mod namespaces;
 mod node_errors;
 mod plan;
+mod postgres;
 mod recorded;
 mod simulate;
 mod transactions;

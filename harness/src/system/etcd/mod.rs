@@ -392,7 +392,7 @@ mod tests {
             let name = "etcd".to_owned();
             let program = Some(PathBuf::from(program));
             let arguments = argument.map(str::to_owned).into_iter().collect();
-            select(&Selection { name, program, arguments }).unwrap()
+            select(&Selection { name, program, arguments, isolation: None }).unwrap()
         };
         assert!(std::ptr::eq(of("bin/etcd", None), of("bin/etcd", None)));
         assert!(!std::ptr::eq(of("bin/etcd", None), of("bin/etcd", Some("--v=1"))));

@@ -7,6 +7,7 @@ use history::NodeId;
 
 fn selection(program: Option<&str>) -> Selection {
     Selection {
+        isolation: None,
         name: NAME.to_owned(),
         program: program.map(PathBuf::from),
         arguments: vec!["--stale".to_owned(), "x y".to_owned()],

@@ -32,6 +32,8 @@ mod process;
 mod protocol;
 mod request;
 
+pub(super) use process::run as run_command;
+
 use super::{
     Addressing, ClientFactory, ClientObservers, ClientSettings, FaultTolerance, NodeCommand,
     NodeProgram, NodeSpec, Probe, Selection, System,

@@ -40,7 +40,7 @@ pub(super) fn command_with_keeper(command: &NodeCommand) -> Command {
 /// # Errors
 /// The command cannot be started, takes longer than `limit`, prints too much, or fails. The message
 /// continues a sentence that starts with the command's name.
-pub(super) fn run(command: &NodeCommand, limit: Duration) -> Result<String, String> {
+pub(in crate::system) fn run(command: &NodeCommand, limit: Duration) -> Result<String, String> {
     let deadline = Instant::now() + limit;
     let mut process = command_with_keeper(command);
     process.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
