@@ -325,8 +325,6 @@ fn weaker_promise(
         None | Some(Ruling::Invalid) if case.workload.name() == "queue" => return None,
         _ => "then nothing speaks against it",
     };
-    // Not every workload supports an initial value.
-    let weaker = weaker.filter(|_| flags.is_empty() || ruling != Some(Ruling::Invalid));
     let hint = weaker.map(|name| format!("`--workload {name}{flags}` if {condition} ({then})"));
     let flag = format!("--workload {}", case.workload.name());
     Some((

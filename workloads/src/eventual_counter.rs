@@ -155,6 +155,11 @@ impl Workload for EventualCounter {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<Judgement, DecodeError> {
+        let initial = match &history.header.initial {
+            Value::Null => 0,
+            value => number(value, "the initial value of a counter")
+                .map_err(|why| DecodeError::of_initial(value, why))?,
+        };
         let mut adds: Vec<(&Operation, i128)> = Vec::new();
         let (mut failures, mut wrong) = (Vec::new(), ImpossibleAnswers::default());
         let (mut last, mut final_read_nodes) = (Vec::new(), FinalReadNodes::default());
@@ -178,7 +183,8 @@ impl Workload for EventualCounter {
                 }
             }
         }
-        Ok(wrong.and(verdict(&adds, &failures, &last, &final_read_nodes, options.stop)).into())
+        let found = verdict(initial, &adds, &failures, &last, &final_read_nodes, options.stop);
+        Ok(wrong.and(found).into())
     }
 
     fn describe(&self, operation: &Operation) -> String {
@@ -195,6 +201,7 @@ impl Workload for EventualCounter {
 }
 
 fn verdict(
+    initial: i64,
     adds: &[(&Operation, i128)],
     failures: &[(&Operation, i128)],
     last: &[(&Operation, i128)],
@@ -213,7 +220,7 @@ fn verdict(
     for &(read, sum) in last {
         let (certain, open) = visible_adds(read, adds);
         if known.as_ref().is_none_or(|known| (known.0, &known.1) != (certain, &open)) {
-            match PossibleSums::of(certain, &open, stop) {
+            match PossibleSums::of(i128::from(initial) + certain, &open, stop) {
                 Err(why) => {
                     return WorkloadVerdict::Unknown(format!(
                         "{why} {}",

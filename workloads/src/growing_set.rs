@@ -22,7 +22,7 @@ use crate::{
 use checker::Judgement;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 /// How long Maelstrom waits before its final reads.
@@ -156,6 +156,9 @@ impl Workload for GrowingSet {
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
         let (mut seen, mut wrong) = (SetHistory::default(), ImpossibleAnswers::default());
+        let initial = &history.header.initial;
+        let refuse = |why| DecodeError::of_initial(initial, format!("it {why}"));
+        seen.initial.extend(elements(initial).map_err(refuse)?);
         for operation in &history.operations {
             match self.step(operation)? {
                 SetOperation::Add(element) => seen.adds.entry(element).or_default().push(operation),
@@ -205,6 +208,7 @@ struct SetRead<'a> {
 /// All adds by element, and all reads.
 #[derive(Default)]
 struct SetHistory<'a> {
+    initial: BTreeSet<Datum>,
     adds: HashMap<Datum, Vec<&'a Operation>>,
     reads: Vec<SetRead<'a>>,
     final_read_nodes: FinalReadNodes,
@@ -213,8 +217,12 @@ struct SetHistory<'a> {
 impl SetHistory<'_> {
     fn verdict(&self) -> WorkloadVerdict {
         let lost = self.lost();
-        let wrong: Vec<PromiseViolation> =
-            lost.first.into_iter().chain(self.find_unexplained()).collect();
+        let wrong: Vec<PromiseViolation> = lost
+            .first
+            .into_iter()
+            .chain(self.find_lost_initial())
+            .chain(self.find_unexplained())
+            .collect();
         if !wrong.is_empty() {
             return WorkloadVerdict::Invalid(wrong);
         }
@@ -281,6 +289,20 @@ impl SetHistory<'_> {
         LostElements { acknowledged: acknowledged.len(), first }
     }
 
+    /// Finds a final read that lacks an element of the initial value.
+    fn find_lost_initial(&self) -> Option<PromiseViolation> {
+        self.reads.iter().filter(|read| read.last).find_map(|read| {
+            let element = self.initial.iter().find(|element| !read.shown.contains(element))?;
+            let (element, reader) =
+                (truncated(element.to_string()), process_and_node(read.operation));
+            Some(PromiseViolation {
+                message: format!("{element} is lost: there at first, and not there at the end"),
+                operations: vec![read.operation.index],
+                sentences: vec![format!("The final read of {reader} does not show {element}.")],
+            })
+        })
+    }
+
     /// Returns whether an add of this element had certainly ended when a read began.
     fn had_added(&self, element: &Datum, read: &SetRead<'_>) -> bool {
         let mut adds = self.adds.get(element).into_iter().flatten();
@@ -291,7 +313,9 @@ impl SetHistory<'_> {
     fn find_unexplained(&self) -> Option<PromiseViolation> {
         let may_show = |element: &Datum, read: &Operation| {
             let adds = self.adds.get(element);
-            adds.is_some_and(|adds| adds.iter().any(|add| !failed(add) && !precedes(read, add)))
+            self.initial.contains(element)
+                || adds
+                    .is_some_and(|adds| adds.iter().any(|add| !failed(add) && !precedes(read, add)))
         };
         self.reads.iter().find_map(|read| {
             let stranger = read.shown.iter().find(|element| !may_show(element, read.operation))?;

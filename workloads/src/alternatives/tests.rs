@@ -520,14 +520,15 @@ fn a_set_that_grows_is_invalid_only_if_it_is_from_every_start_value() {
 #[test]
 fn another_start_value_and_a_weaker_promise_are_tried_together() {
     for (workload, start, end) in [("set", "[9]", "[1,9]"), ("counter", "100", "101")] {
-        let both = format!("held {start} at first and reads may be old");
+        let both = format!("`--workload g-{workload} --initial '{start}'`");
         let mut lines = [
             ("", 0, 1, "read", "null", start),
             ("", 2, 3, "add", "1", "1"),
             ("", 4, 5, "read", "null", start),
             ("", 6, 7, "read", "null", end),
         ];
-        assert!(told(&history(workload, &lines)).contains(&both), "{workload}");
+        let text = told(&history(workload, &lines));
+        assert!(text.contains(&both) && text.contains("(then it is valid)"), "{text}");
         lines[3].5 = start;
         assert_told(workload, &lines, &["invalid"]);
     }
@@ -546,4 +547,12 @@ fn a_start_value_does_not_hide_a_timeout_that_is_recorded_as_fail() {
     assert_eq!(found("queue", "enqueue", "dequeue", "4"), None);
     let conflict = found("register", "write", "read", "4").unwrap().conflict;
     assert!(conflict.contains("write 4 (operation 0). That is recorded as `fail`"), "{conflict}");
+}
+
+#[test]
+fn a_growing_set_must_keep_its_initial_elements() {
+    let lines = [("", 0, 1, "add", "1", "1"), ("", 2, 3, "read", "\"final\"", "[1]")];
+    let mut history = history("g-set", &lines);
+    history.header.initial = json!([9]);
+    assert_eq!(told(&history), "invalid");
 }
