@@ -35,7 +35,7 @@ const MOST_CUTS: usize = 24;
 const MOST_READABLE: usize = 10;
 
 /// The name of the algorithm that found a conflict, and the calls of the conflict.
-type Conflict = (&'static str, Vec<u32>);
+pub(crate) type Conflict = (&'static str, Vec<u32>);
 
 /// Returns the latest end of the answered calls among `places`.
 fn last_end<S: Spec>(calls: &[Call<S>], places: &[u32]) -> u64 {
@@ -220,7 +220,7 @@ pub(crate) fn from_search<S: Spec>(
 /// and the rules that depend on it, so a mistake there cannot cause a false alarm. It also runs if
 /// the caller's `stop` is true, because it is short. If its steps do not suffice, the
 /// counterexample is reported as it is.
-fn confirm<S: Spec>(
+pub(crate) fn confirm<S: Spec>(
     history: &mut KeyHistory<S>,
     by: &'static str,
     counterexample: &Counterexample,

@@ -131,11 +131,12 @@ fn decide_generally<S: Spec>(
                 return decided(legal(&history.calls, by, &order, options));
             }
             Ok(Finding::Illegal { by, calls }) => {
-                let conflict = (by, calls);
-                return decided(proof::from_register_algorithm(
-                    effort,
+                let stuck = first_search.1.stuck;
+                return decided(prove_conflict(
                     &mut history,
-                    conflict,
+                    effort,
+                    (by, calls),
+                    stuck,
                     options,
                     budget,
                 ));
@@ -173,6 +174,26 @@ fn decide_generally<S: Spec>(
         (SearchOutcome::Halted(halt), progress, _) => {
             halted(budget, key, history.calls, (halt, declined, progress))
         }
+    }
+}
+
+/// Makes the counterexample for a conflict of the algorithm for registers. If a short search was
+/// blocked at the call `stuck`, the calls around it are tried first: with repeated values, finding
+/// the earliest conflict would need several full searches.
+fn prove_conflict<S: Spec>(
+    history: &mut KeyHistory<S>,
+    effort: Effort,
+    conflict: proof::Conflict,
+    stuck: Option<u32>,
+    options: &Options<'_>,
+    budget: &mut Budget<'_>,
+) -> Decision {
+    let few = short_search_steps(history);
+    let near =
+        stuck.and_then(|stuck| guess_counterexample(history, stuck, few, options, budget).ok()?);
+    match near.filter(|found| found.calls.len() <= proof::MOST_CONFIRMED) {
+        Some(found) => proof::confirm(history, conflict.0, &found, options),
+        None => proof::from_register_algorithm(effort, history, conflict, options, budget),
     }
 }
 
