@@ -17,6 +17,7 @@ mod streamed;
 pub mod verb;
 
 pub use input::STDIN;
+pub(crate) use load::locate;
 pub use load::{CheckInput, original_directory, read_plan};
 
 use crate::duration;
@@ -190,7 +191,11 @@ pub fn save(
 
 /// Writes the operations of a violation as a history. If earlier operations are left out, the
 /// history starts with the state after them.
-fn write_counterexample(file: File, history: &History, violation: &Violation) -> io::Result<()> {
+pub(crate) fn write_counterexample(
+    file: impl io::Write,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
     let operations = violation.operations.iter().map(|row| row.operation).collect();
     let workload = workloads::by_name(&history.header.workload);
     if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {

@@ -5,9 +5,13 @@
 //! exit code 254.
 
 mod parse;
+mod report;
 mod text;
+mod values;
 
 pub use parse::parse;
+pub use report::{ReportArgs, ReportKind, ServeArgs};
+pub use values::FormatArg;
 
 use crate::duration;
 use crate::seed::Seed;
@@ -16,6 +20,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use history::NodeId;
 use std::path::PathBuf;
 use std::time::Duration;
+use values::{budget, bytes, consistency, format, json_value};
 
 /// Tests a distributed system by breaking it and judging what its clients saw.
 #[derive(Debug, Parser)]
@@ -46,6 +51,10 @@ pub enum Verb {
     List(ListArgs),
     /// Simulate the reference cluster with faults, reproducibly from a seed
     Simulate(SimulateArgs),
+    /// Write the page of a run or history, or export it
+    Report(ReportArgs),
+    /// List the runs of a folder in a browser
+    Serve(ServeArgs),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),
     /// Run one node of the reference cluster
@@ -263,27 +272,6 @@ pub struct CheckArgs {
     pub output: OutputArgs,
 }
 
-/// The format of a history. `None` means that the format is detected from the contents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FormatArg(pub Option<history::Format>);
-
-fn format(text: &str) -> Result<FormatArg, String> {
-    match text {
-        "auto" => Ok(FormatArg(None)),
-        name => {
-            name.parse().map(|format| FormatArg(Some(format))).map_err(|e| format!("{e}, or auto"))
-        }
-    }
-}
-
-fn consistency(text: &str) -> Result<String, String> {
-    let known = history::CONSISTENCY_MODELS;
-    match known.contains(&text) {
-        true => Ok(text.to_owned()),
-        false => Err(format!("no such consistency model; there are {}", known.join(", "))),
-    }
-}
-
 /// `harness list`.
 #[derive(Clone, Debug, Args)]
 #[command(help_template = text::TEMPLATE)]
@@ -344,38 +332,6 @@ pub enum ListTopic {
     Bugs,
     /// Runs so far
     Runs,
-}
-
-/// Parses a time limit, which must not be zero.
-fn budget(text: &str) -> Result<Duration, String> {
-    match duration::parse(text) {
-        Ok(Duration::ZERO) => {
-            Err(format!("`{text}` leaves no time to decide anything; give it at least `1ms`"))
-        }
-        Ok(budget) => Ok(budget),
-        Err(error) => Err(error.to_string()),
-    }
-}
-
-fn json_value(text: &str) -> Result<serde_json::Value, String> {
-    history::parse_value(text)
-        .map_err(|_| format!("`{text}` is not JSON; write it like `null`, `0` or `\"text\"`"))
-}
-
-/// Parses a size in bytes: `2GiB`, `512MiB`, `4096KiB` or a plain number.
-fn bytes(text: &str) -> Result<u64, String> {
-    let error = || format!("`{text}` is not a size; write it like `512MiB` or `2GiB`");
-    let digits = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits);
-    let shift = match unit {
-        "" | "B" => 0,
-        "KiB" => 10,
-        "MiB" => 20,
-        "GiB" => 30,
-        _ => return Err(error()),
-    };
-    let number: u64 = number.parse().map_err(|_| error())?;
-    number.checked_mul(1 << shift).filter(|bytes| *bytes > 0).ok_or_else(error)
 }
 
 #[cfg(test)]

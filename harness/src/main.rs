@@ -32,6 +32,8 @@ fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     match cli.verb {
         Verb::Run(args) => series::execute(&args),
         Verb::Check(args) => check::verb::execute(&args),
+        Verb::Report(args) => harness::export::execute(&args),
+        Verb::Serve(args) => harness::serve::execute(&args),
         Verb::List(args) => list_verb(&args),
         Verb::Help(args) => {
             terminal::to_stdout(&manual::help(args.topic.as_deref())?)?;

@@ -67,26 +67,38 @@ fn single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failur
     let text = if args.output.json {
         summary::json(&finished.verdict)?
     } else {
-        let at = |path: &Path| path.is_file().then(|| path.display().to_string());
-        let context = summary::Context {
-            workload: plan.workload.clone(),
-            counterexample: at(&folder.counterexample()),
-            report: at(&folder.report()),
-            replay: Some(folder.root().display().to_string()),
-            seed: Some(plan.seed.to_string()),
-        };
-        summary::render(&finished.verdict, &context, &style)
+        summary::render(&finished.verdict, &context(plan, &folder), &style)
     };
     Ok(terminal::print(&text, finished.exit))
+}
+
+fn context(plan: &Plan, folder: &RunFolder) -> summary::Context {
+    let at = |path: &Path| path.is_file().then(|| path.display().to_string());
+    summary::Context {
+        workload: plan.workload.clone(),
+        counterexample: at(&folder.counterexample()),
+        report: at(&folder.report()),
+        replay: Some(folder.root().display().to_string()),
+        seed: Some(plan.seed.to_string()),
+        report_arguments: None,
+    }
 }
 
 /// Runs until `--count` is reached or, with `--until-failure`, until a run fails.
 fn several(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Failure> {
     let mut worst = Exit::Valid;
     let mut rulings = Vec::new();
+    let mut conclusion = None;
     for number in 0..args.count.unwrap_or(u64::MAX) {
         let (ruling, exit) = match execute_numbered(args, first, number, signals) {
-            Ok(finished) => (finished.verdict.verdict, finished.exit),
+            Ok((RunResult { verdict, exit }, context)) => {
+                if exit == Exit::Invalid && conclusion.is_none() && !args.output.json {
+                    let style = Style::stdout();
+                    terminal::print(&summary::first_failure(&verdict, &context, &style), exit);
+                    conclusion = Some(summary::series_conclusion(&verdict, &context, &style));
+                }
+                (verdict.verdict, exit)
+            }
             // The first run had invalid arguments, so every run would fail.
             Err(failure) if rulings.is_empty() && failure.exit == Exit::Usage => {
                 return Err(failure);
@@ -112,6 +124,7 @@ fn several(args: &RunArgs, first: &Plan, signals: &Signals) -> Result<Exit, Fail
         if args.replay.is_some() {
             text.push_str(&summary::recurrence(&rulings, &Style::stdout()));
         }
+        text.extend(conclusion);
         worst = terminal::print(&text, worst);
     }
     Ok(worst)
@@ -123,7 +136,7 @@ fn execute_numbered(
     first: &Plan,
     number: u64,
     signals: &Signals,
-) -> Result<RunResult, Failure> {
+) -> Result<(RunResult, summary::Context), Failure> {
     let seed = first.seed.nth(number);
     let plan = if number == 0 || args.replay.is_some() {
         first.clone()
@@ -139,7 +152,7 @@ fn execute_numbered(
     if let Err(failure) = show(args, &finished, &of, &plan, &folder) {
         terminal::failure(&failure);
     }
-    Ok(finished)
+    Ok((finished, context(&plan, &folder)))
 }
 
 fn show(

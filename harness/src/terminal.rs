@@ -6,6 +6,7 @@
 //! ([`status`], [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but
 //! any other write error of the result is.
 
+mod counterexample;
 pub mod files;
 mod levels;
 pub mod listing;
@@ -14,7 +15,8 @@ pub mod simulated;
 pub mod status;
 pub mod style;
 pub mod summary;
-mod timeline;
+pub(crate) mod timeline;
+mod wrap;
 
 #[cfg(test)]
 mod tests;
@@ -74,9 +76,10 @@ impl Terminal {
         }
         if self.live { status::live(event, at) } else { None }
             .map(|text| {
-                let fitted: String = text.chars().take(columns().saturating_sub(1)).collect();
+                // The window may have been resized.
+                let style = Style { columns: style::columns(&std::io::stderr()), ..self.style };
                 state.drawn = true;
-                format!("\r\x1b[2K{}", self.style.status(&fitted))
+                format!("\r\x1b[2K{}", style.live(&text))
             })
             .or_else(|| {
                 let line = status::line(event, at)?;
@@ -104,14 +107,6 @@ impl Sink for Terminal {
             to_stderr(&text);
         }
     }
-}
-
-/// Returns the width of the terminal on stderr, or 100 if unknown.
-fn columns() -> usize {
-    let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: TIOCGWINSZ writes one `winsize` through the pointer, which is valid for that write.
-    let answer = unsafe { libc::ioctl(libc::STDERR_FILENO, libc::TIOCGWINSZ, &raw mut size) };
-    if answer == 0 && size.ws_col > 0 { usize::from(size.ws_col) } else { 100 }
 }
 
 /// Prints to stdout. A closed pipe is not an error.
@@ -151,15 +146,21 @@ pub fn failure(failure: &Failure) {
 }
 
 fn render_failure(failure: &Failure, style: &Style) -> String {
-    let mut text = format!("{} {}\n", style.bad("error:"), failure.message);
+    let style = style.unbroken_in_pipes();
+    let paragraph = |prefix: &str, text: &str| {
+        let lines = text.split('\n').enumerate();
+        let lines = lines.map(|(at, line)| style.hanging(if at == 0 { prefix } else { "" }, line));
+        lines.collect::<Vec<_>>().join("\n") + "\n"
+    };
+    let mut text = paragraph(&format!("{} ", style.bad("error:")), &failure.message);
     for line in &failure.details {
-        text.push_str(&format!("  {}\n", style.dim(line)));
+        text.push_str(&paragraph("  ", &style.dim(line)));
     }
     if !failure.hints.is_empty() {
         text.push('\n');
     }
     for hint in &failure.hints {
-        text.push_str(&format!("  {} {hint}\n", style.path("hint:")));
+        text.push_str(&paragraph(&format!("  {} ", style.path("hint:")), hint));
     }
     text
 }

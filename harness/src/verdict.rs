@@ -11,6 +11,7 @@ mod clients;
 mod coverage;
 mod crashes;
 mod document;
+pub(crate) mod explanation;
 mod facts;
 mod injection;
 mod power;
@@ -27,9 +28,9 @@ pub use clients::clients;
 pub use coverage::coverage;
 pub use crashes::crashes;
 pub use document::{
-    Blocked, Check, Coverage, Dependency, Earlier, EventPositions, FaultCoverage, HarnessFacts,
-    Mark, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Ruling, Seconds, Step, UnknownKey,
-    VerdictDocument, Violation,
+    Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
+    HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Ruling,
+    Seconds, Step, UnknownKey, VerdictDocument, Violation,
 };
 pub use facts::{Facts, Injection};
 pub use injection::{detail, injections};

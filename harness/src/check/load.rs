@@ -95,11 +95,23 @@ impl CheckInput {
 /// The history files that Jepsen or Maelstrom leaves in a folder, the most precise first.
 const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 
+/// Returns the run folder or history file that a path on the command line means.
+pub(crate) fn locate(path: &Path) -> Result<PathBuf, Failure> {
+    find_history_file(find_run(path))
+}
+
+/// Returns the path itself if it exists, or else the run of that name in `results`.
+fn find_run(path: &Path) -> PathBuf {
+    let among = Path::new("results").join(path);
+    let is_file = path.exists() || path == Path::new(input::STDIN);
+    if !is_file && among.is_dir() { among } else { path.to_owned() }
+}
+
 /// Returns the history file in the folder of a Jepsen run. Any other path is returned unchanged.
 ///
 /// # Errors
 /// When the folder holds no history.
-pub(super) fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
+fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
     if !path.is_dir() || RunFolder::is_run(&path) {
         return Ok(path);
     }

@@ -7,7 +7,7 @@
 //! verdict.
 
 use super::{
-    CheckInput, CheckOptions, CheckOutput, STDIN, certificate, error_document, is_finished, save,
+    CheckInput, CheckOptions, CheckOutput, certificate, error_document, is_finished, save,
 };
 use crate::cli::CheckArgs;
 use crate::exit::{Exit, Failure};
@@ -114,7 +114,7 @@ fn json_line(document: &VerdictDocument) -> String {
 /// Judges one file or run folder, and shows the progress on stderr.
 fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context), Failure> {
     let options = check_options(args);
-    let path = super::load::find_history_file(find_run(path))?;
+    let path = super::locate(path)?;
     let progress = Progress::start(args.output.quiet, busy("Reading", super::input::name(&path)));
     let (judged, mut context) = if path.is_dir() {
         judge_and_save(&resolve_link(&path), &options, &progress)?
@@ -126,7 +126,23 @@ fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context
         (super::judge_input(recorded, &options)?, summary::Context::default())
     };
     context.workload.clone_from(&judged.recorded.history.header.workload);
+    context.report_arguments =
+        (path.is_file() || path.is_dir()).then(|| report_arguments(&path, args));
     Ok((judged, context))
+}
+
+/// Returns the arguments with which `harness report` reads a history in the same way.
+fn report_arguments(path: &Path, args: &CheckArgs) -> String {
+    let words = [
+        Some(path.display().to_string()),
+        args.workload.as_ref().map(|name| format!("--workload={name}")),
+        args.format.0.map(|format| format!("--format={}", format.name())),
+        args.initial.as_ref().map(|value| format!("--initial={}", history::value_text(value))),
+        args.consistency.as_ref().map(|level| format!("--consistency={level}")),
+        args.independent.then(|| "--independent".to_owned()),
+        args.cas_fail_observes.then(|| "--cas-fail-observes".to_owned()),
+    ];
+    words.iter().flatten().map(|word| summary::shell_word(word)).collect::<Vec<_>>().join(" ")
 }
 
 /// Shows how many operations are being checked.
@@ -157,13 +173,6 @@ fn certify(
     let name = path.display();
     check.warnings.push(format!("{name} was not written: {why}"));
     certificate::remove_old(path)
-}
-
-/// Returns the path itself if it exists, or else the run of that name in `results`.
-fn find_run(path: &Path) -> PathBuf {
-    let among = Path::new("results").join(path);
-    let is_file = path.exists() || path == Path::new(STDIN);
-    if !is_file && among.is_dir() { among } else { path.to_owned() }
 }
 
 /// Resolves a link such as `latest` to its run folder, because the next run moves the link.

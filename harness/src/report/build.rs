@@ -1,77 +1,106 @@
 //! Builds the contents of the report from the files of a run.
 
+use super::clock::micros;
 use super::load::Inputs;
-use super::page::{Fact, FileRow, Operations, Page};
-use super::{measure, micros, operations, timeline, violation, words};
-use crate::verdict::{OutcomeCounts, Ruling, VerdictDocument};
-use history::{History, Operation, Outcome};
+use super::page::{Fact, FileRow, Page};
+use super::{measure, operations, timeline, violation, words};
+use crate::verdict::{Check, OutcomeCounts, Ruling, VerdictDocument, explanation};
+use history::{History, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The largest counterexample that the page contains as a file.
+const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
+
 /// Builds the page of a run.
-pub(super) fn page(inputs: Inputs) -> Page {
-    let workload = workload(&inputs);
-    let end = end(&inputs);
+pub(crate) fn page(inputs: &Inputs) -> Page {
+    let (workload, end, clock) = (inputs.workload(), end(inputs), inputs.clock);
     let history = inputs.history.as_ref();
     let nemesis = history.map_or(&[][..], |history| &history.nemesis);
-    let verdict = inputs.verdict.as_ref();
+    let all = history.map_or(&[][..], |history| &history.operations);
+    let missing = VerdictDocument::provisional(&inputs.run);
+    let verdict = inputs.verdict.as_ref().unwrap_or(&missing);
+    let headline = explanation::headline(verdict);
+    let broken = verdict.checks.iter().find(|check| check.verdict == Ruling::Invalid);
+    let violations = violation::panels(verdict, all, clock);
+    let proofs: BTreeSet<u64> =
+        violations.iter().flat_map(|one| &one.operations).map(|one| one.index).collect();
+    let is_judged_run = verdict.checks.iter().any(|check| check.name == "coverage");
     let mut page = Page {
         page: 1,
         run: inputs.run.clone(),
-        verdict: verdict.map_or(Ruling::Unknown, |verdict| verdict.verdict),
-        title: String::new(),
+        verdict: verdict.verdict,
+        title: format!("{}: {headline}", verdict.verdict.to_string().to_uppercase()),
+        headline,
+        promise: broken.map(|check| explanation::promise(check, &workload)),
+        counterexample: inputs
+            .counterexample
+            .clone()
+            .filter(|file| file.len() <= COUNTEREXAMPLE_LIMIT_BYTES),
+        unit: clock.unit,
+        gaps: measure::gaps(all, clock, end),
         paragraph: Vec::new(),
-        facts: words::facts(&inputs, &workload),
-        checks: verdict.map(|verdict| verdict.checks.clone()).unwrap_or_default(),
+        facts: words::facts(inputs, &workload),
+        checks: verdict
+            .checks
+            .iter()
+            .map(|check| Check { violations: Vec::new(), ..check.clone() })
+            .collect(),
         counts: counts(verdict, history),
-        coverage: verdict.map(coverage).unwrap_or_default(),
-        fault_coverage: verdict.map(|v| v.coverage.faults.clone()).unwrap_or_default(),
-        violations: verdict.map(|verdict| violation::panels(verdict, end)).unwrap_or_default(),
+        coverage: if is_judged_run { coverage(verdict) } else { Vec::new() },
+        fault_coverage: verdict.coverage.faults.clone(),
+        violations,
         end,
         phases: timeline::phases(&inputs.observations, end),
-        faults: timeline::faults(&inputs.receipts, nemesis),
+        faults: timeline::faults(&inputs.receipts, nemesis, clock),
         nodes: timeline::nodes(&inputs.observations),
-        rate: history.map(|history| measure::rate(history, end)).unwrap_or_default(),
-        operations: Operations::default(),
+        rate: measure::rate(all, clock, end),
+        operations: history
+            .map(|history| operations::operations(history, &proofs, clock))
+            .unwrap_or_default(),
         files: inputs.files.iter().map(|path| file(path)).collect(),
-        notes: inputs.notes,
+        notes: Vec::new(),
         workload,
     };
-    page.notes.extend(history.iter().flat_map(|history| history.warnings.iter().cloned()));
-    if let Some(history) = history {
-        page.operations = drawn_operations(history, &page);
-    }
-    page.title = words::title(&page);
-    page.paragraph = words::paragraph(&page, verdict.is_some_and(|verdict| verdict.provisional));
+    page.notes = notes(inputs, &page, verdict.violations().count());
+    page.paragraph = words::paragraph(&page);
     page
 }
 
-fn workload(inputs: &Inputs) -> String {
-    let planned = inputs.plan.as_ref().map(|plan| plan.workload.clone());
-    let recorded = inputs.history.as_ref().map(|history| history.header.workload.clone());
-    planned.or(recorded).unwrap_or_default()
+/// Says what the page lacks.
+fn notes(inputs: &Inputs, page: &Page, violations: usize) -> Vec<String> {
+    let mut notes = inputs.notes.clone();
+    notes.extend(inputs.history.iter().flat_map(|history| history.warnings.iter().cloned()));
+    if inputs.is_history_cut() {
+        notes.push(
+            "The history has fewer operations than were judged; its end is missing.".to_owned(),
+        );
+    }
+    if violations > page.violations.len() {
+        notes.push(format!("The page shows {} of {violations} violations.", page.violations.len()));
+    }
+    if inputs.counterexample.is_some() && page.counterexample.is_none() {
+        notes.push("The counterexample file is too large for this page; `harness report --as counterexample` writes it.".to_owned());
+    }
+    notes
 }
 
 /// Returns the time of the last recorded event.
 fn end(inputs: &Inputs) -> u64 {
-    let completed = |operation: &Operation| match &operation.outcome {
-        Outcome::Ok { time, .. } | Outcome::Fail { time, .. } => *time,
-        Outcome::Info { time, .. } => time.unwrap_or(operation.invoked),
-    };
+    let clock = inputs.clock;
     let history = inputs.history.iter().flat_map(|history| {
-        let faults = history.nemesis.iter().map(|event| event.time);
-        history.operations.iter().map(completed).chain(faults)
+        let faults =
+            history.nemesis.iter().map(move |event| clock.position(event.time, event.index));
+        let spans = history.operations.iter().map(move |operation| clock.span(operation));
+        spans.map(|(start, end)| end.unwrap_or(start)).chain(faults)
     });
-    let observed = inputs.observations.iter().map(|observation| observation.time);
-    micros(history.chain(observed).max().unwrap_or_default()).max(1)
+    let observed = inputs.observations.iter().map(|observation| micros(observation.time));
+    history.chain(observed).max().unwrap_or_default().max(1)
 }
 
 /// Returns the outcome counts of the verdict. If the verdict has no counts, because the run was
 /// killed, the operations are counted here.
-fn counts(
-    verdict: Option<&VerdictDocument>,
-    history: Option<&History>,
-) -> BTreeMap<String, OutcomeCounts> {
-    if let Some(verdict) = verdict.filter(|verdict| !verdict.counts.is_empty()) {
+fn counts(verdict: &VerdictDocument, history: Option<&History>) -> BTreeMap<String, OutcomeCounts> {
+    if !verdict.counts.is_empty() {
         return verdict.counts.clone();
     }
     let mut counts: BTreeMap<&str, OutcomeCounts> = BTreeMap::new();
@@ -114,21 +143,6 @@ fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
     );
     facts.push(words::fact("stalls of the harness itself", stalls));
     facts
-}
-
-fn drawn_operations(history: &History, page: &Page) -> Operations {
-    let proofs: BTreeSet<u64> = page
-        .violations
-        .iter()
-        .flat_map(|violation| violation.operations.iter().map(|operation| operation.index))
-        .collect();
-    let keys = page.violations.iter().map(|violation| violation.key.as_deref()).collect();
-    let workload = workloads::by_name(&history.header.workload);
-    let describe = |operation: &Operation| match workload {
-        Some(workload) => workload.describe(operation),
-        None => format!("{} {}", operation.f, operation.input),
-    };
-    operations::operations(history, &proofs, &keys, &describe)
 }
 
 fn file(path: &str) -> FileRow {

@@ -1,12 +1,16 @@
-//! Loads the files of a run folder that exist.
+//! Loads the files of a run folder that exist, or a history from a file.
 //!
 //! A report matters most when a run went wrong, so no file is required. If a file is missing or unreadable, the page
 //! says so and shows the rest.
 
+use super::clock::Clock;
+use crate::check::{self, CheckInput, CheckOptions};
 use crate::deploy::DeploymentRecord;
+use crate::exit::Failure;
 use crate::plan::Plan;
 use crate::results::{Observation, ObservationHeader, RunFolder, read_lines};
-use crate::verdict::VerdictDocument;
+use crate::verdict::explanation::{Recording, explain};
+use crate::verdict::{self, Check, Ruling, VerdictDocument};
 use faults::Receipt;
 use history::{History, NodeId, read_jsonl_parallel};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -16,24 +20,115 @@ use std::path::Path;
 
 /// The contents of a run folder.
 #[derive(Debug, Default)]
-pub(super) struct Inputs {
-    pub(super) run: String,
+pub(crate) struct Inputs {
+    pub(crate) run: String,
     pub(super) plan: Option<Plan>,
     /// The name of the system, if the deployment file has it.
     pub(super) system: Option<String>,
     pub(super) verdict: Option<VerdictDocument>,
-    pub(super) history: Option<History>,
+    pub(crate) history: Option<History>,
+    pub(crate) clock: Clock,
+    /// The first counterexample as a history file.
+    pub(crate) counterexample: Option<String>,
     pub(super) receipts: Vec<Receipt>,
     pub(super) observations: Vec<Observation>,
     /// The files that exist, in the order in which the page lists them.
     pub(super) files: Vec<String>,
     /// Problems with the files, in sentences.
-    pub(super) notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
 }
 
 impl Inputs {
     /// Loads all files that exist.
-    pub(super) fn load(folder: &RunFolder) -> Self {
+    pub(crate) fn load(folder: &RunFolder) -> Self {
+        let mut inputs = Self::without_history(folder);
+        let notes = &mut inputs.notes;
+        inputs.history = open(&folder.history(), notes).and_then(|file| {
+            let read = read_jsonl_parallel(file, check::threads());
+            note(read.map_err(|e| e.to_string()), &folder.history(), notes)
+        });
+        let saved = || std::fs::read_to_string(folder.counterexample()).ok();
+        inputs.counterexample = inputs.write_counterexample().or_else(saved);
+        inputs.explain();
+        inputs
+    }
+
+    /// Loads a run and judges it. Without a readable plan, only the history is judged, and the verdict cannot be valid.
+    pub(crate) fn judge_run(folder: &RunFolder, options: &CheckOptions) -> Self {
+        let judged = check::judge_folder(folder, options)
+            .map(|output| (output.recorded.history, output.document));
+        let judged = judged.or_else(|failure| {
+            let (history, mut verdict) = judge_history(&folder.history(), options)?;
+            verdict.checks.push(Check::new("run", Ruling::Unknown, failure.message));
+            verdict.verdict = VerdictDocument::worst(&verdict.checks);
+            Ok::<_, Failure>((history, verdict))
+        });
+        let (mut inputs, note) = match judged {
+            Ok((history, verdict)) => (
+                Self::without_history(folder).with_verdict(history, verdict),
+                "The recorded files were judged for this report.".to_owned(),
+            ),
+            Err(failure) => (
+                Self::load(folder),
+                format!("The run could not be judged now: {}.", failure.message),
+            ),
+        };
+        inputs.notes.push(note);
+        inputs
+    }
+
+    /// Loads a history from a file and judges it.
+    pub(crate) fn judge_file(path: &Path, options: &CheckOptions) -> Result<Self, Failure> {
+        let (history, verdict) = judge_history(path, options)?;
+        let inputs =
+            Self { run: verdict.run.clone(), clock: Clock::of_file(&history), ..Self::default() };
+        Ok(inputs.with_verdict(history, verdict))
+    }
+
+    fn with_verdict(mut self, history: History, verdict: VerdictDocument) -> Self {
+        (self.history, self.verdict) = (Some(history), Some(verdict));
+        self.counterexample = self.write_counterexample();
+        self
+    }
+
+    /// Returns the first counterexample as a file, if the history has all of its operations.
+    fn write_counterexample(&self) -> Option<String> {
+        let (history, verdict) = (self.history.as_ref()?, self.verdict.as_ref()?);
+        let violation = verdict.violations().next().filter(|_| !self.is_history_cut())?;
+        let mut bytes = Vec::new();
+        check::write_counterexample(&mut bytes, history, violation).ok()?;
+        String::from_utf8(bytes).ok()
+    }
+
+    /// Returns whether the history has fewer operations than were judged.
+    pub(super) fn is_history_cut(&self) -> bool {
+        let judged = self.verdict.as_ref().map_or(0, |verdict| verdict.totals().total());
+        self.history.as_ref().is_some_and(|history| (history.operations.len() as u64) < judged)
+    }
+
+    /// Adds the explanations that the verdict of an older version lacks.
+    fn explain(&mut self) {
+        let history = self.history.as_ref();
+        let recording = Recording {
+            workload: &self.workload(),
+            operations: history.map_or(&[], |history| &history.operations),
+            injections: &verdict::injections(
+                &self.receipts,
+                history.map_or(&[], |history| &history.nemesis),
+            ),
+            observations: &self.observations,
+        };
+        for check in self.verdict.iter_mut().flat_map(|verdict| &mut verdict.checks) {
+            explain(check, &recording);
+        }
+    }
+
+    pub(super) fn workload(&self) -> String {
+        let recorded = self.history.as_ref().map(|history| &history.header.workload);
+        recorded.or(self.plan.as_ref().map(|plan| &plan.workload)).cloned().unwrap_or_default()
+    }
+
+    fn without_history(folder: &RunFolder) -> Self {
         let mut inputs = Self { run: folder.name(), ..Self::default() };
         let notes = &mut inputs.notes;
         inputs.plan = document(&folder.plan_json(), notes);
@@ -45,14 +140,18 @@ impl Inputs {
         inputs.verdict = document(&folder.verdict(), notes);
         inputs.receipts = lines::<IgnoredAny, _>(&folder.faults(), notes);
         inputs.observations = lines::<ObservationHeader, _>(&folder.cluster(), notes);
-        inputs.history = open(&folder.history(), notes).and_then(|file| {
-            let threads = crate::check::threads();
-            let read = read_jsonl_parallel(file, threads);
-            note(read.map_err(|e| e.to_string()), &folder.history(), notes)
-        });
         inputs.files = files(folder, inputs.plan.as_ref().map_or(0, |plan| plan.nodes));
         inputs
     }
+}
+
+fn judge_history(
+    path: &Path,
+    options: &CheckOptions,
+) -> Result<(History, VerdictDocument), Failure> {
+    let recorded = CheckInput::from_file(path, options)?;
+    let (verdict, _) = check::judge(&recorded, options)?;
+    Ok((recorded.history, verdict))
 }
 
 /// Opens a file. If that fails, for example because the file is missing, adds the reason to

@@ -1,37 +1,29 @@
 //! Computes rate and latency over time from all operations of the history.
 
-use super::micros;
+use super::clock::Clock;
 use super::page::Rate;
-use history::{History, Nanos, Outcome};
+use history::{Operation, Outcome};
 
-/// The largest number of time intervals (buckets) in the chart. A bucket lasts one second, or longer
-/// if a long run would exceed this number.
-const BUCKETS_LIMIT: u64 = 900;
-
-const SECOND: u64 = 1_000_000;
+/// The largest number of time intervals (buckets) in the chart.
+const BUCKETS_LIMIT: u64 = 300;
 
 /// Counts outcomes and computes latency quantiles for each bucket, by completion time. Operations
 /// that never completed are left out.
-pub(super) fn rate(history: &History, end: u64) -> Rate {
-    let bucket = end.div_ceil(SECOND).div_ceil(BUCKETS_LIMIT).max(1) * SECOND;
+pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
+    let bucket = end / BUCKETS_LIMIT + 1;
     let length = usize::try_from(end / bucket + 1).unwrap_or(usize::MAX);
     let (mut ok, mut fail, mut info) = (vec![0; length], vec![0; length], vec![0; length]);
     let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); length];
-    for operation in &history.operations {
-        let (counts, time) = match &operation.outcome {
-            Outcome::Ok { time, .. } => (&mut ok, Some(*time)),
-            Outcome::Fail { time, .. } => (&mut fail, Some(*time)),
-            Outcome::Info { time, .. } => (&mut info, *time),
-        };
-        let Some(place) = time.and_then(|time| usize::try_from(micros(time) / bucket).ok()) else {
-            continue;
-        };
-        if place >= length {
-            continue;
-        }
-        counts[place] += 1;
-        if let Outcome::Ok { time: Nanos(time), .. } = operation.outcome {
-            latencies[place].push(time.saturating_sub(operation.invoked.0) / 1_000);
+    for operation in operations {
+        let (start, Some(completed)) = clock.span(operation) else { continue };
+        let place = (completed.min(end) / bucket) as usize;
+        match operation.outcome {
+            Outcome::Ok { .. } => {
+                ok[place] += 1;
+                latencies[place].push(completed - start);
+            }
+            Outcome::Fail { .. } => fail[place] += 1,
+            Outcome::Info { .. } => info[place] += 1,
         }
     }
     let mut p50 = Vec::with_capacity(length);
@@ -42,6 +34,20 @@ pub(super) fn rate(history: &History, end: u64) -> Rate {
         p99.push(quantile(latencies, 99));
     }
     Rate { bucket, ok, fail, info, p50, p99 }
+}
+
+/// Returns the periods without any operation that last longer than a quarter of the run and than two seconds.
+pub(super) fn gaps(operations: &[Operation], clock: Clock, end: u64) -> Vec<(u64, u64)> {
+    let shortest = (end / 4).max(2_000_000);
+    let mut gaps = Vec::new();
+    let mut busy_until = 0;
+    for (start, completed) in operations.iter().map(|operation| clock.span(operation)) {
+        if start.saturating_sub(busy_until) > shortest {
+            gaps.push((busy_until, start));
+        }
+        busy_until = busy_until.max(completed.unwrap_or(start));
+    }
+    gaps
 }
 
 /// Returns a percentile of `sorted`: the smallest value that is at least as large as `percent`

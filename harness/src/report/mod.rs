@@ -1,20 +1,26 @@
-//! The HTML report: one self-contained `report.html` in every run folder.
+//! The HTML report: one self-contained `report.html` for a run, or for a history from a file.
 //!
 //! [`write()`] reads the files of the folder (`load`), builds one typed value from them (`page`, filled by `build`
 //! and its submodules) and renders it (`html`, with a style sheet and scripts that are embedded in the binary). Text,
 //! tables and the counterexample are plain HTML and can be read without scripts. The scripts draw everything that has
-//! a time axis.
+//! a time axis. `failure` is the first screen, and `markdown` tells the same for an issue.
 //!
 //! Invariants: The same files give the same bytes. The page loads nothing from the network. If something is missing,
 //! the page says so, and the report does not fail. The page does not judge anything; it shows the verdict document.
 //! For long runs it shows a sample of the operations and says so.
 
 mod build;
+mod clock;
+mod details;
+mod failure;
 mod html;
 mod load;
+mod markdown;
+pub(crate) mod markup;
 mod measure;
 mod operations;
 pub mod page;
+mod sample;
 mod timeline;
 mod violation;
 mod words;
@@ -22,8 +28,14 @@ mod words;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use build::page as build;
+pub(crate) use clock::Clock;
+pub(crate) use html::html;
+pub(crate) use load::Inputs;
+pub(crate) use markdown::markdown;
+pub(crate) use operations::describe;
+
 use crate::results::RunFolder;
-use history::Nanos;
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -52,15 +64,10 @@ pub fn write(folder: &RunFolder) -> Result<(), ReportError> {
 /// Returns the contents of a run's report, before they are rendered.
 #[must_use]
 pub fn page(folder: &RunFolder) -> page::Page {
-    build::page(load::Inputs::load(folder))
+    build(&Inputs::load(folder))
 }
 
 /// Returns the page as HTML.
 fn render(folder: &RunFolder) -> String {
-    html::html(&page(folder))
-}
-
-/// Converts a time to microseconds, the unit of the page.
-fn micros(time: Nanos) -> u64 {
-    time.0 / 1_000
+    html(&page(folder))
 }

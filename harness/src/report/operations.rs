@@ -1,42 +1,47 @@
 //! Chooses the operations that the report draws, and assigns each to a row of the drawing, called a
 //! lane.
 
-use super::micros;
+use super::clock::Clock;
 use super::page::{Lane, Operations, Row};
-use super::words::thousands;
+use super::sample::choose;
+use crate::terminal::status::thousands;
+use crate::text::label;
 use history::{History, Operation, Outcome, Process};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The largest number of operations that are drawn. With this number a page stays well below 5 MB.
-const ROWS_LIMIT: usize = 12_000;
+/// The longest description of an operation, in characters.
+const TEXT_LIMIT: usize = 120;
 
-/// The largest number of operations near a counterexample that are drawn. The same limit applies to
-/// operations with an unknown outcome.
-const SHARE_LIMIT: usize = 3_000;
+/// The longest key or error, in characters.
+const NAME_LIMIT: usize = 48;
 
 /// The largest number of lanes. Further processes share the last lane.
 const LANES_LIMIT: usize = 200;
 
-/// Chooses the operations to draw. If there are too many, those in `proofs` come first, then operations near them on
-/// the same `keys`, then operations with unknown outcomes, and then an even sample of the rest.
-pub(super) fn operations(
-    history: &History,
-    proofs: &BTreeSet<u64>,
-    keys: &BTreeSet<Option<&str>>,
-    describe: &dyn Fn(&Operation) -> String,
-) -> Operations {
+/// Describes an operation with its answer.
+pub(crate) fn describe(history: &History, operation: &Operation) -> String {
+    let text = match workloads::by_name(&history.header.workload) {
+        Some(workload) => workload.describe(operation),
+        None => format!("{} {}", operation.f, operation.input),
+    };
+    label(&text, TEXT_LIMIT)
+}
+
+/// Returns the operations to draw. They include those with an index in `proofs`.
+pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock) -> Operations {
     let all = &history.operations;
-    let chosen = choose(all, proofs, keys);
-    let (lanes, lane_of) = lanes(all);
+    let chosen = choose(all, proofs, clock);
+    let (lanes, lane_of) = lanes(chosen.keys().map(|&place| &all[place]), clock);
     let mut page = Operations { total: all.len(), lanes, ..Operations::default() };
     let mut key_places = BTreeMap::new();
     let mut error_places = BTreeMap::new();
-    for operation in chosen.iter().map(|&place| &all[place]) {
+    for operation in chosen.keys().map(|&place| &all[place]) {
         let Process::Client(process) = operation.process else { continue };
-        let (end, outcome, error) = match &operation.outcome {
-            Outcome::Ok { time, .. } => (Some(*time), 0, None),
-            Outcome::Fail { time, error, .. } => (Some(*time), 1, error.as_ref()),
-            Outcome::Info { time, error, .. } => (*time, 2, error.as_ref()),
+        let (start, end) = clock.span(operation);
+        let (outcome, error) = match &operation.outcome {
+            Outcome::Ok { .. } => (0, None),
+            Outcome::Fail { error, .. } => (1, error.as_ref()),
+            Outcome::Info { error, .. } => (2, error.as_ref()),
         };
         let key = operation.key.as_ref().map(|key| place(key, &mut key_places, &mut page.keys));
         let error = error.map(|error| place(error, &mut error_places, &mut page.errors));
@@ -44,19 +49,20 @@ pub(super) fn operations(
             operation.index,
             lane_of.get(&process).copied().unwrap_or_default(),
             process,
-            micros(operation.invoked),
-            end.map(micros),
+            start,
+            end,
             outcome,
             key,
             operation.node.map(|node| node.0),
-            describe(operation),
+            describe(history, operation),
             error,
         ));
     }
     if page.rows.len() < page.total {
+        page.weights = chosen.into_values().collect();
         page.sampled = format!(
-            "Drawn are {} of {} operations: every one of a violation and what surrounds it, those of unknown outcome, \
-             and of the others a sample at equal distances. Rates, quantiles and counts are of all of them.",
+            "{} of {} operations are drawn and searched: the violations with their surroundings, the slowest \
+             operations, all with a rare error, and an even sample of the rest. `harness report --as trace` writes all.",
             thousands(page.rows.len() as u64),
             thousands(page.total as u64)
         );
@@ -69,63 +75,22 @@ fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<Strin
     if let Some(&place) = places.get(name) {
         return place;
     }
-    names.push(name.to_owned());
+    names.push(label(name, NAME_LIMIT));
     places.insert(name.to_owned(), names.len() - 1);
     names.len() - 1
 }
 
-/// Returns the indexes in `all` of the operations to draw, in ascending order.
-fn choose(all: &[Operation], proofs: &BTreeSet<u64>, keys: &BTreeSet<Option<&str>>) -> Vec<usize> {
-    if all.len() <= ROWS_LIMIT {
-        return (0..all.len()).collect();
-    }
-    let of = |keep: &dyn Fn(&Operation) -> bool| -> Vec<usize> {
-        (0..all.len()).filter(|&at| keep(&all[at])).collect()
-    };
-    let proof = of(&|operation| proofs.contains(&operation.index));
-    let mut chosen: BTreeSet<usize> = proof.iter().copied().collect();
-    let near = of(&|operation| keys.contains(&operation.key.as_deref()));
-    chosen.extend(nearest(&near, &proof, SHARE_LIMIT));
-    let unknown = of(&|operation| matches!(operation.outcome, Outcome::Info { .. }));
-    chosen.extend(spread(&unknown, SHARE_LIMIT));
-    let rest: Vec<usize> = (0..all.len()).filter(|at| !chosen.contains(at)).collect();
-    chosen.extend(spread(&rest, ROWS_LIMIT.saturating_sub(chosen.len())));
-    chosen.into_iter().collect()
-}
-
-/// Returns at most `limit` elements of `places`, at equal distances.
-fn spread(places: &[usize], limit: usize) -> Vec<usize> {
-    if places.len() <= limit {
-        return places.to_vec();
-    }
-    (0..limit).map(|number| places[number * places.len() / limit]).collect()
-}
-
-/// Returns the `limit` elements of `places` that are nearest to any of `centres`. Both slices are sorted.
-fn nearest(places: &[usize], centres: &[usize], limit: usize) -> Vec<usize> {
-    let distance = |place: usize| {
-        let after = centres.partition_point(|&centre| centre < place);
-        let sides = [after.checked_sub(1), Some(after)];
-        let near = sides.into_iter().flatten().filter_map(|at| centres.get(at));
-        near.map(|centre| centre.abs_diff(place)).min().unwrap_or(usize::MAX)
-    };
-    let mut sorted: Vec<usize> = places.to_vec();
-    sorted.sort_by_key(|&place| (distance(place), place));
-    sorted.truncate(limit);
-    sorted
-}
-
 /// Assigns processes to as few lanes as possible, so that the processes of a lane do not overlap. A worker gets a new
 /// process after each unknown outcome, so a lane usually shows one worker.
-fn lanes(all: &[Operation]) -> (Vec<Lane>, BTreeMap<u64, usize>) {
+fn lanes<'a>(
+    all: impl Iterator<Item = &'a Operation>,
+    clock: Clock,
+) -> (Vec<Lane>, BTreeMap<u64, usize>) {
     let mut lives: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     for operation in all {
         let Process::Client(process) = operation.process else { continue };
-        let start = operation.invoked.0;
-        let end = match &operation.outcome {
-            Outcome::Ok { time, .. } | Outcome::Fail { time, .. } => time.0,
-            Outcome::Info { time, .. } => time.map_or(u64::MAX, |time| time.0),
-        };
+        let (start, end) = clock.span(operation);
+        let end = end.unwrap_or(u64::MAX);
         let life = lives.entry(process).or_insert((start, end));
         *life = (life.0.min(start), life.1.max(end));
     }
@@ -180,12 +145,18 @@ mod tests {
             key: Some("k1".into()),
             input: Value::Null,
             node: None,
-            invoked: Nanos(start),
+            invoked: Nanos(start * 1_000),
             start,
             end,
             outcome: match end {
-                Some(end) => Outcome::Ok { index: index + 1, time: Nanos(end), value: Value::Null },
-                None => Outcome::Info { index: None, time: Some(Nanos(start + 5)), error: None },
+                Some(end) => {
+                    Outcome::Ok { index: index + 1, time: Nanos(end * 1_000), value: Value::Null }
+                }
+                None => Outcome::Info {
+                    index: Some(index + 1),
+                    time: Some(Nanos((start + 5) * 1_000)),
+                    error: None,
+                },
             },
             unusual: None,
         }
@@ -199,21 +170,32 @@ mod tests {
             operation(4, 1, 4, None),
             operation(6, 2, 9, Some(12)),
         ];
-        let (lanes, lane_of) = lanes(&all);
+        let (lanes, lane_of) = lanes(all.iter(), Clock::default());
         assert_eq!(lanes.len(), 2);
         assert_eq!(lanes[1].processes, [1, 2]);
         assert_eq!(lane_of[&2], 1);
     }
 
     #[test]
-    fn a_sample_keeps_every_proof() {
+    fn a_sample_keeps_proofs_and_outliers_and_is_even() {
+        let end = |n| match n {
+            20_001..20_100 => Some(10 * n + 900),
+            _ if n % 1_000 == 7 => None,
+            _ => Some(10 * n + 5),
+        };
         let all: Vec<Operation> =
-            (0..40_000).map(|n| operation(2 * n, n % 7, 10 * n, Some(10 * n + 5))).collect();
-        let proofs = BTreeSet::from([2 * 31, 2 * 39_999]);
-        let keys = BTreeSet::from([Some("k1")]);
-        let chosen = choose(&all, &proofs, &keys);
-        assert!(chosen.len() <= ROWS_LIMIT && chosen.len() > ROWS_LIMIT * 9 / 10);
-        assert!(chosen.contains(&31) && chosen.contains(&39_999));
-        assert!((0..1_000).all(|near| chosen.contains(&near)), "surroundings are whole");
+            (0..44_000).map(|n| operation(2 * n, n % 4, 10 * n, end(n))).collect();
+        let chosen = choose(&all, &BTreeSet::from([2 * 31, 2 * 43_999]), Clock::default());
+        assert_eq!((chosen.len(), chosen.values().sum()), (12_000, all.len()));
+        let certain =
+            (0..500).chain([43_999]).chain(20_001..20_100).chain((7..44_000).step_by(1_000));
+        for place in certain {
+            assert_eq!(chosen.get(&place), Some(&1), "{place}");
+        }
+        for client in 0..4 {
+            let own = chosen.range(8_000..16_000).filter(|(place, _)| *place % 4 == client);
+            let estimate: usize = own.map(|(_, weight)| weight).sum();
+            assert!((1_800..2_200).contains(&estimate), "{estimate}");
+        }
     }
 }

@@ -5,7 +5,8 @@
 //! verdicts of its own: they come from the verdict document. The roles of nodes come from status requests at
 //! intervals, so short changes may be missing.
 
-use crate::verdict::{Check, FaultCoverage, OutcomeCounts, Ruling};
+use crate::drawing::{Drawing, Unit};
+use crate::verdict::{Check, Explanation, FaultCoverage, OutcomeCounts, Ruling};
 use history::NodeId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -23,11 +24,22 @@ pub struct Page {
     pub verdict: Ruling,
     /// The verdict in one line.
     pub title: String,
+    /// What went wrong, or why there is no decision.
+    pub headline: String,
+    /// The promise that the system broke, if the verdict is invalid.
+    pub promise: Option<String>,
+    /// The first counterexample as a history file, unless it is too large for the page.
+    #[serde(skip)]
+    pub counterexample: Option<String>,
+    /// What the axis counts. If a history has no times, all times of the page are indexes of events.
+    pub unit: Unit,
+    /// Long periods without any operation, which the axis compresses.
+    pub gaps: Vec<(u64, u64)>,
     /// A summary of the run in a few sentences.
     pub paragraph: Vec<String>,
     /// The settings of the run, for the header.
     pub facts: Vec<Fact>,
-    /// The results of all checks.
+    /// The results of all checks, without their violations.
     pub checks: Vec<Check>,
     /// The outcomes of operations, by function.
     pub counts: BTreeMap<String, OutcomeCounts>,
@@ -67,6 +79,10 @@ pub struct Fact {
 /// A violation with everything needed to draw it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ViolationPanel {
+    /// The violation in the user's terms.
+    pub explanation: Explanation,
+    /// The layout of the counterexample.
+    pub drawing: Drawing,
     /// The key; `None` if the history has no keys.
     pub key: Option<String>,
     /// Whether the counterexample is known to be minimal.
@@ -211,6 +227,8 @@ pub struct Operations {
     pub errors: Vec<String>,
     /// The operations, sorted by their invocation times.
     pub rows: Vec<Row>,
+    /// How many operations each row stands for. Empty if all operations are drawn.
+    pub weights: Vec<usize>,
 }
 
 /// A lane of the drawing. Each of its processes starts after the previous one has ended.

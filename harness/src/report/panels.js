@@ -1,314 +1,163 @@
-// The panels from the overview to latency. Each has a height and draws itself between the gutter and the margin.
+// The surface that panels draw on, and the panels for the axis, the faults and the nodes.
 
 /**
- * @typedef {(ctx: CanvasRenderingContext2D, width: number, height: number) => void} Draw
- * @typedef {(x: number, y: number, width: number) => Operation | null} Hit
+ * @typedef {{ from: number, to: number, top: number, height: number, about: string | Operation }} Mark
+ *   Something drawn, which shows its full label on hover and focus.
+ * @typedef {(surface: Surface) => void} Draw
  */
 
-/**
- * Shades the times of the faults across a panel.
- * @type {Draw}
- */
-function shadeFaults(ctx, width, height) {
-  for (const fault of page.faults) {
-    const from = Math.max(GUTTER, place(fault.start, width));
-    const to = Math.min(width - MARGIN, place(fault.end ?? page.end, width));
-    if (to < GUTTER || from > width - MARGIN) continue;
-    ctx.globalAlpha = 0.11;
-    ctx.fillStyle = faultColour(fault.fault);
-    ctx.fillRect(from, 0, Math.max(1, to - from), height);
+const ROW_HEIGHT = 20;
+
+/** A canvas with a time axis, and a gutter for names on its left. */
+class Surface {
+  /** Clears the canvas. @param {HTMLCanvasElement} canvas @param {number} height @param {[number, number]} times */
+  constructor(canvas, height, times) {
+    const width = canvas.clientWidth, ratio = window.devicePixelRatio;
+    [canvas.width, canvas.height] = [Math.round(width * ratio), Math.round(height * ratio)];
+    this.height = height;
+    this.axis = new Axis(times, [width < 560 ? 68 : 100, width - 4], page.gaps);
+    /** @type {Mark[]} */
+    this.marks = [];
+    this.ctx = /** @type {CanvasRenderingContext2D} */ (canvas.getContext("2d"));
+    this.ctx.scale(ratio, ratio);
+    this.ctx.font = "12px " + FONT_FAMILY;
+    this.ctx.textBaseline = "middle";
+  }
+
+  /**
+   * Fills the visible part of a period, and returns that part.
+   * @param {[number, number]} times @param {number} top @param {number} height @param {string} ink
+   */
+  box([start, end], top, height, ink, opacity = 1) {
+    const { axis, ctx } = this;
+    if (end < axis.start || start > axis.end) return null;
+    const from = Math.max(axis.left, axis.x(start)), to = Math.max(from + 1.5, Math.min(axis.right, axis.x(end)));
+    [ctx.fillStyle, ctx.globalAlpha] = [colour(ink), opacity];
+    ctx.fillRect(from, top, to - from, height);
     ctx.globalAlpha = 1;
+    return { from, to, top, height };
+  }
+
+  /**
+   * Writes a text into a box if it fits, and remembers the box for hover and focus.
+   * @param {ReturnType<Surface["box"]>} box @param {string} text @param {Mark["about"]} about
+   */
+  label(box, text, about, ink = "text") {
+    if (!box) return;
+    this.marks.push({ ...box, about });
+    const room = box.to - box.from - 6;
+    if (room > 16 && this.ctx.measureText(text).width <= room) this.text(text, box.from + 3, box.top + box.height / 2, ink);
+  }
+
+  /** @param {ReturnType<Surface["box"]>} box @param {string} ink */
+  frame(box, ink, lineWidth = 1) {
+    [this.ctx.strokeStyle, this.ctx.lineWidth] = [colour(ink), lineWidth];
+    if (box) this.ctx.strokeRect(box.from, box.top, box.to - box.from, box.height);
+  }
+
+  /** @param {string} text @param {number} x @param {number} y @param {string} ink */
+  text(text, x, y, ink) {
+    this.ctx.fillStyle = colour(ink);
+    this.ctx.fillText(text, x, y + 0.5);
+  }
+
+  /** Writes a name into the gutter. @param {string} text @param {number} y */
+  name(text, y) {
+    [this.ctx.fillStyle, this.ctx.textAlign] = [colour("dim"), "right"];
+    this.ctx.fillText(text, this.axis.left - 6, y, this.axis.left - 6);
+    this.ctx.textAlign = "left";
+  }
+
+  /** Draws a line across the panel. @param {number} y */
+  rule(y) {
+    this.box([0, page.end], Math.round(y), 1, "line");
+  }
+
+  /** Shades the faults and hatches the gaps. */
+  background() {
+    for (const fault of page.faults) this.box([fault.start, fault.end ?? page.end], 0, this.height, faultInk(fault.fault), 0.09);
+    for (const gap of this.axis.gaps) {
+      for (let y = 0; y < this.height; y += 5) this.box(gap, y, 1, "dim", 0.35);
+    }
   }
 }
 
-/**
- * Runs `draw` with clipping, so that nothing is drawn outside the axis.
- * @param {CanvasRenderingContext2D} ctx
- * @param {number} width
- * @param {number} height
- * @param {() => void} draw
- */
-function clipped(ctx, width, height, draw) {
-  ctx.save();
-  ctx.beginPath();
-  ctx.rect(GUTTER, 0, width - GUTTER - MARGIN, height);
-  ctx.clip();
-  draw();
-  ctx.restore();
+/** The colour of a class of faults. Every band also has a name. @param {string} fault */
+function faultInk(fault) {
+  return ["partition", "kill", "pause"].includes(fault) ? fault : "other";
 }
 
-/**
- * Draws a name in the gutter.
- * @param {CanvasRenderingContext2D} ctx
- * @param {string} text
- * @param {number} y
- * @param {string} [name]
- */
-function gutterText(ctx, text, y, name = "dim") {
-  ctx.fillStyle = colour(name);
-  ctx.textAlign = "right";
-  ctx.textBaseline = "middle";
-  let shown = text;
-  while (shown.length > 2 && ctx.measureText(shown).width > GUTTER - 12) shown = shown.slice(0, -2) + "…";
-  ctx.fillText(shown, GUTTER - 8, y);
-}
-
-/**
- * Draws as much of a text inside a bar as fits, or nothing if that would be too short.
- * @param {CanvasRenderingContext2D} ctx
- * @param {string} text
- * @param {number} from
- * @param {number} to
- * @param {number} y
- * @param {string} ink
- */
-function barText(ctx, text, from, to, y, ink) {
-  from = Math.max(from, GUTTER);
-  const room = to - from - 6;
-  if (room < 12) return;
-  let shown = text;
-  const wide = ctx.measureText(text).width;
-  if (wide > room) shown = text.slice(0, Math.ceil((text.length * room) / wide)) + "…";
-  while (shown.length > 3 && ctx.measureText(shown).width > room) shown = shown.slice(0, -2) + "…";
-  if (shown !== text && shown.length < 4) return;
-  ctx.fillStyle = ink;
-  ctx.textAlign = "left";
-  ctx.textBaseline = "middle";
-  ctx.fillText(shown, from + 3, y);
+/** @param {number} start @param {number | null} end */
+function periodText(start, end) {
+  return `${timeText(start, 1e3)} to ${end === null ? "the end" : timeText(end, 1e3)}`;
 }
 
 /** @type {Draw} */
-function drawOverview(ctx, width, height) {
-  const whole = (/** @type {number} */ time) => GUTTER + (time / page.end) * (width - GUTTER - MARGIN);
-  const { bucket, ok, fail, info } = page.rate, most = Math.max(1, ...ok.map((n, at) => n + fail[at] + info[at]));
-  for (const fault of page.faults) {
-    ctx.globalAlpha = 0.25;
-    ctx.fillStyle = faultColour(fault.fault);
-    ctx.fillRect(whole(fault.start), 8, Math.max(1, whole(fault.end ?? page.end) - whole(fault.start)), height - 8);
-    ctx.globalAlpha = 1;
+function drawOverview(surface) {
+  const { bucket, ok } = page.rate, most = Math.max(1, ...ok), { height } = surface;
+  surface.background();
+  ok.forEach((count, at) => surface.box([at * bucket, (at + 1) * bucket], height, (-count / most) * (height - 8), "follower"));
+  surface.frame(surface.box([view.start, view.end], 1, height - 2, "text", 0.04), "text", 1.5);
+  for (const { start, end, explanation } of page.violations) {
+    surface.label(surface.box([start, end], 0, 8, "invalid"), "", explanation.headline);
   }
-  ctx.fillStyle = colour("dim");
-  ok.forEach((count, at) => {
-    const tall = ((count + fail[at] + info[at]) / most) * (height - 12);
-    const from = whole(at * bucket), to = whole(Math.min(page.end, (at + 1) * bucket));
-    ctx.fillRect(from, height - tall, Math.max(1, to - from - 0.5), tall);
+  surface.name("whole run", height / 2);
+}
+
+/** @type {Draw} */
+function drawAxis(surface) {
+  const { axis, ctx } = surface;
+  page.phases.forEach(({ name, start, end }, at) =>
+    surface.label(surface.box([start, end], 24, 16, at % 2 ? "line" : "back"), name, `${name}, ${periodText(start, end)}`));
+  for (const gap of axis.gaps) {
+    surface.label(surface.box(gap, 24, 16, "mark"), "  ≈", `${lengthText(gap[1] - gap[0])} without operations, compressed`);
+  }
+  for (const { x, text } of axis.ticks(page.unit)) {
+    const width = ctx.measureText(text).width;
+    surface.text(text, Math.min(x - width / 2, axis.right - width), 10, "dim");
+    ctx.fillRect(x, 18, 1, 6);
+  }
+  if (page.phases.length) surface.name("phase", 32);
+}
+
+/** The rows of the faults: one for each class, and more where faults of a class overlap. @type {Page["faults"][]} */
+const faultRows = [];
+for (const fault of page.faults) {
+  const free = faultRows.find((row) => row[0].fault === fault.fault && (row.at(-1)?.end ?? Infinity) <= fault.start);
+  if (free) free.push(fault);
+  else faultRows.push([fault]);
+}
+faultRows.sort((a, b) => a[0].fault.localeCompare(b[0].fault));
+
+/** @type {Draw} */
+function drawFaults(surface) {
+  surface.background();
+  faultRows.forEach((faults, row) => {
+    surface.name(faults[0].fault, (row + 0.5) * ROW_HEIGHT);
+    for (const { fault, detail, start, end, effective } of faults) {
+      const box = surface.box([start, end ?? page.end], row * ROW_HEIGHT + 2, ROW_HEIGHT - 4, faultInk(fault), 0.25);
+      const text = detail + (effective === false ? " (no effect)" : "");
+      surface.ctx.setLineDash(effective === false ? [3, 3] : []);
+      surface.frame(box, faultInk(fault));
+      surface.label(box, text, `${fault} ${text}, ${periodText(start, end)}`);
+    }
   });
-  const from = whole(view.start), to = whole(view.end);
-  ctx.strokeStyle = colour("text");
-  ctx.lineWidth = 2;
-  ctx.strokeRect(from, 7, Math.max(3, to - from), height - 8);
-  ctx.lineWidth = 1;
-  ctx.fillStyle = colour("invalid");
-  for (const violation of page.violations) {
-    const x = whole(violation.end);
-    ctx.beginPath();
-    ctx.moveTo(x - 6, 0);
-    ctx.lineTo(x + 6, 0);
-    ctx.lineTo(x, 9);
-    ctx.fill();
-  }
-  gutterText(ctx, "whole run", height / 2 + 4);
 }
 
-/** @type {Draw} */
-function drawAxis(ctx, width, height) {
-  const step = tickStep(view.end - view.start, Math.max(3, (width - GUTTER) / 120));
-  clipped(ctx, width, height, () => page.phases.forEach((phase, at) => {
-    const from = place(phase.start, width), to = place(phase.end, width);
-    ctx.fillStyle = colour(at % 2 ? "line" : "back");
-    ctx.fillRect(from, 18, Math.max(1, to - from), height - 18);
-    barText(ctx, phase.name, from, to, 27, colour("text"));
-  }));
-  ctx.textAlign = "center";
-  ctx.textBaseline = "middle";
-  for (let time = Math.ceil(view.start / step) * step; time <= view.end; time += step) {
-    const x = place(time, width);
-    ctx.fillStyle = colour("line");
-    ctx.fillRect(x, 14, 1, 4);
-    ctx.fillStyle = colour("dim");
-    if (x > GUTTER + 8 && x < width - 22) ctx.fillText(timeText(time, step), x, 7);
-  }
-  if (page.phases.length) gutterText(ctx, "phase", 27);
-}
-
-const faultClasses = [...new Set(page.faults.map((fault) => fault.fault))].sort();
+const ROLE_HEIGHTS = new Map([["leader", 16], ["candidate", 10], ["follower", 4], ["silent", 2], ["down", 14]]);
 
 /** @type {Draw} */
-function drawFaults(ctx, width) {
-  shadeFaults(ctx, width, faultClasses.length * 22);
-  faultClasses.forEach((fault, row) => {
-    gutterText(ctx, fault, row * 22 + 11, "text");
-    clipped(ctx, width, faultClasses.length * 22, () => {
-      for (const band of page.faults.filter((band) => band.fault === fault)) {
-        const from = place(band.start, width), to = place(band.end ?? page.end, width);
-        ctx.globalAlpha = 0.35;
-        ctx.fillStyle = faultColour(fault);
-        ctx.fillRect(from, row * 22 + 2, Math.max(2, to - from), 18);
-        ctx.globalAlpha = 1;
-        ctx.strokeStyle = faultColour(fault);
-        ctx.setLineDash(band.effective === false ? [3, 3] : []);
-        ctx.strokeRect(from + 0.5, row * 22 + 2.5, Math.max(1, to - from - 1), 17);
-        ctx.setLineDash([]);
-        barText(ctx, band.detail + (band.effective === false ? " (did not bite)" : ""), from, to, row * 22 + 11.5, colour("text"));
-      }
+function drawNodes(surface) {
+  surface.background();
+  page.nodes.forEach(({ node, stretches }, row) => {
+    const middle = (row + 0.5) * ROW_HEIGHT;
+    surface.name(node, middle);
+    stretches.forEach(({ start, end, role, term }, at) => {
+      // A role lasts until the next different poll. The time of the change in between is not known.
+      const until = stretches[at + 1]?.start ?? end, height = ROLE_HEIGHTS.get(role) ?? 4;
+      const box = surface.box([start, until], middle - height / 2, height, ROLE_HEIGHTS.has(role) ? role : "follower");
+      const text = role + (term ? ", term " + term : "");
+      surface.label(box, height > 12 ? text : "", `${node} ${text}, ${periodText(start, until)}`, "paper");
     });
   });
-}
-
-/** @type {Record<string, number>} */
-const ROLE_HEIGHT = { leader: 14, candidate: 10, follower: 4, silent: 2, down: 8 };
-
-/** @type {Draw} */
-function drawNodes(ctx, width, height) {
-  shadeFaults(ctx, width, height);
-  page.nodes.forEach((lane, row) => {
-    const middle = row * 20 + 10;
-    gutterText(ctx, lane.node, middle, "text");
-    clipped(ctx, width, height, () => lane.stretches.forEach((stretch, at) => {
-      const from = place(stretch.start, width), next = lane.stretches[at + 1];
-      // A stretch lasts until the next different sample. The time of the change in between is not known.
-      const to = Math.max(from + 2, place(next ? next.start : stretch.end, width));
-      const tall = ROLE_HEIGHT[stretch.role] ?? 4;
-      ctx.fillStyle = colour(stretch.role in ROLE_HEIGHT ? stretch.role : "follower");
-      ctx.fillRect(from, middle - tall / 2, to - from, tall);
-      if (stretch.role === "leader") barText(ctx, "leader, term " + stretch.term, from, to, middle + 0.5, colour("paper"));
-      if (stretch.role === "down") barText(ctx, "down", from, to, middle + 0.5, colour("paper"));
-    }));
-  });
-}
-
-/**
- * Draws a scale on the left, with a line and a label at each of `ticks`.
- * @param {CanvasRenderingContext2D} ctx
- * @param {number} width
- * @param {number[]} ticks
- * @param {(tick: number) => number} y
- * @param {(tick: number) => string} text
- */
-function drawScale(ctx, width, ticks, y, text) {
-  for (const tick of ticks) {
-    ctx.fillStyle = colour("line");
-    ctx.fillRect(GUTTER, Math.round(y(tick)), width - GUTTER - MARGIN, 1);
-    gutterText(ctx, text(tick), y(tick));
-  }
-}
-
-/** @type {Draw} */
-function drawRate(ctx, width, height) {
-  shadeFaults(ctx, width, height);
-  const { bucket, ok, fail, info } = page.rate, scale = 1e6 / bucket;
-  const most = Math.max(1, ...ok.map((n, at) => (n + fail[at] + info[at]) * scale));
-  const y = (/** @type {number} */ rate) => height - 4 - (rate / most) * (height - 14);
-  const step = tickStep(most, 4), ticks = [];
-  for (let tick = 0; tick <= most; tick += step) ticks.push(tick);
-  drawScale(ctx, width, ticks, y, (tick) => tick + "/s");
-  clipped(ctx, width, height, () => ok.forEach((_, at) => {
-    const from = place(at * bucket, width), to = place(Math.min(page.end, (at + 1) * bucket), width);
-    if (to < GUTTER || from > width) return;
-    let below = 0;
-    for (const [name, counts] of Object.entries({ ok, fail, info })) {
-      const count = counts[at] * scale, top = y(below + count), tall = y(below) - top;
-      ctx.fillStyle = colour(name);
-      if (name === "ok") ctx.globalAlpha = 0.75;
-      if (count) ctx.fillRect(from, top, Math.max(1, to - from - 1), Math.max(1, tall));
-      ctx.globalAlpha = 1;
-      below += count;
-    }
-  }));
-}
-
-const latencies = operations.flatMap(({ start, end }) => (end === null ? [] : [Math.max(1, end - start)]));
-const slowest = latencies.reduce((most, latency) => Math.max(most, latency), 1000);
-const fastest = latencies.reduce((least, latency) => Math.min(least, latency), 1000);
-const LATENCY_HEIGHT = 190;
-
-/**
- * The y coordinate of a latency on a logarithmic scale.
- * @param {number} micros
- */
-function latencyY(micros) {
-  const low = Math.log10(Math.max(50, fastest)), high = Math.log10(slowest * 1.3);
-  return LATENCY_HEIGHT - 8 - ((Math.log10(Math.max(50, micros)) - low) / (high - low)) * (LATENCY_HEIGHT - 18);
-}
-
-/**
- * Draws a mark whose shape shows the outcome: a dot (smaller if there are many), a cross or a triangle.
- * @param {CanvasRenderingContext2D} ctx
- * @param {string} outcome
- * @param {number} x
- * @param {number} y
- * @param {boolean} many
- */
-function drawMark(ctx, outcome, x, y, many) {
-  if (outcome === "ok" && many) return ctx.fillRect(x - 1, y - 1, 2.4, 2.4);
-  ctx.beginPath();
-  if (outcome === "ok") {
-    ctx.arc(x, y, 3, 0, 2 * Math.PI);
-    return ctx.fill();
-  }
-  if (outcome === "fail") {
-    for (const side of [-1, 1]) {
-      ctx.moveTo(x - 3, y - 3 * side);
-      ctx.lineTo(x + 3, y + 3 * side);
-    }
-    return ctx.stroke();
-  }
-  ctx.moveTo(x - 4, y + 3);
-  ctx.lineTo(x + 4, y + 3);
-  ctx.lineTo(x, y - 4);
-  ctx.fill();
-}
-
-/** @type {Draw} */
-function drawLatency(ctx, width, height) {
-  shadeFaults(ctx, width, height);
-  const ticks = [100, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8].filter((tick) => latencyY(tick) > 6 && latencyY(tick) < height);
-  drawScale(ctx, width, ticks, latencyY, lengthText);
-  const shown = inView(), many = shown.length > 800;
-  clipped(ctx, width, height, () => {
-    for (const outcome of OUTCOMES) {
-      ctx.fillStyle = ctx.strokeStyle = colour(outcome);
-      ctx.globalAlpha = outcome === "ok" ? 0.55 : 0.9;
-      for (const operation of shown) {
-        if (operation.outcome !== outcome || operation.end === null) continue;
-        drawMark(ctx, outcome, place(operation.start, width), latencyY(operation.end - operation.start), many);
-      }
-    }
-    ctx.globalAlpha = 1;
-    ctx.strokeStyle = colour("text");
-    for (const quantile of [page.rate.p50, page.rate.p99]) {
-      ctx.setLineDash(quantile === page.rate.p50 ? [] : [5, 3]);
-      ctx.lineWidth = 1.5;
-      ctx.beginPath();
-      let pen = false;
-      quantile.forEach((latency, at) => {
-        if (latency === null) return (pen = false);
-        const x = place((at + 0.5) * page.rate.bucket, width);
-        pen ? ctx.lineTo(x, latencyY(latency)) : ctx.moveTo(x, latencyY(latency));
-        pen = true;
-      });
-      ctx.stroke();
-    }
-    ctx.setLineDash([]);
-    ctx.lineWidth = 1;
-    const chosen = byIndex.get(view.selected);
-    if (chosen && chosen.end !== null) {
-      ctx.strokeStyle = colour("text");
-      ctx.strokeRect(place(chosen.start, width) - 6, latencyY(chosen.end - chosen.start) - 6, 12, 12);
-    }
-  });
-}
-
-/**
- * The operation whose mark is nearest to a point, within a small distance.
- * @type {Hit}
- */
-function hitLatency(x, y, width) {
-  let best = null, reach = 100;
-  for (const operation of inView()) {
-    if (operation.end === null) continue;
-    const away = (place(operation.start, width) - x) ** 2 + (latencyY(operation.end - operation.start) - y) ** 2;
-    if (away < reach) [best, reach] = [operation, away];
-  }
-  return best;
 }

@@ -1,4 +1,4 @@
-//! Compares the reports of two small recorded runs with golden files, byte by byte. `UPDATE_GOLDEN=1` updates the
+//! Compares the text of the reports of two small recorded runs with golden files. `UPDATE_GOLDEN=1` updates the
 //! files.
 
 use super::{render, write};
@@ -15,8 +15,11 @@ fn drawn(name: &str) -> String {
 }
 
 fn is_golden(name: &str) {
-    let (path, html) = (testdata(name).join("expected.html"), drawn(name));
-    assert_eq!(html, drawn(name), "the same files give the same page");
+    let (path, html) = (
+        testdata(name).join("expected.html"),
+        super::html::body(&super::page(&RunFolder::open(&testdata(name)).unwrap())),
+    );
+    assert_eq!(drawn(name), drawn(name), "the same files give the same page");
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&path, &html).unwrap();
     }
@@ -39,7 +42,7 @@ fn a_valid_run_is_drawn() {
 fn an_invalid_run_is_drawn() {
     is_golden("invalid");
     let html = drawn("invalid");
-    for told in ["INVALID", "id=\"violation\"", "needs 9001, the value is 9002", "local-read"] {
+    for told in ["INVALID", "id=\"violation\"", "<h1>n1 returned 9001 for", "local-read"] {
         assert!(html.contains(told), "{told}");
     }
 }
@@ -83,10 +86,10 @@ fn hostile_text_stays_text() {
 #[test]
 fn further_violations_are_folded_away() {
     let mut page = super::page(&RunFolder::open(&testdata("invalid")).unwrap());
-    assert!(!super::html::html(&page).contains("id=\"others\""));
+    assert!(!super::html(&page).contains("id=\"others\""));
     page.violations.extend([page.violations[0].clone(), page.violations[0].clone()]);
-    let html = super::html::html(&page);
-    let (open, folded) = html.split_once("<details id=\"others\">").unwrap();
+    let html = super::html(&page);
+    let (open, folded) = html.split_once("<section id=\"others\">").unwrap();
     assert!(open.contains("id=\"violation\"") && folded.contains("2 more violations"));
     assert!(folded.contains("id=\"violation-2\"") && folded.contains("id=\"violation-3\""));
 }

@@ -1,13 +1,17 @@
 //! Builds the time axis: phases, faults and the states of nodes.
 
-use super::micros;
+use super::clock::{Clock, micros};
 use super::page::{FaultBand, NodeLane, PhaseBand, RoleInterval};
 use crate::duration::short;
 use crate::results::{Observation, Observed};
+use crate::text::label;
 use faults::{Link, Receipt, Trigger};
 use history::{Event, Nanos, NodeId};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The largest number of events of another tool's nemesis that are drawn.
+const FOREIGN_EVENTS_LIMIT: usize = 1_000;
 
 /// Returns the recorded phases. Each lasts until the next one begins, and the last one until `end`.
 pub(super) fn phases(observations: &[Observation], end: u64) -> Vec<PhaseBand> {
@@ -25,25 +29,27 @@ pub(super) fn phases(observations: &[Observation], end: u64) -> Vec<PhaseBand> {
 
 /// Returns the faults, from their receipts. Faults without a receipt, as in a run that was killed, come from the
 /// history.
-pub(super) fn faults(receipts: &[Receipt], nemesis: &[Event]) -> Vec<FaultBand> {
+pub(super) fn faults(receipts: &[Receipt], nemesis: &[Event], clock: Clock) -> Vec<FaultBand> {
     let mut bands: BTreeMap<u64, FaultBand> = BTreeMap::new();
     for event in nemesis {
         let Some(id) = event.value.get("id").and_then(Value::as_u64) else { continue };
         let phase = event.value.get("phase").and_then(Value::as_str);
-        let band = bands.entry(id).or_insert_with(|| from_event(id, event));
+        let band = bands.entry(id).or_insert_with(|| from_event(id, event, clock));
         if phase == Some("end") {
-            band.end = Some(micros(event.time));
+            band.end = Some(clock.position(event.time, event.index));
         }
     }
     for receipt in receipts {
         bands.insert(receipt.id, from_receipt(receipt));
     }
     let mut bands: Vec<FaultBand> = bands.into_values().collect();
+    let foreign = nemesis.iter().filter(|event| event.value.get("id").is_none());
+    bands.extend(foreign.take(FOREIGN_EVENTS_LIMIT).map(|event| from_foreign_event(event, clock)));
     bands.sort_by_key(|band| (band.start, band.id));
     bands
 }
 
-fn from_event(id: u64, event: &Event) -> FaultBand {
+fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
     let names = event.value.get("nodes").and_then(Value::as_array).map(Vec::as_slice);
     let names: Vec<&str> = names.unwrap_or_default().iter().filter_map(Value::as_str).collect();
     FaultBand {
@@ -51,11 +57,20 @@ fn from_event(id: u64, event: &Event) -> FaultBand {
         fault: event.f.clone(),
         detail: names.join(" "),
         planned: String::new(),
-        start: micros(event.time),
+        start: clock.position(event.time, event.index),
         end: None,
         effective: None,
         reason: "no receipt was recorded".to_owned(),
     }
+}
+
+/// Other tools do not say which event ends which fault, so each of their events is a band without length.
+fn from_foreign_event(event: &Event, clock: Clock) -> FaultBand {
+    let band = from_event(event.index, event, clock);
+    let value =
+        if event.value.is_null() { String::new() } else { history::value_text(&event.value) };
+    let detail = label(&format!("{} {value}", event.f), 120);
+    FaultBand { fault: "nemesis".to_owned(), detail, end: Some(band.start), ..band }
 }
 
 /// Returns the planned target and time of a fault. Times count from the start of the work phase.

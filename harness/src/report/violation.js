@@ -1,140 +1,156 @@
-// The counterexample of a violation: one line per operation on a separate linear time axis, with the longest legal order.
+// Draws a counterexample as SVG: one row per operation, and the faults below. The SVG needs no style sheet.
 
-const ROW = 28, LEFT = 250, RIGHT = 330, TOP = 26, LETTER = 7.5;
+const LINE_HEIGHT = 17, AXIS_HEIGHT = 24, BAR_HEIGHT = 10;
+const ruler = /** @type {CanvasRenderingContext2D} */ (document.createElement("canvas").getContext("2d"));
 
-/**
- * Draws a number in a circle.
- * @param {number} x
- * @param {number} y
- * @param {number} number
- */
-function placeMark(x, y, number) {
-  return `<circle cx="${x}" cy="${y}" r="9" fill="var(--paper)" stroke="var(--text)"/>` +
-    `<text x="${x}" y="${y}" text-anchor="middle" dominant-baseline="central" font-size="11">${number}</text>`;
+/** @param {string} name @param {Record<string, string | number>} attributes @param {string} content Markup. */
+function tag(name, attributes, content = "") {
+  const written = Object.entries(attributes).map(([key, value]) =>
+    ` ${key}="${typeof value === "number" ? Number(value.toFixed(2)) : escapeText(value)}"`);
+  return `<${name}${written.join("")}>${content}</${name}>`;
 }
 
-/**
- * Draws the bar of an operation. The bar is open if the outcome is unknown.
- * @param {ProofOperation} operation
- * @param {number} from
- * @param {number} to
- * @param {number} top
- * @param {number} number
- */
-function proofBar(operation, from, to, top, number) {
-  const blocked = operation.blocked !== null;
-  const ink = blocked ? "invalid" : operation.outcome;
-  const open = operation.end === null;
-  const fill = open ? `url(#open-${number})` : `var(--${ink})`;
-  return `<rect x="${from}" y="${top}" width="${Math.max(4, to - from)}" height="16" rx="2" fill="${fill}" ` +
-    `fill-opacity="${open ? 1 : 0.85}"${blocked ? ' stroke="var(--text)" stroke-width="1.5"' : ""}/>` +
-    (open ? `<rect x="${from}" y="${top}" width="2" height="16" fill="var(--info)"/>` : "");
-}
-
-/**
- * @param {ProofOperation} operation
- * @param {number} row
- * @param {(time: number) => number} x
- * @param {number} width
- * @param {number} number
- * @param {boolean} hasOrder
- */
-function proofRow(operation, row, x, width, number, hasOrder) {
-  const top = TOP + row * ROW + 6, middle = top + 8, edge = width - RIGHT;
-  const from = x(operation.start), to = operation.end === null ? edge : x(operation.end);
-  const who = escapeText(operation.process + (operation.node ? " → " + operation.node : ""));
-  const text = escapeText(operation.text), letters = Math.floor((x(0) - 100) / LETTER);
-  const short = operation.text.length > letters ? escapeText(operation.text.slice(0, letters - 1)) + "…" : text;
-  const states = operation.states ? escapeText(operation.states[0] + "  ⇒  " + operation.states[1]) : "";
-  let out = `<g class="row"><title>${who} ${text}, ${operation.outcome}${states ? ": " + states : ""}</title>` +
-    `<rect x="0" y="${top - 6}" width="${width}" height="${ROW}" fill="transparent"/>` +
-    `<a href="#op-${operation.index}"><text x="0" y="${middle}" dominant-baseline="central" class="who">${who}</text>` +
-    `<text x="92" y="${middle}" dominant-baseline="central" font-weight="600">${short}</text></a>` +
-    proofBar(operation, from, to, top, number);
-  if (operation.blocked !== null) {
-    const why = operation.blocked.length > 44 ? operation.blocked.slice(0, 43) + "…" : operation.blocked;
-    out += `<text x="${edge + 12}" y="${middle}" dominant-baseline="central" fill="var(--invalid)" font-weight="600">` +
-      `<title>${escapeText(operation.blocked)}</title>✗ ${escapeText(why)}</text>`;
-  } else if (operation.place !== null) {
-    out += placeMark(edge + 18, middle, operation.place) +
-      `<text x="${edge + 36}" y="${middle}" dominant-baseline="central">${states}</text>`;
-  } else if (hasOrder) {
-    out += `<text x="${edge + 12}" y="${middle}" dominant-baseline="central" fill="var(--dim)">not needed so far</text>`;
+/** Breaks a text into lines in the font of `ruler`, between words where possible. @param {string} text @param {number} room */
+function wrap(text, room) {
+  const fits = (/** @type {string} */ line) => ruler.measureText(line.trimEnd()).width <= room, lines = [""];
+  for (const piece of text.split(/(?<= )/).flatMap((word) => (fits(word) ? [word] : [...word]))) {
+    if (fits(lines.at(-1) + piece)) lines[lines.length - 1] += piece;
+    else lines.push(piece);
   }
-  return out + "</g>";
+  return lines;
 }
 
-/**
- * Draws the cycle of a violation: an arrow from each operation to the next, on the right of the rows.
- * @param {ViolationPanel} violation
- * @param {number} width
- * @param {number} number
- */
-function proofCycle(violation, width, number) {
-  const middle = (/** @type {number} */ row) => TOP + row * ROW + 14, left = width - RIGHT + 12;
-  return violation.cycle.map((arrow, at) => {
-    // Arrows down leave below the middle of the row and arrows up above it, so that two of them stay apart.
-    const shift = arrow.to > arrow.from ? 4 : -4, from = middle(arrow.from) + shift, to = middle(arrow.to) + shift;
-    const bend = left + 26 + 34 * (at % 5), label = (from + to) / 2;
-    return `<path d="M${left} ${from} C${bend} ${from} ${bend} ${to} ${left + 6} ${to}" fill="none" ` +
-      `stroke="var(--invalid)" stroke-width="1.5" marker-end="url(#arrow-${number})"/>` +
-      `<text x="${bend - 4}" y="${label}" dominant-baseline="central" font-size="12" stroke="var(--paper)" ` +
-      `stroke-width="3" paint-order="stroke">${escapeText(arrow.why)}</text>`;
-  }).join("");
-}
-
-/**
- * Draws the axis of a counterexample, with times since its first invocation.
- * @param {ViolationPanel} violation
- * @param {(time: number) => number} x
- * @param {number} width
- * @param {number} height
- * @param {number} zero
- * @param {boolean} hasOrder
- */
-function proofAxis(violation, x, width, height, zero, hasOrder) {
-  let out = "";
-  const step = tickStep(violation.end - violation.start, Math.max(2, (width - x(0) - RIGHT) / 110));
-  for (let time = 0; time <= violation.end - zero; time += step) {
-    const at = x(time + zero).toFixed(1);
-    out += `<line x1="${at}" y1="${TOP - 6}" x2="${at}" y2="${height}" stroke="var(--line)"/>` +
-      `<text x="${at}" y="10" text-anchor="middle" fill="var(--dim)" font-size="12">${time ? "+" + lengthText(time) : "0"}</text>`;
+/** The drawing of one violation. Its parts are added from top to bottom. */
+class ProofDrawing {
+  /** @param {Violation} violation @param {number} width */
+  constructor(violation, width) {
+    this.violation = violation;
+    this.width = width;
+    /** On a narrow screen, the caller stands above an operation instead of beside it. */
+    this.isNarrow = width < 560;
+    const { length, gaps } = violation.drawing, right = width - (violation.cycle.length ? 76 : 8);
+    this.axis = new Axis([this.time(0), this.time(length)], [this.isNarrow ? 8 : 196, right],
+      gaps.map(([from, to]) => [this.time(from), this.time(to)]));
+    this.y = AXIS_HEIGHT;
+    /** The middle of each bar. @type {number[]} */
+    this.middles = [];
   }
-  const right = hasOrder ? "longest legal order: state before ⇒ after" : violation.cycle.length ? "each came before the next" : "";
-  return out + `<text x="0" y="10" fill="var(--dim)" font-size="12">since ${timeText(zero, 1e3)} of the run</text>` +
-    `<text x="${width - RIGHT + 12}" y="10" fill="var(--dim)" font-size="12">${right}</text>`;
+
+  /** Converts a position of the drawing to the unit of the page. @param {number} position */
+  time(position) {
+    const { origin, unit } = this.violation.drawing;
+    return (origin + position) / (unit === "time" ? 1e3 : 1);
+  }
+
+  /** @param {number} position */
+  x(position) {
+    return this.axis.x(this.time(position));
+  }
+
+  /** Adds a text that starts at `x`, or further left if it needs the room. @param {string} text @param {number} x */
+  text(text, x, { ink = "text", size = 14, weight = 400, left = this.axis.left, right = this.axis.right } = {}) {
+    if (!text) return "";
+    ruler.font = `${weight} ${size}px ${FONT_FAMILY}`;
+    const lines = wrap(text, right - left), width = Math.max(...lines.map((line) => ruler.measureText(line).width));
+    const style = { x: clamp(x, left, right - width), fill: colour(ink), "font-size": size, "font-weight": weight };
+    return lines.map((line) => tag("text", { ...style, y: (this.y += LINE_HEIGHT) - 4 }, escapeText(line))).join("");
+  }
+
+  /** Adds a row with names in the left column. @param {(column: object) => string} names @param {() => string} content */
+  row(names, content, isWrong = false) {
+    const top = this.y, padding = this.violation.drawing.bars.length > 5 ? 3 : 10;
+    this.y += padding;
+    const left = names(this.isNarrow ? {} : { left: 8, right: this.axis.left - 8 }), namesEnd = this.y;
+    if (!this.isNarrow) this.y = top + padding;
+    const right = content();
+    this.y = Math.max(this.y, namesEnd) + padding;
+    return tag("rect", { y: top, width: this.width, height: this.y - top, fill: colour("invalid"), opacity: isWrong ? 0.07 : 0 }) +
+      tag("path", { d: `M0 ${top}h${this.width}`, stroke: colour("line") }) + left + right;
+  }
+
+  /** Adds a bar. @param {number} start @param {number} end @param {Record<string, string | number>} style */
+  bar(start, end, style) {
+    if (this.violation.drawing.unit === "none") return "";
+    const y = this.y + 2;
+    this.y += BAR_HEIGHT + 5;
+    return tag("rect", { x: this.x(start), y, width: Math.max(2, this.x(end) - this.x(start)), height: BAR_HEIGHT, rx: 2, ...style });
+  }
+
+  /** @param {Bar} bar @param {number} row */
+  operation(bar, row) {
+    const { explanation, cycle, drawing } = this.violation, isWrong = bar.index === explanation.culprit;
+    // A transaction outside the cycle only shows in which order the writes took effect.
+    const isMinor = cycle.length > 0 && !cycle.some((arrow) => arrow.from === row);
+    const ink = colour(isWrong ? "invalid" : isMinor ? "follower" : bar.outcome), x = this.x(bar.start);
+    const text = bar.text + (bar.outcome === "ok" ? "" : ` (${OUTCOME_WORDS[bar.outcome]})`);
+    const caller = "client " + bar.caller.replace("→", "→ node");
+    const names = (/** @type {object} */ column) => this.text(caller, 0, { ...column, size: 13 }) +
+      this.text(bar.role, 0, { ...column, size: 12, ...(bar.is_deposed ? { ink: "invalid", weight: 600 } : { ink: "dim" }) });
+    const content = () => {
+      const label = this.text(text, x, isMinor ? { ink: "dim", size: 12 } : { weight: 600 });
+      this.middles.push(this.y + 2 + BAR_HEIGHT / 2);
+      const style = { fill: ink, stroke: ink, "fill-opacity": bar.outcome === "ok" ? 1 : 0.15, "stroke-dasharray": bar.end === null ? "4 3" : "none" };
+      return label + this.bar(bar.start, bar.end ?? drawing.length, style) +
+        (isWrong ? this.text("✗ " + explanation.objection, x, { ink: "invalid", weight: 600 }) : "");
+    };
+    return tag("a", { href: "#op-" + bar.index }, this.row(names, content, isWrong));
+  }
+
+  /** @param {Band} band */
+  fault({ text, start, end }) {
+    return this.row((column) => this.text("fault", 0, { ...column, size: 13, ink: "partition", weight: 600 }),
+      () => this.text(text, this.x(start), { size: 13 }) + this.bar(start, end, { fill: colour("partition"), opacity: 0.55 }));
+  }
+
+  /** Draws the ticks and the gaps behind all rows, and adds the length of each gap below. */
+  grid() {
+    const { unit } = this.violation.drawing, bottom = this.y;
+    if (unit === "none") return "";
+    const ticks = this.axis.ticks(unit).map(({ x, text }) =>
+      tag("path", { d: `M${x} ${AXIS_HEIGHT - 6}V${bottom}`, stroke: colour("line"), opacity: 0.7 }) +
+      tag("text", { x, y: 13, "font-size": 12, fill: colour("dim"), "text-anchor": x < 36 ? "start" : x > this.width - 36 ? "end" : "middle" }, text));
+    const gaps = this.axis.gaps.map(([from, to]) => {
+      const x = this.axis.x(from), d = `M${x + GAP_WIDTH / 2} ${AXIS_HEIGHT}V${bottom}`;
+      return tag("path", { d, stroke: colour("dim"), opacity: 0.2, "stroke-width": GAP_WIDTH - 4, "stroke-dasharray": "1 4" }) +
+        this.text(`${lengthText(to - from, unit)} compressed`, x - 44, { ink: "dim", size: 12 });
+    });
+    return ticks.join("") + gaps.join("");
+  }
+
+  /** Connects the end of the contradicted operation with the start of the wrong one. */
+  precedence() {
+    const { explanation, drawing: { bars } } = this.violation;
+    const [from, to] = [explanation.contradicted, explanation.culprit].map((index) => bars.findIndex((bar) => bar.index === index));
+    if (from < 0 || to < 0 || this.isNarrow) return "";
+    const d = `M${this.x(bars[from].end ?? 0)} ${this.middles[from]}V${this.middles[to]}H${this.x(bars[to].start)}`;
+    return tag("path", { d, fill: "none", stroke: colour("dim"), "stroke-dasharray": "3 3" });
+  }
+
+  /** Draws the arrows of a cycle, numbered like the sentences that explain them. */
+  arrows() {
+    const x = this.axis.right + 8, stroke = colour("invalid");
+    return this.violation.cycle.map(({ from, to, why }, at) => {
+      const isDown = to > from, [start, end] = [this.middles[from] - (isDown ? 4 : 2), this.middles[to] - (isDown ? 14 : 16)];
+      const reach = isDown ? 22 : 54 - (at % 2) * 8, middle = (start + end) / 2, bend = x + (reach * 4) / 3;
+      return tag("g", {}, tag("title", {}, escapeText(why)) +
+        tag("path", { d: `M${x} ${start}C${bend} ${start} ${bend} ${end} ${x} ${end}m7 -4l-7 4l7 4`, fill: "none", stroke, "stroke-width": 1.5 }) +
+        tag("circle", { cx: x + reach, cy: middle, r: 8, fill: colour("paper"), stroke }) +
+        tag("text", { x: x + reach, y: middle + 4, "text-anchor": "middle", "font-size": 11, fill: stroke }, String(at + 1)));
+    }).join("");
+  }
+
+  svg() {
+    const { drawing, explanation } = this.violation;
+    const rows = [...drawing.bars.map((bar, row) => this.operation(bar, row)), ...drawing.bands.map((band) => this.fault(band))];
+    const content = this.grid() + this.precedence() + rows.join("") + this.arrows(), size = { width: this.width, height: this.y + 2 };
+    return tag("svg", { ...size, viewBox: `0 0 ${size.width} ${size.height}`, role: "group", "aria-label": explanation.headline, "font-family": FONT_FAMILY },
+      tag("rect", { ...size, fill: colour("paper") }) + content);
+  }
 }
 
-/**
- * @param {HTMLElement} place
- * @param {ViolationPanel} violation
- * @param {number} number
- */
-function drawViolation(place, violation, number) {
-  const width = Math.max(900, place.clientWidth), rows = violation.operations.length;
-  const height = TOP + rows * ROW + violation.faults.length * 22 + 12;
-  // Transactions need more room for their texts than operations on one key.
-  const longest = Math.max(0, ...violation.operations.map((operation) => operation.text.length));
-  const left = Math.max(LEFT, Math.min(100 + longest * LETTER, (width - RIGHT) * 0.7));
-  const x = (/** @type {number} */ time) => {
-    const share = (time - violation.start) / (violation.end - violation.start);
-    return left + Math.min(1, Math.max(0, share)) * (width - left - RIGHT - 6);
-  };
-  const hasOrder = violation.operations.some((operation) => operation.place !== null || operation.blocked !== null);
-  const zero = violation.operations.length ? violation.operations[0].start : violation.start;
-  const bands = violation.faults.map((fault, at) => {
-    const from = x(fault.start), to = x(fault.end ?? violation.end), y = TOP + rows * ROW + 8 + at * 22;
-    const ink = ["partition", "kill", "pause"].includes(fault.fault) ? fault.fault : "other";
-    return `<rect x="${from}" y="${TOP - 6}" width="${Math.max(1, to - from)}" height="${height - TOP}" fill="var(--${ink})" opacity=".1"/>` +
-      `<rect x="${from}" y="${y}" width="${Math.max(2, to - from)}" height="14" fill="var(--${ink})" opacity=".45"/>` +
-      `<text x="0" y="${y + 7}" dominant-baseline="central">${escapeText(fault.fault + "  " + fault.detail)}</text>`;
-  });
-  place.innerHTML = `<svg width="${width}" height="${height}" role="img" aria-label="the operations of the proof over time" ` +
-    `font-size="13" fill="var(--text)"><defs><linearGradient id="open-${number}">` +
-    `<stop offset="0" stop-color="var(--info)"/><stop offset="1" stop-color="var(--info)" stop-opacity="0"/></linearGradient>` +
-    `<marker id="arrow-${number}" viewBox="0 0 8 8" refX="7" refY="4" markerWidth="7" markerHeight="7" orient="auto">` +
-    `<path d="M0 0L8 4L0 8z" fill="var(--invalid)"/></marker></defs>` +
-    proofAxis(violation, x, width, height, zero, hasOrder) + bands.join("") +
-    violation.operations.map((operation, row) => proofRow(operation, row, x, width, number, hasOrder)).join("") +
-    proofCycle(violation, width, number) + "</svg>";
+/** Draws the violations within an element, except folded ones. @param {ParentNode} parent */
+function drawViolations(parent) {
+  for (const place of parent.querySelectorAll(".drawing:not(details:not([open]) *)")) {
+    place.innerHTML = new ProofDrawing(page.violations[Number(place.getAttribute("data-violation"))], place.clientWidth).svg();
+  }
 }

@@ -1,44 +1,69 @@
-//! Prepares the violations of a verdict document for drawing.
+//! Prepares the violations of a verdict document for the page.
 
-use super::micros;
+use super::clock::{Clock, micros};
 use super::page::{Arrow, FaultBand, ProofOperation, ViolationPanel};
+use crate::drawing::{Drawing, drawn_rows};
+use crate::text::label;
 use crate::verdict::{OperationRow, OutcomeKind, VerdictDocument, Violation};
+use history::Operation;
 
-/// Returns the violations of all checks, prepared for drawing. `end` is the end of the history.
-pub(super) fn panels(verdict: &VerdictDocument, end: u64) -> Vec<ViolationPanel> {
-    verdict.violations().map(|violation| panel(violation, end)).collect()
+/// Returns the violations that have an explanation. `all` holds the operations of the history.
+pub(super) fn panels(
+    verdict: &VerdictDocument,
+    all: &[Operation],
+    clock: Clock,
+) -> Vec<ViolationPanel> {
+    let span = |row: &OperationRow| match all.binary_search_by_key(&row.operation, |one| one.index)
+    {
+        Ok(place) => clock.span(&all[place]),
+        Err(_) => (micros(row.invoked), row.completed.map(micros)),
+    };
+    verdict.violations().filter_map(|violation| panel(violation, span)).collect()
 }
 
-fn panel(violation: &Violation, history_end: u64) -> ViolationPanel {
+fn panel(
+    violation: &Violation,
+    span: impl Fn(&OperationRow) -> (u64, Option<u64>),
+) -> Option<ViolationPanel> {
+    let explanation = violation.explanation.clone()?;
+    let rows = drawn_rows(violation, &explanation).into_iter();
     let operations: Vec<ProofOperation> =
-        violation.operations.iter().map(|row| proof_operation(row, violation)).collect();
+        rows.map(|row| proof_operation(row, span(row), violation)).collect();
     let first = operations.iter().map(|operation| operation.start).min().unwrap_or_default();
     let last = operations.iter().map(|operation| operation.end.unwrap_or(operation.start)).max();
-    let last = last.unwrap_or(history_end);
+    let last = last.unwrap_or(first);
     // Add a margin, so that no bar touches the edge.
-    let margin = (last.saturating_sub(first) / 20).max(100);
-    ViolationPanel {
+    let margin = last.saturating_sub(first) / 5 + 1;
+    Some(ViolationPanel {
         key: violation.key.clone(),
         exact: violation.exact,
         begins_later: violation.earlier.is_some(),
         sentences: violation.sentences.clone(),
+        cycle: cycle(violation, &operations),
         operations,
-        cycle: cycle(violation),
         faults: faults(violation),
         start: first.saturating_sub(margin),
-        end: last + margin,
-    }
+        end: last.saturating_add(margin),
+        drawing: Drawing::new(violation, &explanation),
+        explanation,
+    })
 }
 
-fn cycle(violation: &Violation) -> Vec<Arrow> {
-    let row = |index| violation.operations.iter().position(|row| row.operation == index);
-    let arrows = violation.cycle.iter().filter_map(|one| {
-        Some(Arrow { from: row(one.from)?, to: row(one.to)?, why: one.why.clone() })
-    });
-    arrows.collect()
+/// Returns the arrows of a cycle, or none if some of its operations are not drawn.
+fn cycle(violation: &Violation, drawn: &[ProofOperation]) -> Vec<Arrow> {
+    let row = |index| drawn.iter().position(|row| row.index == index);
+    let arrows = violation
+        .cycle
+        .iter()
+        .map(|one| Some(Arrow { from: row(one.from)?, to: row(one.to)?, why: one.why.clone() }));
+    arrows.collect::<Option<_>>().unwrap_or_default()
 }
 
-fn proof_operation(row: &OperationRow, violation: &Violation) -> ProofOperation {
+fn proof_operation(
+    row: &OperationRow,
+    (start, end): (u64, Option<u64>),
+    violation: &Violation,
+) -> ProofOperation {
     let step = violation.steps.iter().position(|step| step.operation == row.operation);
     let states = step.and_then(|at| violation.steps.get(at));
     let blocked = violation.blocked.iter().find(|blocked| blocked.operation == row.operation);
@@ -46,16 +71,16 @@ fn proof_operation(row: &OperationRow, violation: &Violation) -> ProofOperation 
         index: row.operation,
         process: row.process.clone(),
         node: row.node,
-        text: row.text.clone(),
+        text: label(&row.text, 300),
         outcome: match row.outcome {
             OutcomeKind::Ok => "ok",
             OutcomeKind::Fail => "fail",
             OutcomeKind::Info => "info",
         },
-        start: micros(row.invoked),
-        end: row.completed.filter(|_| row.outcome != OutcomeKind::Info).map(micros),
+        start,
+        end: end.filter(|_| row.outcome != OutcomeKind::Info),
         place: step.map(|at| at + 1),
-        states: states.map(|step| (step.before.clone(), step.after.clone())),
+        states: states.map(|step| (label(&step.before, 100), label(&step.after, 100))),
         blocked: blocked.map(|blocked| blocked.why.clone()),
     }
 }

@@ -3,8 +3,8 @@
 
 use super::load::Inputs;
 use super::page::{Fact, Page};
-use crate::verdict::{Check, OutcomeCounts, Ruling};
-use std::collections::BTreeSet;
+use crate::terminal::status::{count, thousands};
+use crate::verdict::{OutcomeCounts, Ruling};
 
 pub(super) fn fact(name: &str, value: impl ToString) -> Fact {
     Fact { name: name.to_owned(), value: value.to_string() }
@@ -43,126 +43,44 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
     } else if let Some(seed) = header.and_then(|header| header.seed.as_ref()) {
         facts.push(fact("seed", seed));
     }
-    facts.extend(header.and_then(|header| header.start.as_ref()).map(|at| fact("started", at)));
+    let start = header.and_then(|header| header.start.as_ref()?.parse::<jiff::Timestamp>().ok());
+    facts.extend(start.map(|at| fact("started", at.strftime("%F %T UTC"))));
     facts
 }
 
-/// Returns the verdict in one line.
-pub(super) fn title(page: &Page) -> String {
-    let mut met = BTreeSet::new();
-    let keys: Vec<String> = page
-        .violations
-        .iter()
-        .filter_map(|violation| violation.key.as_ref())
-        .filter(|key| met.insert(*key))
-        .map(|key| format!("key {key}"))
-        .collect();
-    let about = match page.verdict {
-        Ruling::Valid => "a correct system could have behaved so".to_owned(),
-        Ruling::Unknown => "too little is known to say".to_owned(),
-        Ruling::Error => "the run could not be judged".to_owned(),
-        Ruling::Invalid if keys.is_empty() => "no correct system behaves so".to_owned(),
-        Ruling::Invalid => format!("no correct system behaves so on {}", first_names(&keys)),
+/// Returns what the verdict means, what was recorded, and what to do next.
+pub(super) fn paragraph(page: &Page) -> Vec<String> {
+    let meaning = match page.verdict {
+        _ if page.checks.is_empty() => "`harness report` on this folder judges what was recorded.",
+        Ruling::Valid => {
+            "Every check passed. This shows that nothing went wrong here, not that nothing can."
+        }
+        Ruling::Unknown => {
+            "No violation was found, but this is not a pass: too little was tested or decided."
+        }
+        Ruling::Error => {
+            "The harness or its environment failed, so this says nothing about the system."
+        }
+        Ruling::Invalid => "No correct system behaves like this.",
     };
-    format!("{}: {about}", page.verdict.to_string().to_uppercase())
+    let deciding = page.checks.iter().filter(|check| check.verdict == page.verdict);
+    let hints = deciding.flat_map(|check| &check.hints).map(|hint| format!("Hint: {hint}"));
+    let faults = page
+        .fault_coverage
+        .iter()
+        .map(|(class, one)| format!("{class} {} of {}", one.effective, one.injected));
+    let faults = faults.collect::<Vec<_>>().join(", ");
+    let faults = (!faults.is_empty()).then(|| format!("Faults with a proven effect: {faults}."));
+    [meaning.to_owned(), recorded(page)].into_iter().chain(faults).chain(hints).collect()
 }
 
-/// Lists up to three names. Of more names, lists only the first two and counts the others.
-fn first_names(names: &[String]) -> String {
-    match names.len() {
-        0..=3 => names.join(", "),
-        count => format!("{} and {} other keys", names[..2].join(", "), count - 2),
-    }
-}
-
-/// Returns a summary of the run in a few sentences.
-pub(super) fn paragraph(page: &Page, provisional: bool) -> Vec<String> {
-    let mut said = vec![recorded(page)];
-    if provisional {
-        said.push(
-            "The harness ended before it could judge; `harness check` on this folder judges what was recorded."
-                .to_owned(),
-        );
-    } else if page.checks.is_empty() {
-        said.push("There is no verdict yet; `harness check` on this folder gives one.".to_owned());
-    }
-    match page.verdict {
-        Ruling::Valid => said.push(
-            "Every check passed. A run that is valid shows that nothing went wrong here, not that nothing can."
-                .to_owned(),
-        ),
-        Ruling::Invalid => {
-            if let Some(first) = page.violations.first() {
-                said.extend(first.sentences.iter().cloned());
-            }
-            said.extend(messages(page, Ruling::Invalid, page.violations.is_empty()));
-        }
-        Ruling::Unknown | Ruling::Error => said.extend(messages(page, page.verdict, true)),
-    }
-    said
-}
-
-/// Returns the messages of all checks with this verdict. Checks with violations are included only if `also_proven`
-/// is set.
-fn messages(page: &Page, ruling: Ruling, also_proven: bool) -> Vec<String> {
-    let told =
-        |check: &&Check| check.verdict == ruling && (also_proven || check.violations.is_empty());
-    page.checks.iter().filter(told).map(|c| format!("{}: {}.", c.name, c.message)).collect()
-}
-
-/// Returns a sentence about how many operations were recorded, and under which faults.
 fn recorded(page: &Page) -> String {
-    let total = page.counts.values().fold(OutcomeCounts::default(), |sum, count| OutcomeCounts {
-        ok: sum.ok + count.ok,
-        fail: sum.fail + count.fail,
-        info: sum.info + count.info,
-    });
-    if total.total() == 0 {
-        return "No operation was recorded.".to_owned();
-    }
-    let recorded = format!(
-        "Clients recorded {} operations in {:.1} s: {} ok, {} fail (certainly did not happen), {} info (may or may not \
-         have happened)",
-        thousands(total.total()),
-        page.end as f64 / 1e6,
-        thousands(total.ok),
-        thousands(total.fail),
-        thousands(total.info),
-    );
-    match page.faults.len() {
-        0 => format!("{recorded}. No fault was injected."),
-        count => {
-            let bit = page.faults.iter().filter(|fault| fault.effective == Some(true)).count();
-            let word = if count == 1 { "fault was" } else { "faults were" };
-            format!(
-                "{recorded}. Meanwhile {count} {word} injected, of which {bit} demonstrably bit."
-            )
-        }
-    }
-}
-
-/// Formats a number with thousands separators: `73,110`.
-pub(super) fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut grouped = String::new();
-    for (place, digit) in digits.chars().enumerate() {
-        if place > 0 && (digits.len() - place).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
-#[cfg(test)]
-mod tests {
-    use super::thousands;
-
-    #[test]
-    fn numbers_are_grouped() {
-        assert_eq!(thousands(0), "0");
-        assert_eq!(thousands(999), "999");
-        assert_eq!(thousands(73_110), "73,110");
-        assert_eq!(thousands(1_234_567), "1,234,567");
-    }
+    let sum = |of: fn(&OutcomeCounts) -> u64| page.counts.values().map(of).sum::<u64>();
+    format!(
+        "Clients recorded {}: {} succeeded, {} failed, and {} may or may not have happened.",
+        count(sum(OutcomeCounts::total), "operation"),
+        thousands(sum(|counts| counts.ok)),
+        thousands(sum(|counts| counts.fail)),
+        thousands(sum(|counts| counts.info)),
+    )
 }

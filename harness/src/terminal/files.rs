@@ -5,10 +5,8 @@ use super::status::count;
 use super::style::Style;
 use super::summary::INDENT;
 use crate::exit::Failure;
-use crate::verdict::{Ruling, VerdictDocument};
-
-/// The number of explaining sentences that are shown for a violation.
-const MAX_SENTENCES: usize = 4;
+use crate::text::printable;
+use crate::verdict::{Ruling, VerdictDocument, explanation};
 
 /// The result for one of several files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,35 +23,38 @@ pub fn judged(name: &str, workload: &str, document: &VerdictDocument, style: &St
     let word = document.verdict.to_string().to_uppercase();
     let word = style.ruling(document.verdict, &format!("{word:>12}"));
     let operations = count(document.totals().total(), "operation");
-    let mut text = format!("{word} {} · {workload} · {operations}\n", style.path(name));
+    let style = style.unbroken_in_pipes();
+    let mut lines =
+        vec![style.labelled(&word, &format!("{} · {workload} · {operations}", style.path(name)))];
+    let mut say = |text: &str| lines.push(style.hanging(INDENT, text));
+    if let Some((_, explanation)) = explanation::first(document) {
+        say(&explanation.headline);
+    }
     for check in &document.checks {
         if check.verdict != Ruling::Valid {
-            text.push_str(&format!("{INDENT}{}: {}\n", check.name, check.message));
-        }
-        let first = check.violations.first();
-        for sentence in first.iter().flat_map(|violation| &violation.sentences).take(MAX_SENTENCES)
-        {
-            text.push_str(&format!("{INDENT}{sentence}\n"));
+            say(&format!("{}: {}", check.name, printable(&check.message)));
         }
         for warning in &check.warnings {
-            text.push_str(&format!("{INDENT}{} {warning}\n", style.uncertain("warning:")));
+            say(&format!("{} {}", style.uncertain("warning:"), printable(warning)));
         }
     }
-    style.plain(&text)
+    lines.join("\n") + "\n"
 }
 
 /// Returns the lines for a file that could not be judged: the reason and the hints.
 #[must_use]
 pub fn refused(name: &str, failure: &Failure, style: &Style) -> String {
     let word = style.bad(&format!("{:>12}", "REFUSED"));
-    let mut text = format!("{word} {}\n{INDENT}{}\n", style.path(name), failure.message);
+    let style = style.unbroken_in_pipes();
+    let mut lines =
+        vec![style.labelled(&word, &style.path(name)), style.hanging(INDENT, &failure.message)];
     for line in &failure.details {
-        text.push_str(&format!("{INDENT}  {}\n", style.dim(line)));
+        lines.push(style.hanging(&format!("{INDENT}  "), &style.dim(line)));
     }
     for hint in &failure.hints {
-        text.push_str(&format!("{INDENT}{} {hint}\n", style.path("hint:")));
+        lines.push(style.hanging(&format!("{INDENT}{} ", style.path("hint:")), hint));
     }
-    style.plain(&text)
+    lines.join("\n") + "\n"
 }
 
 /// Returns the last lines: how many files had which result, and where to find more.

@@ -1,7 +1,7 @@
 //! The table of isolation levels, for a history of transactions that violates the strictest level.
 
 use super::style::Style;
-use super::summary::INDENT;
+use crate::text::printable;
 use crate::verdict::{Check, Ruling};
 use serde::Deserialize;
 
@@ -29,9 +29,9 @@ pub(super) fn table(check: &Check, style: &Style) -> Vec<String> {
         };
         let word = style.ruling(row.verdict, &format!("{word:<8}"));
         let reason = row.reason.as_deref().unwrap_or_default();
-        format!("{INDENT}{:<width$}  {word}  {reason}", row.level).trim_end().to_owned()
+        style.hanging(&format!("  {:<width$}  {word}  ", row.level), &printable(reason))
     };
-    let title = format!("{INDENT}Isolation level");
+    let title = "  Isolation level".to_owned();
     [String::new(), title].into_iter().chain(rows.iter().map(line)).collect()
 }
 

@@ -9,7 +9,7 @@ pub fn render(rows: &[(String, String)], style: &Style) -> String {
     let mut text = String::new();
     for (name, about) in rows {
         let name = style.path(&format!("{name:<width$}"));
-        text.push_str(format!("{name}  {about}").trim_end());
+        text.push_str(&style.unbroken_in_pipes().hanging(&format!("{name}  "), about));
         text.push('\n');
     }
     style.plain(&text)

@@ -7,9 +7,9 @@ use history::NodeId;
 use std::time::Duration;
 
 /// The width of the text between the status word and the time, in columns.
-const FACTS_WIDTH: usize = 60;
+const FACTS_WIDTH: usize = 55;
 /// The width of the progress bar, in columns.
-const BAR_WIDTH: usize = 30;
+const BAR_WIDTH: usize = 12;
 
 /// Returns the permanent line of an event, or `None` if the event is only shown live.
 #[must_use]
@@ -59,7 +59,11 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
         }
         Event::FinalReads { ok, asked } => (
             "Reading",
-            format!("every key through every node, {} of {} ok", thousands(*ok), thousands(*asked)),
+            format!(
+                "final reads through every node, {} of {} ok",
+                thousands(*ok),
+                thousands(*asked)
+            ),
             true,
         ),
         Event::Stopping => (

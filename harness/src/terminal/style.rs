@@ -1,8 +1,15 @@
 //! Colours: green for valid, red for invalid, yellow for unknown, cyan for paths, and dim for
 //! context. On a dumb terminal, ASCII characters also replace the drawing characters.
 
+use super::wrap;
 use crate::verdict::Ruling;
 use std::io::IsTerminal;
+use std::os::fd::AsRawFd;
+
+/// The width of the output if the stream has none.
+const DEFAULT_COLUMNS: usize = 80;
+/// The smallest width for which the output is laid out.
+const MIN_COLUMNS: usize = 50;
 
 /// The style of one output stream.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -11,25 +18,55 @@ pub struct Style {
     pub colour: bool,
     /// Whether to use ASCII characters only.
     pub dumb: bool,
+    /// The width from `COLUMNS` or from the terminal, if known.
+    pub columns: Option<usize>,
 }
 
 impl Style {
     /// Returns the style for stdout, detected from the environment.
     #[must_use]
     pub fn stdout() -> Self {
-        Self::of(std::io::stdout().is_terminal())
+        Self::of(&std::io::stdout())
     }
 
     /// Returns the style for stderr, detected from the environment.
     #[must_use]
     pub fn stderr() -> Self {
-        Self::of(std::io::stderr().is_terminal())
+        Self::of(&std::io::stderr())
     }
 
-    fn of(terminal: bool) -> Self {
+    fn of(stream: &(impl IsTerminal + AsRawFd)) -> Self {
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-        Self { colour: terminal && !dumb && !refused, dumb }
+        let stated = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
+        let columns = stated.filter(|columns| *columns > 0).or_else(|| columns(stream));
+        Self { colour: stream.is_terminal() && !dumb && !refused, dumb, columns }
+    }
+
+    /// Returns the number of columns that a line may take.
+    pub(super) fn width(&self) -> usize {
+        self.columns.unwrap_or(DEFAULT_COLUMNS).max(MIN_COLUMNS)
+    }
+
+    /// Returns a style that breaks no lines in pipes and files, for output that is often searched with `grep`.
+    pub(super) fn unbroken_in_pipes(&self) -> Self {
+        Self { columns: self.columns.or(Some(usize::MAX)), ..*self }
+    }
+
+    /// Returns `text` after `prefix`, broken into lines that start below its first character.
+    pub(super) fn hanging(&self, prefix: &str, text: &str) -> String {
+        wrap::hanging(&self.plain(prefix), &self.plain(text), self.width())
+    }
+
+    /// Returns a text after a status word.
+    pub(crate) fn labelled(&self, word: &str, text: &str) -> String {
+        self.hanging(&format!("{word:>12} "), text)
+    }
+
+    /// Returns a command after a status word. If it is too long, its lines end with `\`, so that it can be pasted.
+    pub(super) fn command(&self, word: &str, command: &str) -> String {
+        let text = wrap::hanging(&format!("{word:>12} "), &self.path(command), self.width() - 2);
+        text.replace('\n', " \\\n")
     }
 
     /// Returns the text in green, for good results.
@@ -80,10 +117,20 @@ impl Style {
         let (word, rest) = line.split_at(at);
         let word = match word.trim() {
             "Fault" | "Warning" | "Stopping" => self.uncertain(word),
-            bar if bar.contains(['━', '╸']) => return self.plain(line),
             _ => self.good(word),
         };
-        self.plain(&format!("{word}{rest}"))
+        self.hanging(&format!("{word} "), rest.strip_prefix(' ').unwrap_or(rest))
+    }
+
+    /// Returns a status line that is redrawn in place. It is cut off instead of broken.
+    pub(super) fn live(&self, line: &str) -> String {
+        let room = self.columns.unwrap_or(DEFAULT_COLUMNS).saturating_sub(1);
+        let fitted: String = self.plain(line).chars().take(room).collect();
+        if line.contains(['━', '╸']) {
+            fitted
+        } else {
+            Self { columns: Some(usize::MAX), ..*self }.status(&fitted)
+        }
     }
 
     /// Returns the text, with drawing characters replaced on a dumb terminal.
@@ -97,6 +144,7 @@ impl Style {
             match c {
                 '·' | '─' | '━' | '–' => plain.push('-'),
                 '├' | '┤' | '┃' | '│' => plain.push('|'),
+                '≈' => plain.push('~'),
                 '╸' => plain.push('>'),
                 '░' => plain.push('.'),
                 '→' => plain.push_str("->"),
@@ -111,4 +159,12 @@ impl Style {
     fn paint(&self, code: &str, text: &str) -> String {
         if self.colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
     }
+}
+
+/// Returns the width of a stream, if it is a terminal.
+pub(super) fn columns(stream: &impl AsRawFd) -> Option<usize> {
+    let mut size = libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: TIOCGWINSZ writes one `winsize` through the pointer, which is valid for that write.
+    let answer = unsafe { libc::ioctl(stream.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
+    (answer == 0 && size.ws_col > 0).then_some(usize::from(size.ws_col))
 }

@@ -1,13 +1,15 @@
-//! The summary at the end of a command: the verdict, the checks, the counterexample and the next
-//! steps.
+//! The summary at the end of a command: the checks, the counterexample, the verdict and the next steps.
+//!
+//! The verdict comes last, so that it is on the screen however long the rest is.
 
 use super::status::{count, thousands};
 use super::style::Style;
-use super::{levels, timeline};
+use super::{counterexample, levels, wrap};
+use crate::drawing::LONGEST_RUN_NANOS;
 use crate::duration::short;
 use crate::exit::Failure;
-use crate::verdict::{Check, Ruling, UnknownKey, VerdictDocument, Violation};
-use std::collections::BTreeSet;
+use crate::text::{label, printable};
+use crate::verdict::{Check, Ruling, UnknownKey, VerdictDocument, explanation};
 use std::time::Duration;
 
 /// The largest number of undecided keys that are listed. Further ones are only counted.
@@ -28,35 +30,70 @@ pub struct Context {
     pub replay: Option<String>,
     /// The seed, if the summary is about a run.
     pub seed: Option<String>,
+    /// The arguments with which `harness report` writes a report, if there is none.
+    pub report_arguments: Option<String>,
 }
 
 /// Renders the whole summary.
 #[must_use]
 pub fn render(document: &VerdictDocument, context: &Context, style: &Style) -> String {
+    let mut lines = findings(document, style);
+    lines.extend(conclusion(document, context, style));
+    joined(lines, style)
+}
+
+/// Returns everything above the verdict.
+pub(super) fn findings(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let mut lines = vec!["────────────".to_owned()];
-    lines.extend(warnings(document, style));
-    lines.push(headline(document, context, style));
     let width = document.checks.iter().map(|check| check.name.len()).max().unwrap_or(0).max(12);
-    for check in &document.checks {
-        lines.push(row(check, width, style));
-    }
+    lines.extend(document.checks.iter().map(|check| row(check, width, style)));
+    lines.extend(warnings(document, style));
     lines.extend(document.checks.iter().flat_map(|check| levels::table(check, style)));
-    lines.extend(undecided(document));
-    if document.provisional {
-        lines.push(format!("{INDENT}Nothing was judged: the run was left before its end."));
+    lines.extend(undecided(document, style));
+    lines.extend(counterexample::lines(document, style));
+    lines
+}
+
+/// Returns the verdict and the next steps.
+pub(super) fn conclusion(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+) -> Vec<String> {
+    let mut lines = vec![String::new(), verdict_line(document, context, style)];
+    if document.verdict != Ruling::Valid {
+        lines.push(style.hanging(INDENT, &explanation::headline(document)));
     }
-    if let Some(violation) = document.violations().next() {
-        lines.push(String::new());
-        lines.extend(proof(violation, document, style));
-    }
-    let next = next(document, context, style);
-    if !next.is_empty() {
-        lines.push(String::new());
-        lines.extend(next);
-    }
-    let mut text = style.plain(&lines.join("\n"));
-    text.push('\n');
-    text
+    lines.extend(next(document, context, style));
+    lines
+}
+
+/// Joins lines, with at most one empty line in a row.
+pub(super) fn joined(mut lines: Vec<String>, style: &Style) -> String {
+    lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
+    style.plain(&lines.join("\n")) + "\n"
+}
+
+/// Renders the counterexample of the first failure of a series, and the path of its report.
+pub(crate) fn first_failure(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+) -> String {
+    let mut lines = counterexample::lines(document, style);
+    lines.extend(context.report.iter().map(|path| style.labelled("Report", &style.path(path))));
+    joined(lines, style)
+}
+
+/// Renders the end of a series with a failure: the headline of the first failed run, and the next steps.
+pub(crate) fn series_conclusion(
+    document: &VerdictDocument,
+    context: &Context,
+    style: &Style,
+) -> String {
+    let mut lines = vec![style.labelled("Failure", &explanation::headline(document))];
+    lines.extend(next(document, context, style));
+    joined(lines, style)
 }
 
 /// Returns the line of one run of a series: its number, its verdict and its folder.
@@ -72,13 +109,12 @@ pub fn one_line(
     let operations = count(document.totals().total(), "operation");
     let reason = match document.checks.iter().find(|check| check.verdict == document.verdict) {
         Some(check) if document.verdict != Ruling::Valid => {
-            format!(" · {}: {}", check.name, check.message)
+            format!(" · {}: {}", check.name, printable(&check.message))
         }
         _ => String::new(),
     };
-    let line =
-        format!("{word} {of} · seed {seed} · {operations}{reason} · {}\n", style.path(place));
-    style.plain(&line)
+    let line = format!("{of} · seed {seed} · {operations}{reason} · {}", style.path(place));
+    style.unbroken_in_pipes().labelled(&word, &line) + "\n"
 }
 
 /// Renders the last line of a series. `asked` is `None` if the series ran until a failure.
@@ -130,28 +166,33 @@ fn word(ruling: Ruling, style: &Style) -> String {
     style.ruling(ruling, &format!("{:>12}", ruling.to_string().to_uppercase()))
 }
 
-fn headline(document: &VerdictDocument, context: &Context, style: &Style) -> String {
+fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
-    if document.seconds.run > 0.0 {
+    if (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run) {
         parts.push(short(Duration::from_secs_f64(document.seconds.run)));
     }
-    parts.push(format!(
-        "{} ({} ok, {} fail, {} info)",
-        count(total.total(), "operation"),
-        thousands(total.ok),
-        thousands(total.fail),
-        thousands(total.info)
-    ));
-    format!("{} {}", word(document.verdict, style), parts.join(" · "))
+    parts.push(count(total.total(), "operation"));
+    let [ok, fail, info] = [total.ok, total.fail, total.info].map(thousands);
+    let outcomes = format!("({ok} ok, {fail} fail, {info} info)");
+    let line = style.labelled(&word(document.verdict, style), &parts.join(" · "));
+    let fits = wrap::width(&line) + outcomes.len() < style.width();
+    if fits {
+        format!("{line} {outcomes}")
+    } else {
+        format!("{line}\n{}", style.hanging(INDENT, &outcomes))
+    }
 }
 
 fn row(check: &Check, width: usize, style: &Style) -> String {
     let ruling = check.verdict.to_string();
     let ruling = if check.verdict == Ruling::Invalid { ruling.to_uppercase() } else { ruling };
-    let ruling = style.ruling(check.verdict, &format!("{ruling:<9}"));
+    let ruling = style.ruling(check.verdict, &format!("{ruling:<7}"));
     let by = algorithms(check).map_or(String::new(), |by| style.dim(&format!(" · by {by}")));
-    format!("{INDENT}{:<width$}  {ruling}  {}{by}", check.name, check.message)
+    style.hanging(
+        &format!("  {:<width$}  {ruling}  ", check.name),
+        &(printable(&check.message) + &by),
+    )
 }
 
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
@@ -164,18 +205,21 @@ fn algorithms(check: &Check) -> Option<&str> {
 
 /// Returns the lines about undecided keys: the reason, how far the search got, and why no faster
 /// algorithm applied.
-fn undecided(document: &VerdictDocument) -> Vec<String> {
+fn undecided(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let all: Vec<&UnknownKey> = document.checks.iter().flat_map(|check| &check.unknown).collect();
     let mut lines = Vec::new();
     for one in all.iter().take(MAX_UNDECIDED) {
-        let name = one.key.as_ref().map_or("the history".to_owned(), |key| format!("key {key}"));
+        let name = one
+            .key
+            .as_ref()
+            .map_or("the history".to_owned(), |key| format!("key {}", label(key, 36)));
         let seen = count(one.explored, "state");
-        lines.push(format!("{INDENT}Undecided: {name}: {}", one.reason));
-        lines.push(format!("{INDENT}           {}; {seen} looked at", one.reached));
+        let text = format!("{name}: {}; {}; {seen} looked at", one.reason, one.reached);
+        lines.push(style.labelled("Undecided:", &printable(&text)));
     }
     if all.len() > MAX_UNDECIDED {
         let more = count((all.len() - MAX_UNDECIDED) as u64, "other key");
-        lines.push(format!("{INDENT}           and {more}"));
+        lines.push(format!("{INDENT}and {more}"));
     }
     lines
 }
@@ -186,77 +230,43 @@ fn warnings(document: &VerdictDocument, style: &Style) -> Vec<String> {
         .checks
         .iter()
         .flat_map(|check| &check.warnings)
-        .map(|warning| format!("{} {warning}", style.uncertain(&format!("{:>12}", "warning:"))))
+        .map(|warning| style.labelled(&style.uncertain("    warning:"), &printable(warning)))
         .collect()
-}
-
-/// Returns a sentence about the violations that are not shown, or `None` if there are no others.
-fn others(shown: &Violation, document: &VerdictDocument) -> Option<String> {
-    let others: Vec<&Violation> = document.violations().skip(1).collect();
-    let keys = others.iter().map(|other| &other.key).filter(|key| **key != shown.key);
-    let keys: BTreeSet<&Option<String>> = keys.collect();
-    match (keys.len() as u64, others.len() as u64) {
-        (0, 0) => None,
-        (0, 1) => Some("There is 1 other violation.".to_owned()),
-        (0, more) => Some(format!("There are {more} other violations.")),
-        (keys, _) => Some(format!("And {} cannot be explained either.", count(keys, "other key"))),
-    }
-}
-
-fn proof(violation: &Violation, document: &VerdictDocument, style: &Style) -> Vec<String> {
-    let key = violation.key.as_ref().map_or(String::new(), |key| format!(" on key {key}"));
-    let total = count(document.totals().total(), "operation");
-    let axis = match violation.operations.first() {
-        _ if !timeline::has_times(violation) => "the history has no times".to_owned(),
-        Some(row) if !timeline::by_place(violation) => {
-            format!("0 is {:.1} ms after the start", row.invoked.0 as f64 / 1e6)
-        }
-        _ => "events are counted from 0, no clock was used".to_owned(),
-    };
-    let mut lines = vec![format!(
-        "{INDENT}Counterexample: {} of {total}{key}; {axis}",
-        thousands(violation.operations.len() as u64)
-    )];
-    lines.extend(timeline::draw(violation).iter().map(|line| format!("{INDENT}{line}")));
-    lines.push(String::new());
-    lines.extend(violation.sentences.iter().map(|sentence| format!("{INDENT}{sentence}")));
-    if !violation.exact {
-        lines.push(format!("{INDENT}It may not be the smallest."));
-    }
-    let others = others(violation, document);
-    lines.extend(others.map(|others| style.dim(&format!("{INDENT}{others}"))));
-    lines
 }
 
 /// Returns the next steps, with the most useful one last.
 fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut say = |word: &str, text: &str, note: &str| {
-        let note = if note.is_empty() { String::new() } else { format!("   {}", style.dim(note)) };
-        lines.push(format!("{word:>12} {}{note}", style.path(text)));
-    };
-    let failed = document.verdict != Ruling::Valid;
+    let has_failed = document.verdict != Ruling::Valid;
     // If there is a counterexample, hints on how to find more are only noise.
     let undecided = document.verdict == Ruling::Unknown;
     let checks = document.checks.iter().filter(|c| undecided && c.verdict != Ruling::Valid);
-    for hint in checks.flat_map(|c| &c.hints) {
-        say("hint:", hint, "");
+    let strongest = document.checks.iter().find_map(levels::strongest);
+    for hint in checks.flat_map(|check| &check.hints).chain(&strongest) {
+        lines.push(style.labelled("hint:", &style.path(&printable(hint))));
     }
     if let Some(seed) = &context.seed {
-        say("Seed", seed, "fixes the plan, not the interleaving");
+        let note = style.dim("fixes the plan, not the timing");
+        lines.push(style.labelled("Seed", &format!("{}   {note}", style.path(seed))));
     }
     if let Some(path) = &context.report {
-        say("Report", path, "");
+        lines.push(style.labelled("Report", &style.path(path)));
+    } else if has_failed && let Some(arguments) = &context.report_arguments {
+        lines.push(style.command("Report", &format!("harness report {arguments}")));
     }
-    let proven = document.checks.iter().any(|check| !check.violations.is_empty());
-    if proven && let Some(path) = &context.counterexample {
-        say("Recheck", &format!("harness check {path}"), "");
+    if document.violations().next().is_some()
+        && let Some(path) = &context.counterexample
+    {
+        lines.push(style.command("Recheck", &format!("harness check {}", shell_word(path))));
     }
-    if failed && let Some(path) = &context.replay {
-        say("Replay", &format!("harness run --replay {path}"), "same plan; timing will differ");
-    }
-    if let Some(strongest) = document.checks.iter().find_map(levels::strongest) {
-        say("hint:", &strongest, "");
+    if has_failed && let Some(path) = &context.replay {
+        lines.push(style.command("Replay", &format!("harness run --replay {}", shell_word(path))));
     }
     lines
+}
+
+/// Escapes a text so that a shell reads it as one word.
+pub(crate) fn shell_word(text: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "/.-_+=:,@%".contains(c);
+    text.chars().flat_map(|c| (!is_plain(c)).then_some('\\').into_iter().chain([c])).collect()
 }

@@ -2,12 +2,12 @@
 //! output shows as one diff. `UPDATE_GOLDEN=1 cargo test -p harness golden` updates the files.
 
 use super::style::Style;
-use super::{render_failure, status, summary};
+use super::{files, render_failure, status, summary, wrap};
 use crate::event::{Event, Phase, WorkProgress};
 use crate::exit::Failure;
 use crate::verdict::{
-    Blocked, Check, EventPositions, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Ruling,
-    Seconds, UnknownKey, VerdictDocument, Violation,
+    Blocked, Check, EventPositions, Explanation, NodeRole, OperationRow, OutcomeCounts,
+    OutcomeKind, Overlap, Ruling, Seconds, UnknownKey, VerdictDocument, Violation,
 };
 use history::{Nanos, NodeId};
 use std::path::Path;
@@ -98,11 +98,13 @@ fn golden_status_lines() {
     for style in [Style::default(), Style { dumb: true, ..Style::default() }] {
         for event in events() {
             let left = status::line(&event, at).map(|line| style.status(&line));
-            let live = status::live(&event, at).map(|line| style.status(&line));
+            let live = status::live(&event, at).map(|line| style.live(&line));
             if let Some(line) = left {
+                assert_fits(&line, 80);
                 text.push_str(&format!("      |{line}\n"));
             }
             if let Some(line) = live {
+                assert_fits(&line, 79);
                 text.push_str(&format!("live  |{line}\n"));
             }
         }
@@ -150,6 +152,7 @@ fn violation() -> Violation {
     Violation {
         key: Some("k17".to_owned()),
         exact: true,
+        explanation: None,
         operations: vec![
             row(4, "c5", 2, "write 3", 8100, Some(8114)),
             row(7, "c3", 2, "write 7", 8120, Some(8134)),
@@ -193,15 +196,54 @@ fn violation_by_place() -> Violation {
 fn context() -> summary::Context {
     summary::Context {
         workload: "register".to_owned(),
-        counterexample: Some("results/latest/counterexample.jsonl".to_owned()),
-        report: Some("results/latest/report.html".to_owned()),
-        replay: Some("results/latest".to_owned()),
+        counterexample: Some(
+            "results/20261120-152419-register-5eed-a0b3-9d44/counterexample.jsonl".to_owned(),
+        ),
+        report: Some("results/20261120-152419-register-5eed-a0b3-9d44/report.html".to_owned()),
+        replay: Some("results/20261120-152419-register-5eed-a0b3-9d44".to_owned()),
         seed: Some("7".to_owned()),
+        report_arguments: None,
     }
+}
+
+fn assert_fits(text: &str, columns: usize) {
+    for line in text.lines() {
+        assert!(wrap::width(line) <= columns && !line.contains(char::is_control), "{line:?}");
+    }
+}
+
+/// Returns [`violation`] with an explanation, a long gap, and a value that is hard to print.
+fn explained_violation() -> Violation {
+    let mut violation = violation();
+    violation.operations[2].text = format!("write \"\x1b[2J{}\"", "語".repeat(400_000));
+    violation.operations[3] = row(12, "c1", 3, "read → 3", 9142, Some(9150));
+    violation.explanation = Some(Explanation {
+        headline: "n3 returned 3 for k17 after 7 had been acknowledged".to_owned(),
+        promise: "Reads see acknowledged writes.".to_owned(),
+        culprit: Some(12),
+        objection: "3 was no longer the value".to_owned(),
+        roles: vec![NodeRole {
+            operation: 12,
+            text: "deposed leader, term 1".to_owned(),
+            is_deposed: true,
+        }],
+        ..Explanation::default()
+    });
+    violation
 }
 
 #[test]
 fn golden_summaries() {
+    for (name, columns) in [("summaries.txt", 80), ("summaries-120.txt", 120)] {
+        let style = Style { columns: Some(columns), ..Style::default() };
+        let text = summaries(style);
+        assert_fits(&text, columns);
+        assert_fits(&summaries(Style { dumb: true, ..style }), columns);
+        golden(name, &text);
+    }
+}
+
+fn summaries(plain: Style) -> String {
     let valid = Check::new("linearizable", Ruling::Valid, "64 of 64 keys are legal");
     let mut weak = valid.clone();
     weak.warnings.push("no change of leader was observed".to_owned());
@@ -220,18 +262,21 @@ fn golden_summaries() {
     unknown.hints.push("search longer: `harness check … --budget 10m`".to_owned());
     let mut invalid =
         Check::new("linearizable", Ruling::Invalid, "key k17 (the other 63 are valid)");
-    invalid.violations.push(violation());
+    invalid.violations.push(explained_violation());
+    let failed = document(Ruling::Invalid, invalid.clone());
     let mut foreign = Check::new("linearizable", Ruling::Invalid, "no order is legal")
         .fact("algorithms", "search 1")
         .fact("keys", 1);
     foreign.violations.push(violation_by_place());
-    let plain = Style::default();
     let mut text = String::new();
     for check in [valid, weak, unknown, invalid, foreign] {
         let document = document(check.verdict, check);
         text.push_str(&summary::render(&document, &context(), &plain));
         text.push_str(&summary::one_line(&document, "3/20", "9", "results/x", &plain));
     }
+    text.push_str(&files::judged("history.edn", "register", &failed, &plain));
+    text.push_str(&summary::first_failure(&failed, &context(), &plain));
+    text.push_str(&summary::series_conclusion(&failed, &context(), &plain));
     let rulings = [Ruling::Valid, Ruling::Valid, Ruling::Unknown];
     text.push_str(&summary::series_totals(&rulings, Some(3), &plain));
     text.push_str(&summary::series_totals(&[Ruling::Valid, Ruling::Invalid], None, &plain));
@@ -240,7 +285,7 @@ fn golden_summaries() {
         .details(["its last line".to_owned()])
         .hint("its log is results/latest/nodes/n3/log");
     text.push_str(&render_failure(&failure, &plain));
-    golden("summaries.txt", &text);
+    text
 }
 
 #[test]
@@ -264,7 +309,7 @@ fn a_long_proof_is_drawn_in_part() {
     let mut check = Check::new("linearizable", Ruling::Invalid, "key k17");
     check.violations.push(proof);
     let text = summary::render(&document(Ruling::Invalid, check), &context(), &Style::default());
-    assert_eq!(text.matches("c1 → n1      write 3").count(), 40, "{text}");
+    assert_eq!(text.matches("c1 → n1  write 3").count(), 40, "{text}");
     assert!(text.contains("… and 30 more"), "{text}");
     assert!(text.contains("Counterexample: 70 of 72,804 operations"), "{text}");
     assert!(text.contains("write 7 had finished"), "{text}");
@@ -275,7 +320,8 @@ fn colour_changes_no_word() {
     let mut check = Check::new("linearizable", Ruling::Invalid, "key k17");
     check.violations.push(violation());
     let document = document(Ruling::Invalid, check);
-    let painted = summary::render(&document, &context(), &Style { colour: true, dumb: false });
+    let painted =
+        summary::render(&document, &context(), &Style { colour: true, ..Style::default() });
     let mut plain = String::new();
     let mut rest = painted.as_str();
     while let Some(at) = rest.find("\x1b[") {

@@ -1,184 +1,123 @@
-//! Draws a counterexample on a time axis, with one row per operation and the faults below.
-//!
-//! The axis is linear: every column has the same duration. If bars become too small to distinguish,
-//! the numbers next to them still show the times. If a history has no clock but only an order of
-//! events, the axis counts events. Faults are not drawn then, because only their times are known.
+//! Draws a counterexample with characters: one row per operation, and the faults below.
 
-use crate::verdict::{OperationRow, OutcomeKind, Violation};
+use super::style::Style;
+use super::wrap::{lines, padded, width};
+use crate::drawing::{Bar, Drawing, Unit};
+use crate::text::duration;
+use crate::verdict::{Explanation, OutcomeKind};
 
-/// The width of the axis, in columns.
-const WIDTH: usize = 48;
-/// The largest number of rows. Further operations are only counted.
-const MAX_ROWS: usize = 40;
+/// The width of a compressed gap, in columns.
+const GAP_WIDTH: usize = 4;
+/// The largest width of a drawing, in columns.
+const WIDTH_LIMIT: usize = 120;
 
-/// The range of the axis, in nanoseconds or in positions of events.
-struct Axis {
-    from: u64,
-    to: u64,
-    by_place: bool,
+/// The columns of a drawing.
+struct Axis<'a> {
+    drawing: &'a Drawing,
+    width: usize,
 }
 
-impl Axis {
-    fn of(violation: &Violation) -> Self {
-        let mut axis = Self { from: 0, to: 0, by_place: by_place(violation) };
-        let spans: Vec<(u64, Option<u64>)> =
-            violation.operations.iter().map(|row| axis.ends(row)).collect();
-        axis.from = spans.iter().map(|(start, _)| *start).min().unwrap_or_default();
-        let ends = spans.iter().map(|(start, end)| end.unwrap_or(*start));
-        axis.to = ends.max().unwrap_or_default().max(axis.from.saturating_add(1));
-        axis
-    }
-
-    /// Returns the start and end of an operation on the axis.
-    fn ends(&self, row: &OperationRow) -> (u64, Option<u64>) {
-        match row.place {
-            Some(place) if self.by_place => (place.start, place.end),
-            _ => (row.invoked.0, row.completed.map(|time| time.0)),
-        }
-    }
-
-    /// Returns the column of a point on the axis, limited to the range of the axis.
+impl Axis<'_> {
     fn column(&self, at: u64) -> usize {
-        let span = (self.to - self.from) as f64;
-        let share = at.saturating_sub(self.from) as f64 / span;
-        // The value is between 0 and WIDTH - 1, so the cast is exact.
-        (share.min(1.0) * (WIDTH - 1) as f64).round() as usize
-    }
-
-    /// Returns the label of a point: milliseconds since the start of the axis, which may be
-    /// negative, or the position of an event.
-    fn number(&self, at: u64) -> String {
-        match self.by_place {
-            true => at.to_string(),
-            false => format!("{:.1}", (at as f64 - self.from as f64) / 1e6),
+        let Drawing { gaps, length, .. } = self.drawing;
+        let hidden: u64 = gaps.iter().map(|(from, to)| to - from).sum();
+        let scale = (self.width - 1 - gaps.len() * GAP_WIDTH) as f64 / (length - hidden) as f64;
+        let (mut linear, mut compressed) = (at, 0.0);
+        for &(from, to) in gaps {
+            let inside = at.clamp(from, to) - from;
+            linear -= inside;
+            compressed += inside as f64 / (to - from) as f64 * GAP_WIDTH as f64;
         }
+        ((linear as f64 * scale + compressed).round() as usize).min(self.width - 1)
     }
-}
 
-/// Returns whether the history has only an order of events and no clock.
-pub(super) fn by_place(violation: &Violation) -> bool {
-    violation.operations.iter().all(|row| row.place.is_some())
-}
-
-/// Returns whether the operations differ in time or in their positions. Some files have neither.
-pub(super) fn has_times(violation: &Violation) -> bool {
-    let first = violation.operations.first().map(|row| row.invoked);
-    let differs = |row: &OperationRow| {
-        Some(row.invoked) != first || row.completed.is_some_and(|end| Some(end) != first)
-    };
-    by_place(violation) || violation.operations.iter().any(differs)
-}
-
-/// Draws the counterexample, as lines without indentation.
-pub(super) fn draw(violation: &Violation) -> Vec<String> {
-    let axis = Axis::of(violation);
-    let rows = &violation.operations[..violation.operations.len().min(MAX_ROWS)];
-    let labels: Vec<String> = rows.iter().map(label).collect();
-    let more = violation.operations.len() - rows.len();
-    let more = (more > 0).then(|| format!("… and {more} more"));
-    if !has_times(violation) {
-        return labels.into_iter().chain(more).collect();
-    }
-    let timed = if axis.by_place { &[][..] } else { &violation.faults[..] };
-    let faults: Vec<String> = timed.iter().map(|f| format!("{} {}", f.fault, f.detail)).collect();
-    let width = labels.iter().chain(&faults).map(|l| l.chars().count()).max().unwrap_or(0);
-    let unit = if axis.by_place { "event" } else { "ms" };
-    let mut lines = vec![format!("{:width$}  {}  {unit}", "", ticks(&axis))];
-    for (row, label) in rows.iter().zip(&labels) {
-        let blocked = violation.blocked.iter().find(|b| b.operation == row.operation);
-        let mark = blocked.map_or(String::new(), |b| format!("   ✗ {}", b.why));
-        let (start, end) = axis.ends(row);
-        let span = span(&axis, start, end);
-        let line = format!("{label:<width$}  {}  {span}{mark}", bar(&axis, row));
-        lines.push(line.trim_end().to_owned());
-    }
-    lines.extend(more);
-    for (fault, label) in timed.iter().zip(&faults) {
-        let (start, end) = (fault.start.0, fault.end.map(|time| time.0));
-        let band = band(&axis, start, end);
-        lines.push(format!("{label:<width$}  {band}  {}", span(&axis, start, end)));
-    }
-    lines
-}
-
-/// Returns the label of a row: `c5 → n2  write 3`.
-fn label(row: &OperationRow) -> String {
-    let node = row.node.map_or(String::new(), |node| format!(" → {node}"));
-    format!("{:<11}  {}", format!("{}{node}", row.process), row.text)
-}
-
-/// Returns the start and end of a row: `0.0 – 3.1` in milliseconds, or `4 – 7` in events.
-fn span(axis: &Axis, from: u64, to: Option<u64>) -> String {
-    let end = to.map_or("never".to_owned(), |to| axis.number(to));
-    format!("{} – {end}", axis.number(from))
-}
-
-/// Returns four labels along the axis.
-fn ticks(axis: &Axis) -> String {
-    let mut line = [' '; WIDTH];
-    let length = (axis.to - axis.from) as f64;
-    let mut last = String::new();
-    for quarter in 0..4 {
-        let column = quarter * WIDTH / 4;
-        let share = column as f64 / (WIDTH - 1) as f64;
-        let text = match axis.by_place {
-            true => format!("{:.0}", axis.from as f64 + length * share),
-            false if length < 1e7 => format!("{:.1}", length * share / 1e6),
-            false => format!("{:.0}", length * share / 1e6),
+    /// Returns the labels of both ends.
+    fn labels(&self) -> String {
+        let Drawing { origin, length, unit, .. } = *self.drawing;
+        let (first, last) = match unit {
+            Unit::Events => (format!("event {origin}"), (origin + length).to_string()),
+            _ if origin == 0 => ("0".to_owned(), format!("+{}", duration(length))),
+            _ => (duration(origin), format!("+{}", duration(length))),
         };
-        if text == last {
-            continue;
-        }
-        for (offset, digit) in text.chars().enumerate() {
-            if let Some(place) = line.get_mut(column + offset) {
-                *place = digit;
-            }
-        }
-        last = text;
+        padded(&first, self.width.saturating_sub(last.len())) + &last
     }
-    line.iter().collect()
+
+    /// Returns a row that is filled between two positions, with a mark in every gap.
+    fn row(&self, start: u64, end: u64, fill: char) -> Vec<char> {
+        let mut row = vec![' '; self.width];
+        row[self.column(start)..=self.column(end.max(start))].fill(fill);
+        for (from, _) in &self.drawing.gaps {
+            row[self.column(*from) + GAP_WIDTH / 2] = '≈';
+        }
+        row
+    }
+
+    /// Returns the bar of an operation: `├───┤`. It is open on the right if the outcome is unknown.
+    fn bar(&self, bar: &Bar) -> String {
+        let end = bar.end.unwrap_or(self.drawing.length);
+        let mut row = self.row(bar.start, end, '─');
+        let (first, last) = (self.column(bar.start), self.column(end));
+        row[last] = if bar.end.is_some() { '┤' } else { '>' };
+        row[first] = if first == last { '│' } else { '├' };
+        row.into_iter().collect()
+    }
 }
 
-/// Returns the bar of an operation from invocation to completion: `├── ok ──┤`. The bar is open on
-/// the right if the operation never completed.
-fn bar(axis: &Axis, row: &OperationRow) -> String {
-    let outcome = match row.outcome {
-        OutcomeKind::Ok => "ok",
-        OutcomeKind::Fail => "fail",
-        OutcomeKind::Info => "info",
+/// Draws a counterexample, indented by two columns.
+pub(crate) fn draw(drawing: &Drawing, explanation: &Explanation, style: &Style) -> Vec<String> {
+    let total = style.width().min(WIDTH_LIMIT) - 4;
+    let callers =
+        drawing.bars.iter().map(|bar| width(&style.plain(&bar.caller)) + 2).max().unwrap_or(0);
+    let has_axis = drawing.unit != Unit::None;
+    let axis = Axis { drawing, width: total * 4 / 9 };
+    let left = if has_axis { total - axis.width } else { total };
+    let mut out = Vec::new();
+    let beside = |caller: &str, indent: usize, text: &str, picture: &str| -> Vec<String> {
+        let parts = lines(&style.plain(text), left.saturating_sub(indent).max(8), false);
+        let rows = parts.iter().enumerate().map(|(number, part)| {
+            let (caller, picture) = if number == 0 { (caller, picture) } else { ("", "") };
+            let label = padded(&(padded(&style.plain(caller), indent) + part), left);
+            format!("  {label}  {}", style.plain(picture)).trim_end().to_owned()
+        });
+        rows.collect()
     };
-    let open = row.outcome == OutcomeKind::Info;
-    let (start, end) = axis.ends(row);
-    let start = axis.column(start);
-    let end = match end {
-        Some(end) if !open => axis.column(end),
-        _ => WIDTH - 1,
-    };
-    let mut line = [' '; WIDTH];
-    for place in &mut line[start..=end] {
-        *place = '─';
+    if has_axis {
+        out.extend(beside("", 0, "", &style.dim(&axis.labels())));
     }
-    line[start] = if start == end { '│' } else { '├' };
-    if start < end {
-        line[end] = if open { '…' } else { '┤' };
-    }
-    let room = (end - start).saturating_sub(1);
-    if room >= outcome.len() + 2 {
-        let at = start + 1 + (room - outcome.len() - 2) / 2;
-        for (offset, letter) in format!(" {outcome} ").chars().enumerate() {
-            line[at + offset] = letter;
+    for bar in &drawing.bars {
+        let picture = if has_axis { axis.bar(bar) } else { String::new() };
+        out.extend(beside(&bar.caller, callers, &description(bar), &picture));
+        if explanation.culprit == Some(bar.index) {
+            let objection = style.bad(&format!("✗ {}", explanation.objection));
+            out.push(style.hanging(&" ".repeat(callers + 2), &objection));
         }
     }
-    line.iter().collect()
+    if drawing.omitted > 0 {
+        out.push(style.hanging("  ", &format!("… and {} more", drawing.omitted)));
+    }
+    for band in &drawing.bands {
+        let picture: String = axis.row(band.start, band.end, '░').into_iter().collect();
+        out.extend(beside("fault", callers.max(7), &band.text, &picture));
+    }
+    out.extend(gap_legend(drawing).map(|legend| style.hanging("  ", &style.dim(&legend))));
+    out
 }
 
-/// Returns the bar of a fault while it was in effect.
-fn band(axis: &Axis, from: u64, to: Option<u64>) -> String {
-    let start = axis.column(from);
-    let end = to.map_or(WIDTH - 1, |to| axis.column(to));
-    let mut line = [' '; WIDTH];
-    for place in &mut line[start..=end.max(start)] {
-        *place = '░';
-    }
-    line.iter().collect()
+fn description(bar: &Bar) -> String {
+    let outcome = match bar.outcome {
+        OutcomeKind::Ok => "",
+        OutcomeKind::Fail => ", failed",
+        OutcomeKind::Info => ", outcome unknown",
+    };
+    let role = if bar.role.is_empty() { String::new() } else { format!(" ({})", bar.role) };
+    format!("{}{outcome}{role}", bar.text)
+}
+
+fn gap_legend(drawing: &Drawing) -> Option<String> {
+    let length = |(from, to): &(u64, u64)| match drawing.unit {
+        Unit::Events => format!("{} events", to - from),
+        _ => duration(to - from),
+    };
+    let lengths: Vec<String> = drawing.gaps.iter().map(length).collect();
+    (!lengths.is_empty()).then(|| format!("≈ stands for {}", lengths.join(", then ")))
 }

@@ -20,7 +20,7 @@ pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
             Some(one) if one.effective > 0 => {}
             Some(one) if one.injected > 0 => {
                 let why = one.ineffective.first().map_or(String::new(), |why| format!(" ({why})"));
-                missing.push(format!("no {class} bit{why}"));
+                missing.push(format!("no {class} had an effect{why}"));
             }
             _ => missing.push(format!("no {class} was injected")),
         }

@@ -186,6 +186,42 @@ pub struct Violation {
     pub sentences: Vec<String>,
     /// Faults that were in effect during the operations of the counterexample.
     pub faults: Vec<Overlap>,
+    /// The violation in the user's terms. Only the first violations of a check have one, and old documents have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub explanation: Option<Explanation>,
+}
+
+/// A violation as the terminal and the report tell it. Long keys and values are shortened.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Explanation {
+    /// What went wrong, such as `n2 returned 41 for k7 after 69 had been acknowledged`.
+    pub headline: String,
+    /// The promise that the system broke.
+    pub promise: String,
+    /// The operation whose answer shows the violation, by the index of its invocation.
+    pub culprit: Option<u64>,
+    /// The operation that had ended before the culprit began, and that the culprit contradicts.
+    pub contradicted: Option<u64>,
+    /// What is wrong with the culprit's answer, in a few words.
+    pub objection: String,
+    /// The proof, in sentences.
+    pub reasons: Vec<String>,
+    /// The roles of the nodes that answered, as far as they are known.
+    pub roles: Vec<NodeRole>,
+    /// Faults and deposed leaders at that time, in sentences. They are no part of the proof.
+    pub circumstances: Vec<String>,
+}
+
+/// The role of a node when it answered an operation, according to polls of its status.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeRole {
+    /// The index of the operation's invocation.
+    pub operation: u64,
+    /// The role and the term, such as `leader, term 3`.
+    pub text: String,
+    /// Whether the node last reported that it led, although another node led a later term.
+    pub is_deposed: bool,
 }
 
 /// A summary of the operations before a counterexample.

@@ -11,10 +11,10 @@ use std::collections::BTreeMap;
 pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     let power = workloads::workload_coverage(facts.history, facts.functions);
     let ok: u64 = power.functions.values().map(|tally| tally.ok).sum();
-    let mut message = format!(
-        "up to {} open on one key, mean {:.1}",
-        power.concurrency.max, power.concurrency.mean
-    );
+    let has_keys = facts.history.operations.iter().any(|operation| operation.key.is_some());
+    let scope = if has_keys { "on one key" } else { "at once" };
+    let mut message =
+        format!("up to {} open {scope}, mean {:.1}", power.concurrency.max, power.concurrency.mean);
     if let Some(cas) = &power.cas {
         message.push_str(&format!(" · cas won {:.0} %", cas.success_rate * 100.0));
     }

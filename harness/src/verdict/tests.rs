@@ -219,7 +219,7 @@ fn coverage_counts_only_what_bit() {
     assert_eq!((never.verdict, never.message.as_str()), (Ruling::Unknown, "no kill was injected"));
     let blunt = judge(&served, &[kill(5, Some(10), Some("pid was gone already"))]);
     assert_eq!(blunt.verdict, Ruling::Unknown);
-    assert_eq!(blunt.message, "no kill bit (pid was gone already)");
+    assert_eq!(blunt.message, "no kill had an effect (pid was gone already)");
     let quiet = judge(&history(&SERVED[2..]), &[kill(5, Some(9), None)]);
     assert_eq!(quiet.message, "no operation succeeded during a fault");
     let dead = judge(&history(&SERVED[..2]), &[kill(5, Some(10), None)]);

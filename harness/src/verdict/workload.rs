@@ -4,6 +4,7 @@ mod levels;
 mod wrong_answers;
 
 use super::coverage::overlapping;
+use super::explanation::{Recording, explain};
 use super::facts::completed;
 use super::{
     Blocked, Check, Earlier, EventPositions, Facts, OperationRow, OutcomeKind, Ruling, Step,
@@ -56,7 +57,7 @@ pub fn workload(
                 Judged::Decided(judgement) => render(workload, facts, judgement, stopped),
                 Judged::Isolation(judged) => isolation(workload, facts, judged, stopped),
             };
-            let check = downgrade_if_weak(check, facts);
+            let check = downgrade_if_weak(explained(check, workload, facts), facts);
             Ok((wrong_answers::accuse(check, workload, facts), orders))
         }
         Err(_) => unknown("the checker itself failed, please report it with this history"),
@@ -72,7 +73,18 @@ pub fn isolation(
 ) -> (Check, Vec<checker::Order>) {
     let judgement = std::mem::take(&mut judged.judgement);
     let (check, orders) = render(workload, facts, judgement, stopped);
-    (levels::add(check, &judged), orders)
+    (explained(levels::add(check, &judged), workload, facts), orders)
+}
+
+fn explained(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
+    let recording = Recording {
+        workload: workload.name(),
+        operations: &facts.history.operations,
+        injections: facts.injections,
+        observations: facts.observations,
+    };
+    explain(&mut check, &recording);
+    check
 }
 
 /// The result of judging a history.
@@ -218,6 +230,7 @@ fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violati
             .collect(),
         cycle: Vec::new(),
         sentences: violation.sentences,
+        explanation: None,
     }
 }
 

@@ -72,7 +72,8 @@ fn every_form_is_known_by_its_content_and_by_its_name() {
             let left = place.harness("check history");
             assert_eq!(left.code, code, "{format}: {left:?}");
             let named = place.harness(&format!("check history --format {format}"));
-            assert_eq!((named.code, named.stdout), (code, left.stdout), "{format}");
+            let stdout = named.stdout.replace(&format!(" --format={format}"), "");
+            assert_eq!((named.code, stdout), (code, left.stdout), "{format}");
             place.file("history", gzip(&text));
             assert_eq!(place.harness("check history").code, code, "{format} compressed");
             let piped = place.harness_reading("check -", text.as_bytes());

@@ -73,6 +73,8 @@ impl Place {
             .args(words.split_whitespace())
             .current_dir(self.directory.path())
             .stdin(Stdio::null())
+            // Tests search the output for sentences, so lines must not be broken.
+            .env("COLUMNS", "10000")
             .env_remove("RUST_BACKTRACE");
         command
     }

@@ -23,11 +23,8 @@ fn each_file_gets_its_lines_and_all_get_a_summary() {
              text does not begin like a history
              hint: if it is one, say how it is written: `--format jsonl|edn|txt|log|porcupine|elle|awdit|isovista`
      INVALID bad.jsonl · register · 3 operations
+             n3 returned 3 for a after 7 had been acknowledged
              linearizable: no order of the operations on key a is legal
-             write 3 (c0 → n1) had finished 6.0 ms before write 7 (c1 → n2) began.
-             write 7 (c1 → n2) had finished 8.0 ms before read → 3 (c2 → n3) began.
-             The longest legal order is write 3, then write 7; it leaves 7.
-             read → 3 (c2 → n3) cannot follow: it needs 3, finds 7.
      REFUSED missing
              cannot read missing: No such file or directory (os error 2)
              hint: `harness list runs` shows the runs there are

@@ -22,6 +22,7 @@ mod node_errors;
 mod plan;
 mod postgres;
 mod recorded;
+mod report;
 mod simulate;
 mod transactions;
 mod written;

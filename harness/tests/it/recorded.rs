@@ -108,7 +108,10 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         let left = place.harness(&format!("check {path} --json"));
         assert_eq!(left.code, 1, "{left:?}");
         let document: VerdictDocument = serde_json::from_str(&left.stdout).unwrap();
-        document.violations().next().expect("it is invalid").clone()
+        let mut violation = document.violations().next().expect("it is invalid").clone();
+        // Only the run knows its faults.
+        violation.explanation.as_mut().unwrap().circumstances.clear();
+        violation
     };
     let (whole, again) = (violation(RUN), violation(&format!("{RUN}/counterexample.jsonl")));
     assert_eq!(whole.operations.len(), 2);

@@ -1,0 +1,43 @@
+//! The first screen and the checks of a report as Markdown, for an issue or the summary of a CI job.
+
+use super::page::{Page, ViolationPanel};
+use crate::terminal::style::Style;
+use crate::terminal::timeline;
+use crate::text::printable;
+
+pub(crate) fn markdown(page: &Page) -> String {
+    let mut blocks = vec![format!("### {}", escape(&page.title))];
+    blocks.extend(
+        page.promise.iter().map(|promise| format!("**Broken promise:** {}", escape(promise))),
+    );
+    match page.violations.first() {
+        Some(violation) => blocks.extend(proof(violation)),
+        None => blocks.extend(page.paragraph.iter().map(|sentence| escape(sentence))),
+    }
+    let rows = page.checks.iter().map(|check| {
+        format!("\n| {} | {} | {} |", escape(&check.name), check.verdict, escape(&check.message))
+    });
+    blocks
+        .push(format!("| check | verdict | finding |\n|---|---|---|{}", rows.collect::<String>()));
+    blocks.extend(page.notes.iter().map(|note| format!("Note: {}", escape(note))));
+    let settings: String =
+        page.facts.iter().map(|fact| format!(" · {}: {}", fact.name, fact.value)).collect();
+    blocks.push(escape(&format!("{}{settings}", page.run)));
+    blocks.retain(|block| !block.is_empty());
+    blocks.join("\n\n") + "\n"
+}
+
+fn proof(violation: &ViolationPanel) -> [String; 2] {
+    let explanation = &violation.explanation;
+    // No line can close the fence: each starts with a label, or is indented by more than three columns.
+    let drawing = timeline::draw(&violation.drawing, explanation, &Style::default()).join("\n");
+    let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
+    let sentences: Vec<String> =
+        sentences.map(|sentence| format!("- {}", escape(sentence))).collect();
+    [format!("```text\n{drawing}\n```"), sentences.join("\n")]
+}
+
+fn escape(text: &str) -> String {
+    let escaped = |c| "\\`*_[]<>|&~#$".contains(c).then_some('\\').into_iter().chain([c]);
+    printable(text).chars().flat_map(escaped).collect()
+}

@@ -1,0 +1,94 @@
+//! Breaks lines between words, so that the terminal does not break them inside words.
+//!
+//! Colour codes have no width. Paths and `quoted commands` stay in one piece, so that they can be copied.
+
+use unicode_width::UnicodeWidthChar;
+
+/// Returns each character with the number of columns that it takes.
+fn cells(text: &str) -> impl Iterator<Item = (char, usize)> {
+    let mut is_code = false;
+    text.chars().map(move |c| {
+        is_code |= c == '\x1b';
+        let width = if is_code { 0 } else { c.width().unwrap_or(0) };
+        is_code &= c != 'm';
+        (c, width)
+    })
+}
+
+/// Returns the number of columns that a text takes.
+pub(super) fn width(text: &str) -> usize {
+    cells(text).map(|(_, width)| width).sum()
+}
+
+/// Appends spaces up to a width.
+pub(super) fn padded(text: &str, columns: usize) -> String {
+    format!("{text}{}", " ".repeat(columns.saturating_sub(width(text))))
+}
+
+/// Puts `text` after `prefix`, and indents further lines by the width of the prefix.
+pub(super) fn hanging(prefix: &str, text: &str, columns: usize) -> String {
+    let indent = width(prefix);
+    let mut out = prefix.to_owned();
+    for (number, line) in
+        lines(text, columns.saturating_sub(indent).max(10), true).iter().enumerate()
+    {
+        // A long path moves to the left.
+        let fitting = indent.min(columns.saturating_sub(width(line)));
+        if number > 0 || fitting < indent {
+            out.truncate(out.trim_end_matches(' ').len());
+            out.extend((!out.is_empty()).then_some('\n'));
+            out.push_str(&" ".repeat(fitting));
+        }
+        out.push_str(line);
+    }
+    out.trim_end().to_owned()
+}
+
+/// Breaks a text into lines. With `keeps_paths`, a line that holds only a path may be longer than `columns`.
+pub(super) fn lines(text: &str, columns: usize, keeps_paths: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut line = String::new();
+    for word in words(text, columns) {
+        let mut used = width(&line);
+        if used > 0 && used + width(word.trim_end()) > columns {
+            lines.push(std::mem::take(&mut line));
+            used = 0;
+        }
+        let is_path = keeps_paths && word.contains('/') && !word.contains(['…', '"', '<']);
+        for (c, width) in cells(word) {
+            if used + width > columns && c != ' ' && !is_path {
+                lines.push(std::mem::take(&mut line));
+                used = 0;
+            }
+            line.push(c);
+            used += width;
+        }
+    }
+    lines.push(line);
+    lines.iter().map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Splits a text after each unescaped space, except within backticks if the quotation fits on a line.
+fn words(text: &str, columns: usize) -> impl Iterator<Item = &str> {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let parts = text.split_inclusive(move |c| {
+        is_quoted ^= c == '`';
+        !std::mem::replace(&mut is_escaped, c == '\\') && c == ' ' && !is_quoted
+    });
+    parts.flat_map(move |part| {
+        let is_long = part.contains('`') && width(part) > columns;
+        part.split_inclusive(move |c| is_long && c == ' ')
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::hanging;
+
+    #[test]
+    fn commands_and_paths_stay_whole() {
+        assert_eq!(hanging("a: ", "try it `--keys 3` now", 18), "a: try it\n   `--keys 3` now");
+        assert_eq!(hanging("a: ", "results/latest/x", 17), "a:\n results/latest/x");
+        assert_eq!(hanging("a: ", "日本語日本語", 13), "a: 日本語日本\n   語");
+    }
+}

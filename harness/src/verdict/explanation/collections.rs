@@ -1,0 +1,96 @@
+//! Recognises lost, repeated and reordered items of queues, sets and broadcasts.
+
+use super::proof::{Diagnosis, Proof, answer, precedes, shown};
+use history::Operation;
+use serde_json::Value;
+
+pub(super) fn diagnose(proof: &Proof<'_>, workload: &str) -> Option<Diagnosis> {
+    let seen = answer(proof.culprit)?;
+    match (workload, proof.culprit.f.as_str()) {
+        ("queue" | "unordered-queue", "dequeue") => {
+            repeated(proof, seen).or_else(|| skipped(proof, seen))
+        }
+        ("set" | "g-set" | "broadcast", "read") | (_, "drain") => missing(proof, seen.as_array()?),
+        _ => None,
+    }
+}
+
+fn dequeues(operation: &Operation, item: &Value) -> bool {
+    operation.f == "dequeue" && answer(operation) == Some(item)
+}
+
+fn enqueues(operation: &Operation, item: &Value) -> bool {
+    operation.f == "enqueue" && operation.input == *item
+}
+
+fn repeated(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
+    let first = proof.others.iter().find(|one| dequeues(one, item))?;
+    let is_unique = proof.others.iter().filter(|one| enqueues(one, item)).count() == 1;
+    let (item, one, other) = (shown(item), first.process, proof.culprit.process);
+    is_unique.then(|| Diagnosis {
+        headline: format!("The queue{} handed out item {item} twice", proof.key(" ")),
+        contradicted: None,
+        objection: Some(format!("{one} received {item} too")),
+        reasons: vec![format!("Item {item} was enqueued once, but {one} and {other} dequeued it.")],
+    })
+}
+
+/// Recognises a dequeue that found nothing, or a later item, while an item was waiting.
+fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
+    let own = proof.others.iter().find(|one| enqueues(one, seen));
+    let is_earlier = |one| seen.is_null() || own.is_some_and(|own| precedes(one, own));
+    let waiting = proof
+        .before()
+        .find(|one| one.f == "enqueue" && is_earlier(one) && stays(proof, &one.input))?;
+    let (node, key, item) = (proof.node(), proof.key(" "), shown(&waiting.input));
+    if seen.is_null() {
+        let did = format!("{node} said that the queue{key} was empty");
+        return Some(absence(proof, waiting, format!("{did} after item {item} had been enqueued")));
+    }
+    let did = format!("{node} handed out item {} of the queue{key}", shown(seen));
+    let objection = Some(format!("{item} had to come out first"));
+    Some(Diagnosis { objection, ..Diagnosis::new(format!("{did} before the older item {item}")) })
+}
+
+/// Recognises a list of all items that lacks an acknowledged one.
+fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
+    let mut adds =
+        proof.before().filter(|one| matches!(one.f.as_str(), "add" | "broadcast" | "enqueue"));
+    let lost = adds.find(|one| !items.contains(&one.input) && stays(proof, &one.input))?;
+    let (node, key, item) = (proof.node(), proof.key(" "), shown(&lost.input));
+    let headline = match lost.f.as_str() {
+        "broadcast" => format!(
+            "{node} lacked message {item} at the end, although its broadcast had been acknowledged"
+        ),
+        "enqueue" => {
+            format!("{node} drained the queue{key} without item {item}, which had been enqueued")
+        }
+        _ => format!(
+            "{node} returned the set{key} without {item} after adding it had been acknowledged"
+        ),
+    };
+    Some(absence(proof, lost, headline))
+}
+
+/// Returns whether no operation of the counterexample can have removed an item before the culprit ended.
+fn stays(proof: &Proof<'_>, item: &Value) -> bool {
+    let mut in_time = proof.others.iter().filter(|one| !precedes(proof.culprit, one));
+    !in_time.any(|one| match one.f.as_str() {
+        "remove" => one.input == *item,
+        "dequeue" => answer(one).is_none_or(|taken| taken == item),
+        f => f == "drain",
+    })
+}
+
+fn absence(proof: &Proof<'_>, added: &Operation, headline: String) -> Diagnosis {
+    let item = shown(&added.input);
+    let still = format!("Nothing removed {item} in between, so it must still be there.");
+    // Workloads that promise less than an order already explain the loss in one sentence.
+    let has_order = !proof.violation.steps.is_empty();
+    Diagnosis {
+        headline,
+        contradicted: Some(added.index),
+        objection: Some(format!("{item} is missing")),
+        reasons: if has_order { vec![proof.precedence(added), still] } else { Vec::new() },
+    }
+}

@@ -1,0 +1,119 @@
+//! Recognises stale reads, lost writes and conflicting compare-and-sets.
+
+use super::proof::{Diagnosis, Proof, answer, has_failed, precedes, shown};
+use history::Operation;
+use serde_json::Value;
+
+/// How many earlier operations are searched for the latest value of a key.
+const SEARCHED: usize = 50_000;
+
+pub(super) fn diagnose(proof: &Proof<'_>) -> Option<Diagnosis> {
+    let seen = observed(proof.culprit)?;
+    let (node, value) = (proof.node(), shown(seen));
+    let did = match proof.culprit.f.as_str() {
+        "read" if seen.is_null() => format!("{node} returned no value{}", proof.key(" for ")),
+        "read" => format!("{node} returned {value}{}", proof.key(" for ")),
+        _ => format!("{node} accepted a compare-and-set{} from {value}", proof.key(" of ")),
+    };
+    let writers = proof.others.iter().copied().filter(|one| written(one) == Some(seen));
+    let (failed, sources): (Vec<_>, Vec<_>) = writers.partition(|one| has_failed(one));
+    let initial = proof.violation.steps.first().map(|step| step.before.as_str());
+    let is_initial = seen.is_null() || initial == Some(&history::value_text(seen));
+    let origins = sources.len() + usize::from(is_initial);
+    if origins == 0 {
+        let why = match failed.is_empty() {
+            true => "which no write explains",
+            false => "although the write of that value had failed",
+        };
+        return Some(Diagnosis::new(format!("{did}, {why}")));
+    }
+    let conflict = if origins == 1 { conflict(proof, seen) } else { None };
+    conflict.or_else(|| stale(proof, seen, &sources, &did))
+}
+
+/// Recognises an answer with a value that had been replaced. `sources` are the writes of that value.
+fn stale(proof: &Proof<'_>, seen: &Value, sources: &[&Operation], did: &str) -> Option<Diagnosis> {
+    let (newer, value) = proof.before().find_map(|one| {
+        let value = written(one).or_else(|| observed(one)).filter(|value| *value != seen)?;
+        Some((one, shown(value)))
+    })?;
+    let headline = match newer.f.as_str() {
+        "read" => format!("{did} after an earlier read had returned {value}"),
+        "delete" => format!("{did} after its deletion had been acknowledged"),
+        _ => format!("{did} after {value} had been acknowledged"),
+    };
+    let mut diagnosis = Diagnosis { contradicted: Some(newer.index), ..Diagnosis::new(headline) };
+    // Otherwise a source could have taken effect later, and the proof needs more steps.
+    if sources.iter().all(|source| precedes(source, newer)) {
+        let old = shown(seen);
+        let (objection, restored) = match seen {
+            Value::Null => ("the key had a value by then".to_owned(), "deleted the key".to_owned()),
+            _ => (format!("{old} was no longer the value"), format!("wrote {old} again")),
+        };
+        let first = sources.last().map(|source| {
+            format!("{} had finished before {} began.", proof.name(source), proof.name(newer))
+        });
+        let f = &proof.culprit.f;
+        let last = format!("Nothing {restored} in between, so the {f} must not find {old}.");
+        diagnosis.objection = Some(objection);
+        diagnosis.reasons = first.into_iter().chain([proof.precedence(newer), last]).collect();
+    }
+    Some(diagnosis)
+}
+
+/// Recognises two successful compare-and-sets from a value that the key held only once.
+fn conflict(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
+    let replaces = |one: &Operation| {
+        observed(one) == Some(seen) && written(one).is_some_and(|new| new != seen)
+    };
+    let rival = proof.others.iter().find(|one| replaces(one) && replaces(proof.culprit))?;
+    let (old, key) = (shown(seen), proof.key(" of "));
+    Some(Diagnosis {
+        headline: format!("Two compare-and-sets{key} both succeeded in replacing {old}"),
+        contradicted: None,
+        objection: Some(format!("only one of the two can have found {old}")),
+        reasons: vec![
+            format!("A compare-and-set (cas) from {old} succeeds only while the value is {old}."),
+            format!("{} and {} both succeeded.", proof.name(rival), proof.name(proof.culprit)),
+            format!("Whichever came first replaced {old}, so the other had to fail."),
+        ],
+    })
+}
+
+/// Names the change that was acknowledged last before the culprit began, if the counterexample leaves it out.
+pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<String> {
+    let culprit = proof.culprit;
+    let earlier = &all[..all.partition_point(|one| one.index < culprit.index)];
+    let on_key = earlier.iter().rev().take(SEARCHED).filter(|one| one.key == culprit.key);
+    let acknowledged = on_key.filter(|one| answer(one).is_some() && precedes(one, culprit));
+    let changes = acknowledged.filter_map(|one| Some((one, written(one)?)));
+    let (latest, value) = changes.max_by_key(|(one, _)| one.end)?;
+    proof.others.iter().all(|one| one.index != latest.index).then(|| {
+        format!(
+            "In the whole history, the last value acknowledged before this {} was {}, from a {} of {} that the proof does not need.",
+            culprit.f,
+            shown(value),
+            latest.f,
+            latest.process
+        )
+    })
+}
+
+/// Returns the value that a successful operation found.
+fn observed(operation: &Operation) -> Option<&Value> {
+    match operation.f.as_str() {
+        "read" => answer(operation),
+        "cas" => answer(operation).and(operation.input.get(0)),
+        _ => None,
+    }
+}
+
+/// Returns the value that an operation stores if it takes effect.
+fn written(operation: &Operation) -> Option<&Value> {
+    match operation.f.as_str() {
+        "write" => Some(&operation.input),
+        "cas" => operation.input.get(1),
+        "delete" => Some(&Value::Null),
+        _ => None,
+    }
+}
