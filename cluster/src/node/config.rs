@@ -18,6 +18,8 @@ pub const REQUEST_MAX: usize = 16 << 20;
 /// limit.
 pub const DEADLINE_MAX: Duration = Duration::from_secs(10);
 
+/// The default and the upper limit of [`Config::message_size`].
+const MESSAGE_MAX: usize = 1 << 20;
 /// The clock drift in parts per million that is assumed if an enabled bug needs leases and the
 /// settings contain no drift.
 const DRIFT_OF_BUGS: u32 = 50_000;
@@ -58,6 +60,9 @@ pub struct Config {
     pub lease_drift_ppm: Option<u32>,
     /// The size of a log segment in bytes.
     pub segment_size: u64,
+    /// The maximum size of the entries in an append in bytes. A larger entry is sent alone. A
+    /// chunk of a snapshot is at most 16 times as large.
+    pub message_size: usize,
     /// Take a snapshot after this many entries, and keep half as many in the log. 0 disables this
     /// limit.
     pub snapshot_entries: u64,
@@ -92,6 +97,7 @@ impl Config {
             election: Duration::from_millis(300),
             lease_drift_ppm: None,
             segment_size: 64 << 20,
+            message_size: MESSAGE_MAX,
             snapshot_entries: 0,
             snapshot_bytes: 32 << 20,
             snapshot_rate: 32 << 20,
@@ -133,6 +139,8 @@ impl Config {
             )
         } else if self.segment_size < SEGMENT_MIN {
             format!("a segment needs at least {SEGMENT_MIN} bytes")
+        } else if !(1..=MESSAGE_MAX).contains(&self.message_size) {
+            format!("the size of a message must be 1 to {MESSAGE_MAX} bytes")
         } else if self.snapshot_bytes == 0 || self.snapshot_rate == 0 {
             "a snapshot needs a size of log to be taken after, and a rate".to_owned()
         } else if self.lease().is_some_and(|lease| u128::from(lease.length()) <= beat) {

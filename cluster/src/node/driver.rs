@@ -22,6 +22,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::NodeError;
 use super::clock;
+use super::hard_states::HardStates;
 use super::identity::Identities;
 use super::leases::LeaseClock;
 use super::notices::Notice;
@@ -96,6 +97,7 @@ pub(super) struct Driver {
     pub(super) role: Role,
     /// The number of the newest batch that was reported to the Raft core as durable.
     pub(super) durable: u64,
+    pub(super) hard_states: HardStates,
     /// Whether the log has run out of disk space.
     pub(super) disk_full: bool,
     pub(super) effects: Vec<Effect>,
@@ -197,6 +199,7 @@ impl Driver {
         self.update_disk_full(full);
         if durable > self.durable {
             self.durable = durable;
+            self.hard_states.confirm(durable);
             self.step(Event::Durable { ticket: durable })?;
         }
         let now = Instant::now();
@@ -354,6 +357,7 @@ impl Driver {
                 Effect::SetTimer(timer) => self.timers.set(timer, Instant::now()),
                 Effect::StopTimer(timer) => self.timers.stop(timer),
                 Effect::Persist(batch) => {
+                    self.hard_states.write(&batch);
                     self.counters.truncations += u64::from(batch.truncate_from.is_some());
                     self.wal.append(batch).map_err(|e| NodeError::Storage(e.to_string()))?;
                 }

@@ -22,6 +22,7 @@ mod clock;
 mod config;
 mod driver;
 mod forward;
+mod hard_states;
 mod identity;
 mod leases;
 mod notices;
@@ -184,6 +185,7 @@ pub async fn serve(
     let driver = Driver {
         role: raft.role(),
         durable: 0,
+        hard_states: hard_states::HardStates::new(raft.hard_state()),
         disk_full: false,
         raft,
         responder: Responder::new(store.unwrap_or_else(|| Store::new(config.bugs)), config.bugs),
@@ -266,9 +268,13 @@ async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 /// log. Even a follower that is only slightly behind then needs a snapshot, so a short test covers
 /// snapshots too.
 fn limits(config: &Config) -> Limits {
+    let append_bytes = config.message_size;
+    // One step applies about as many small entries as one append holds.
+    let apply_entries = (append_bytes / 64).clamp(1, Limits::default().apply_entries);
+    let limits = Limits { append_bytes, apply_entries, ..Limits::default() };
     match config.snapshot_entries {
-        0 => Limits::default(),
-        entries => Limits { tail_entries: entries / 2, ..Limits::default() },
+        0 => limits,
+        entries => Limits { tail_entries: entries / 2, ..limits },
     }
 }
 

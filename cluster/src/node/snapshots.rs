@@ -29,7 +29,7 @@ use crate::proto::{self, SnapshotChunk, SnapshotOffer, SnapshotStatus, SnapshotW
 use crate::raft::{Entry, Event, Index, NodeId, Position, Snapshot, Term};
 use crate::snapshot::{Offer, RateLimiter, SnapshotError, SnapshotFiles};
 
-/// The size of a chunk in bytes.
+/// The maximum size of a chunk in bytes.
 const CHUNK_SIZE: usize = 256 << 10;
 /// The maximum number of chunks that are read from the file before they are sent.
 const CHUNKS_AHEAD: usize = 4;
@@ -70,6 +70,7 @@ pub(super) struct Snapshots {
     cluster: u64,
     addresses: AddressBook,
     limiter: RateLimiter,
+    chunk_size: usize,
     /// The numbers of entries and bytes after which a snapshot is taken.
     every: (u64, u64),
     /// The numbers of entries and bytes applied since the last snapshot.
@@ -111,6 +112,7 @@ impl Snapshots {
                 rate: config.snapshot_rate,
                 stop: Arc::new(AtomicBool::new(false)),
             },
+            chunk_size: (config.message_size * 16).min(CHUNK_SIZE),
             every: (entries, config.snapshot_bytes),
             since: (0, 0),
             retry: None,
@@ -167,9 +169,10 @@ impl Snapshots {
         let (cluster, from) = (self.cluster, self.id);
         let offer = SnapshotOffer { cluster, from, to, term, ..SnapshotOffer::default() };
         let (files, limiter) = (self.files.clone(), self.limiter.clone());
+        let chunk_size = self.chunk_size;
         self.tasks.spawn(async move {
             let sent = match address {
-                Some(address) => transfer(address, offer, files, limiter).await,
+                Some(address) => transfer(address, offer, files, limiter, chunk_size).await,
                 None => Err("its address is not known".to_owned()),
             };
             let event = match sent {
@@ -315,6 +318,7 @@ pub(super) async fn transfer(
     offer: SnapshotOffer,
     files: SnapshotFiles,
     limiter: RateLimiter,
+    chunk_size: usize,
 ) -> Result<Position, String> {
     let channel = transport::connect(address).await?;
     let file = files.offer_newest().map_err(|error| error.to_string())?;
@@ -332,8 +336,9 @@ pub(super) async fn transfer(
     let most = TRANSFER_TIMEOUT + Duration::from_secs(4 * size / limiter.rate.max(1));
     let (chunks, stream) = mpsc::channel(CHUNKS_AHEAD);
     // The thread stops at the latest when the stream that receives its chunks is dropped.
-    let reading =
-        tokio::task::spawn_blocking(move || read(reader, offer, offset, &limiter, &chunks));
+    let reading = tokio::task::spawn_blocking(move || {
+        read(reader, offer, offset, chunk_size, &limiter, &chunks)
+    });
     let call = async { client.install_snapshot(ReceiverStream::new(stream)).await };
     match timeout(most, call).await {
         Ok(Ok(_)) => Ok(last),
@@ -351,13 +356,14 @@ fn read(
     mut reader: Box<dyn Read + Send>,
     offer: SnapshotOffer,
     mut offset: u64,
+    chunk_size: usize,
     limiter: &RateLimiter,
     chunks: &mpsc::Sender<SnapshotChunk>,
 ) -> std::io::Result<()> {
     let (start, begin, mut offer) = (Instant::now(), offset, Some(offer));
     loop {
-        let mut bytes = Vec::with_capacity(CHUNK_SIZE);
-        (&mut reader).take(CHUNK_SIZE as u64).read_to_end(&mut bytes)?;
+        let mut bytes = Vec::with_capacity(chunk_size);
+        (&mut reader).take(chunk_size as u64).read_to_end(&mut bytes)?;
         if bytes.is_empty() && offer.is_none() {
             return Ok(());
         }

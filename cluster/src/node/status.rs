@@ -28,6 +28,9 @@ impl Driver {
             commit: raft.commit(),
             applied: self.responder.store.applied(),
             durable: raft.durable(),
+            durable_term: self.hard_states.durable.term,
+            durable_vote: self.hard_states.durable.vote.unwrap_or(0),
+            commit_term: raft.term_at(raft.commit()).unwrap_or(0),
             last: raft.last().index,
             wal: Some(WalStatus {
                 segments: load(&metrics.segments),

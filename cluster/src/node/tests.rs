@@ -447,7 +447,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let (most, passed) = (Arc::new(AtomicU64::new(size / 4 * 3)), Arc::new(AtomicU64::new(0)));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };
-    let send = || transfer(address, offer, files.clone(), limiter.clone());
+    let send = || transfer(address, offer, files.clone(), limiter.clone(), 256 << 10);
     send().await.unwrap_err();
     let first = passed.load(Relaxed);
     assert!(first >= size / 4 * 3, "{first} of {size} bytes");

@@ -36,6 +36,7 @@ const QUEUE_MESSAGES: usize = 1024;
 const QUEUE_BYTES: usize = 32 << 20;
 /// The time limit for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+const TOO_SLOW: &str = "the connection took too long";
 /// The first and the longest pause before reconnecting.
 const RECONNECT_PAUSE: (Duration, Duration) =
     (Duration::from_millis(20), Duration::from_millis(500));
@@ -62,7 +63,7 @@ pub(super) async fn connect(address: SocketAddr) -> Result<Channel, String> {
         .keep_alive_while_idle(true);
     match timeout(CONNECT_TIMEOUT * 2, endpoint.connect()).await {
         Ok(connected) => connected.map_err(|error| innermost(&error)),
-        Err(_) => Err("the connection took too long".to_owned()),
+        Err(_) => Err(TOO_SLOW.to_owned()),
     }
 }
 
@@ -84,6 +85,8 @@ pub(super) struct Transport {
     /// The address on which this node listens, for peers that do not know it.
     own: Option<SocketAddr>,
     addresses: AddressBook,
+    /// The shortest election timeout.
+    election: Duration,
     links: BTreeMap<NodeId, Link>,
     // Dropping the set aborts its tasks.
     tasks: JoinSet<()>,
@@ -105,9 +108,9 @@ impl Transport {
         own: Option<SocketAddr>,
         addresses: AddressBook,
     ) -> Transport {
-        let Config { id, cluster, .. } = *config;
+        let Config { id, cluster, election, .. } = *config;
         let (links, tasks) = (BTreeMap::new(), JoinSet::new());
-        Transport { id, cluster, identity, own, addresses, links, tasks }
+        Transport { id, cluster, identity, own, addresses, election, links, tasks }
     }
 
     /// Connects to the members of a new configuration. Connections to non-members are closed after
@@ -149,7 +152,7 @@ impl Transport {
             let queue = Queue::default();
             let hello = wire::encode_notice(self.cluster, self.id, to, NoticeKind::Hello);
             let hello = Envelope { identity: self.identity, ..hello };
-            let work = keep_connected(to, address, self.own, hello, queue.clone());
+            let work = keep_connected(to, address, self.own, hello, queue.clone(), self.election);
             let task = self.tasks.spawn(work);
             Link { address, queue, task, until: None }
         })
@@ -197,13 +200,17 @@ async fn keep_connected(
     own: Option<SocketAddr>,
     hello: Envelope,
     queue: Queue,
+    election: Duration,
 ) {
     let own: Option<MetadataValue<_>> = own.and_then(|own| own.to_string().parse().ok());
     let mut pause = RECONNECT_PAUSE.0;
+    // A restarted node should hear from the leader before its election timeout ends.
+    let longest_pause = (election / 2).clamp(RECONNECT_PAUSE.0, RECONNECT_PAUSE.1);
     let mut last_error = String::new();
     loop {
         let start = Instant::now();
-        let ended = match connect(address).await {
+        let connected = timeout(election * 2, connect(address)).await;
+        let ended = match connected.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
             Ok(channel) => {
                 let mut client = PeerClient::new(channel);
                 info!("connected to node {peer}");
@@ -223,7 +230,7 @@ async fn keep_connected(
             warning!("no connection to node {peer} ({address}): {ended}");
         }
         last_error = ended;
-        pause = if lasted { RECONNECT_PAUSE.0 } else { (pause * 2).min(RECONNECT_PAUSE.1) };
+        pause = if lasted { RECONNECT_PAUSE.0 } else { (pause * 2).min(longest_pause) };
         sleep(pause).await;
     }
 }
