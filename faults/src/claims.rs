@@ -95,6 +95,13 @@ impl Budget {
         let down = nodes.saturating_sub(1) / 2;
         Self { down, crash: nodes, damaged: down, drift_ppm: 50_000, wall_steps: true }
     }
+
+    /// Returns whether the system survives the loss of any minority and a crash of all nodes. Such a system may stop
+    /// while it has no majority, but must not lose data.
+    #[must_use]
+    pub const fn survives_outage(&self, nodes: usize) -> bool {
+        self.down >= Self::majority(nodes).down && self.crash >= nodes
+    }
 }
 
 /// How much of the system a fault disables while it lasts.

@@ -88,6 +88,12 @@ pub trait Environment: Send + Sync {
     /// number, the harness queries the nodes more often, so the number is at most a few milliseconds old.
     fn leader_changes(&self) -> u64;
 
+    /// Completes when the system has served clients since this call, and all nodes have caught up. Unlike the other
+    /// methods, this one may wait forever.
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// Returns the time since the start of the run, on the clock that also timestamps the history.
     fn now(&self) -> Nanos;
 

@@ -257,6 +257,12 @@ pub trait Fault: Send + Sync {
         false
     }
 
+    /// Returns whether the fault can be aimed at a node that another fault has taken down, or is about to take down.
+    /// Such a node is chosen only by `same_as`, by the target `all`, or if no other node is left.
+    fn reaches_dead(&self) -> bool {
+        false
+    }
+
     /// Returns the links on which the fault holds back all bytes if it affects the nodes in `chosen`.
     fn cut(&self, _entry: &Entry, _nodes: &[NodeId], _chosen: &[NodeId]) -> Vec<Link> {
         Vec::new()

@@ -5,7 +5,8 @@
 //! which is everything that a [`Fault`] can access. It writes a [`Receipt`] for each fault: what was
 //! requested, what took effect, how that is known, and when it was healed. Network faults go through
 //! the proxy [`Hub`], which carries all connections between nodes, and between clients and nodes.
-//! Faults of single messages are handled by [`message::Relays`] in front of the hub.
+//! Faults of single messages are handled by [`message::Relays`] in front of the hub. A
+//! [`Round`] is a short schedule that begins when the cluster has recovered from the previous one.
 //!
 //! Terms: a fault is *injected* and *healed*. A *class* is a kind of fault (`partition`, `kill`, `pause`, …). A
 //! *target* describes which nodes are affected. A *link* is an ordered pair of nodes. A *held* link delivers no bytes
@@ -88,6 +89,7 @@ pub use random::Random;
 pub use receipt::Receipt;
 pub use schedule::draw::schedule;
 pub use schedule::recipes::{After, RECIPES, Recipe, Start, Step};
+pub use schedule::rounds::{Round, rounds};
 pub use schedule::settings::{Intensity, ScheduleError, Settings};
 pub use schedule::timeline::UNCOUNTED_END;
 pub use schedule::{Entry, Schedule, Trigger};

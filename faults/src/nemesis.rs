@@ -6,7 +6,7 @@
 //! - every fault is healed, even if the run stops early. Faults that could not be healed are listed in
 //!   [`PlayedSchedule::unhealed`]. If the future is dropped, everything that can be undone without waiting is undone;
 //! - no fault chooses a node that another fault has taken down, except for faults that also work on a stopped
-//!   process.
+//!   or dead process.
 //!
 //! The start event is written before the injection begins, and the end event after the heal has taken effect. The
 //! time span between the two events therefore always covers the fault.
@@ -15,7 +15,9 @@
 //! The nemesis checks the budget only for the faults that it adds by itself: repeats of faults that had no effect
 //! ([`Nemesis::play_repeating`]).
 
-use crate::claims::Budget;
+mod rounds;
+
+use crate::claims::{Budget, Power};
 use crate::environment::{AppliedPlan, BoxFuture, Environment, EnvironmentError, Network};
 use crate::fault::{Context, Fault, Proof};
 use crate::network::link::NetworkPlan;
@@ -24,7 +26,7 @@ use crate::receipt::Receipt;
 use crate::registry;
 use crate::schedule::repeat::Repeats;
 use crate::schedule::{Entry, Schedule, Trigger};
-use crate::target::{resolve, resolve_again};
+use crate::target::{Target, resolve, resolve_again};
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,6 +192,15 @@ struct ActiveFault {
     only_stops: bool,
 }
 
+impl ActiveFault {
+    /// Returns whether `fault` must choose other nodes than this fault has. A disk has only one fault at a time.
+    fn excludes(&self, fault: &dyn Fault) -> bool {
+        let is_reached = self.only_stops && fault.reaches_stopped();
+        let share_disk = fault.power() == Power::Disk && registry::is_of_disk(&self.receipt.fault);
+        (self.down && !is_reached) || share_disk
+    }
+}
+
 /// The receipt of a fault, and why it could not be healed.
 type EndedFault = (Receipt, Option<String>);
 
@@ -282,13 +293,18 @@ impl<'a> Player<'a> {
     /// Resolves the target, writes the start event and reserves the nodes, all under one lock.
     fn begin(&self, entry: &Entry, fault: &dyn Fault, event_seen: Option<Nanos>) -> Receipt {
         let mut active = self.active();
-        let down: BTreeSet<NodeId> = active
+        let mut down: BTreeSet<NodeId> = active
             .values()
-            .filter(|other| other.down && !(other.only_stops && fault.reaches_stopped()))
+            .filter(|other| other.excludes(fault))
             .flat_map(|other| other.receipt.nodes.iter().copied())
             .chain(self.unrecovered().iter().copied())
             .collect();
         let nodes = self.environment.nodes();
+        let has_no_choice =
+            entry.same_as.is_some() || entry.target == Target::All || down.len() == nodes.len();
+        if has_no_choice && fault.reaches_dead() {
+            down.clear();
+        }
         let leader = self.environment.leader();
         let mut random = Random::new(entry.seed, TARGET_STREAM);
         let mut hit = self.hit.lock().unwrap_or_else(PoisonError::into_inner);

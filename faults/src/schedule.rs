@@ -11,6 +11,7 @@ mod lane;
 mod place;
 pub(crate) mod recipes;
 pub(crate) mod repeat;
+pub(crate) mod rounds;
 pub(crate) mod settings;
 pub(crate) mod timeline;
 

@@ -62,7 +62,7 @@ impl Fault for DiskSlow {
     }
 
     fn takes_down(&self) -> bool {
-        true
+        false
     }
 
     fn inject<'a>(

@@ -8,6 +8,7 @@ use crate::claims::{Budget, Load, Power};
 use crate::environment::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof};
 use crate::membership::administration::SnapshotTaken;
+use crate::nemesis::run_all;
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;
@@ -58,6 +59,10 @@ impl Fault for Snapshot {
         false
     }
 
+    fn reaches_dead(&self) -> bool {
+        true
+    }
+
     fn inject<'a>(
         &'a self,
         context: &'a Context<'a>,
@@ -68,9 +73,10 @@ impl Fault for Snapshot {
                 EnvironmentError("this cluster cannot be administered".to_owned())
             })?;
             let (mut taken, mut failed) = (Vec::new(), None);
-            for &node in context.nodes {
-                // Ask all nodes, even if one of them fails because of another fault.
-                match administration.snapshot(node).await {
+            // Ask all nodes at once, even if one of them is slow or fails because of another fault.
+            let calls = context.nodes.iter().map(|&node| administration.snapshot(node));
+            for result in run_all(calls.collect()).await {
+                match result {
                     Ok(one) => taken.push(one),
                     Err(error) => failed = failed.or(Some(error)),
                 }

@@ -76,6 +76,10 @@ impl Fault for Transfer {
         false
     }
 
+    fn reaches_dead(&self) -> bool {
+        true
+    }
+
     fn inject<'a>(
         &'a self,
         context: &'a Context<'a>,

@@ -171,6 +171,10 @@ impl Fault for Slow {
         false
     }
 
+    fn reaches_dead(&self) -> bool {
+        true
+    }
+
     fn inject<'a>(
         &'a self,
         context: &'a Context<'a>,

@@ -59,17 +59,17 @@ pub struct Step {
 
 impl Step {
     /// Lets the step affect the nodes of an earlier step again.
-    const fn same_as(self, step: usize) -> Self {
+    pub(super) const fn same_as(self, step: usize) -> Self {
         Self { same_as: Some(step), ..self }
     }
 
     /// Lets the delay of the step count from the heal of an earlier step.
-    const fn once_healed(self, step: usize) -> Self {
+    pub(super) const fn once_healed(self, step: usize) -> Self {
         Self { healed: Some(step), ..self }
     }
 
     /// Lets the fault begin shortly before the heal of an earlier step.
-    const fn before_heal_of(self, step: usize) -> Self {
+    pub(super) const fn before_heal_of(self, step: usize) -> Self {
         Self { healed: Some(step), before_heal: true, ..self }
     }
 }
@@ -106,22 +106,32 @@ impl Recipe {
     }
 }
 
-const fn step(fault: &'static str, target: Target, when: After, lasts: (u64, u64)) -> Step {
+pub(super) const fn step(
+    fault: &'static str,
+    target: Target,
+    when: After,
+    lasts: (u64, u64),
+) -> Step {
     let (same_as, healed, before_heal) = (None, None, false);
     Step { fault, target, same_as, shape: None, how: "", when, healed, before_heal, lasts }
 }
 
 /// Delays messages so much that an election can overtake them, but not so much that heartbeats arrive too late.
-const fn delay(target: Target, when: After, lasts: (u64, u64)) -> Step {
+pub(super) const fn delay(target: Target, when: After, lasts: (u64, u64)) -> Step {
     Step { how: r#"{"latency_ms":60,"jitter_ms":30}"#, ..step("slow", target, when, lasts) }
 }
 
-const fn divide(shape: PartitionShape, target: Target, when: After, lasts: (u64, u64)) -> Step {
+pub(super) const fn divide(
+    shape: PartitionShape,
+    target: Target,
+    when: After,
+    lasts: (u64, u64),
+) -> Step {
     Step { shape: Some(shape), ..step("partition", target, when, lasts) }
 }
 
 /// The delay of a step that begins at the start of the recipe.
-const NOW: After = After(0, 0);
+pub(super) const NOW: After = After(0, 0);
 /// The range for the duration of a fault that outlasts two elections, in milliseconds.
 const CUT_OFF: (u64, u64) = (1200, 2400);
 

@@ -40,6 +40,8 @@ pub(crate) struct FakeState {
     /// The counters of each disk. Each fault on a disk counts one event, unless the disks are idle.
     figures: BTreeMap<NodeId, DiskCounters>,
     pub(crate) idle_disks: bool,
+    /// How long the cluster takes to recover.
+    pub(crate) recovery: Duration,
     pids: BTreeMap<NodeId, u32>,
 }
 
@@ -259,6 +261,10 @@ impl Environment for FakeEnvironment {
 
     fn leader_changes(&self) -> u64 {
         self.seen.lock().unwrap().leader_changes
+    }
+
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        Box::pin(sleep(self.seen.lock().unwrap().recovery))
     }
 
     fn now(&self) -> Nanos {

@@ -22,6 +22,7 @@ mod order;
 mod pace;
 mod processes;
 mod proof;
+mod rounds;
 mod schedule;
 mod shape;
 mod shared;

@@ -1,0 +1,120 @@
+//! Draws rounds: short schedules that are played one after the other, each when the cluster has recovered from the
+//! previous one ([`crate::Nemesis::play_rounds`]).
+//!
+//! A schedule with fixed times must reserve time for the slowest heal, and its next fault may repair a cluster that
+//! was stuck. Rounds lose no time, and a cluster that is stuck stays so until the checks see it.
+//!
+//! A round may leave no majority, so rounds are only for systems that survive this ([`Budget::survives_outage`]). The
+//! rounds are dealt like cards. A deck holds every recipe, every class, and some random sequences for the bugs that no
+//! recipe was written for. `builder` draws one round, and `recipes` has the recipes that only rounds use.
+
+mod builder;
+mod recipes;
+
+#[cfg(doc)]
+use crate::claims::Budget;
+use crate::fault::Fault;
+use crate::random::Random;
+use crate::schedule::lane::lanes;
+use crate::schedule::recipes::{RECIPES, Recipe};
+use crate::schedule::settings::{ScheduleError, Settings};
+use crate::schedule::{Entry, Schedule};
+use builder::RoundBuilder;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The random stream of all rounds.
+const ROUND_STREAM: u64 = 105;
+/// No further deck is dealt after this many rounds. A longer run plays the same rounds again.
+const MAX_ROUNDS: usize = 2000;
+/// How many rounds of a deck are random sequences of each kind.
+const RANDOM_ROUNDS: usize = 5;
+
+/// A few faults that belong together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Round {
+    /// The name of a recipe or a class, `storm` or `leaders-in-a-row`.
+    pub name: String,
+    /// The faults. Their times count from the start of the round, and their ids from 1.
+    pub schedule: Schedule,
+}
+
+impl Round {
+    /// Returns the latest time at which the last heal begins, if nothing is delayed.
+    #[must_use]
+    pub fn length(&self) -> Duration {
+        self.schedule.entries.iter().map(Entry::latest_end).max().unwrap_or_default()
+    }
+}
+
+#[derive(Clone, Copy)]
+enum RoundKind {
+    Recipe(&'static Recipe),
+    Class(&'static dyn Fault),
+    Storm,
+    LeadersInARow,
+}
+
+impl RoundKind {
+    /// Returns the probability of a place in the first part of the deck, since a short run does not get through all of
+    /// it. Rounds that resemble others have a low one, and so do single classes, which the nemesis plays in any case.
+    fn early_percent(self) -> u64 {
+        match self {
+            Self::Recipe(recipe) if recipes::RECIPES.contains(recipe) => 100,
+            Self::Recipe(_) | Self::Storm | Self::LeadersInARow => 40,
+            Self::Class(_) => 15,
+        }
+    }
+}
+
+/// Draws enough rounds for the work phase. All times are in proportion to `election`, the shortest election timeout.
+///
+/// # Errors
+/// If a class is unknown or cannot have an effect on this cluster.
+pub fn rounds(settings: &Settings, election: Duration) -> Result<Vec<Round>, ScheduleError> {
+    let classes: Vec<&'static dyn Fault> = lanes(settings)?.iter().map(|lane| lane.fault).collect();
+    let mut deck = deck(&classes);
+    let mut random = Random::new(settings.seed, ROUND_STREAM);
+    let (mut rounds, mut length) = (Vec::new(), Duration::ZERO);
+    while !classes.is_empty() && length < settings.work && rounds.len() < MAX_ROUNDS {
+        random.shuffle(&mut deck);
+        deck.sort_by_cached_key(|kind| !random.chance(kind.early_percent()));
+        for kind in &deck {
+            let round = draw(*kind, RoundBuilder::new(settings, &mut random), election);
+            length += round.length();
+            rounds.extend(Some(round).filter(|round| !round.schedule.entries.is_empty()));
+        }
+    }
+    Ok(rounds)
+}
+
+fn deck(classes: &[&'static dyn Fault]) -> Vec<RoundKind> {
+    let has = |class: &str| classes.iter().any(|fault| fault.name() == class);
+    let recipes = RECIPES.iter().chain(recipes::RECIPES).filter(|recipe| recipe.is_possible(has));
+    let mut deck: Vec<RoundKind> = recipes.map(RoundKind::Recipe).collect();
+    deck.extend(classes.iter().map(|fault| RoundKind::Class(*fault)));
+    deck.extend([RoundKind::Storm, RoundKind::LeadersInARow].repeat(RANDOM_ROUNDS));
+    deck
+}
+
+fn draw(kind: RoundKind, mut builder: RoundBuilder<'_>, election: Duration) -> Round {
+    let name = match kind {
+        RoundKind::Recipe(recipe) => {
+            builder.add_recipe(recipe);
+            recipe.name
+        }
+        RoundKind::Class(fault) => {
+            builder.add_class(fault);
+            fault.name()
+        }
+        RoundKind::Storm => {
+            builder.add_storm();
+            "storm"
+        }
+        RoundKind::LeadersInARow => {
+            builder.add_leaders_in_a_row();
+            "leaders-in-a-row"
+        }
+    };
+    Round { name: name.to_owned(), schedule: builder.finish(election) }
+}

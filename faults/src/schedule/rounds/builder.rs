@@ -1,0 +1,273 @@
+//! Draws the faults of one round. All times here are for an election timeout of [`USUAL_ELECTION`], and are scaled to
+//! the real one at the end.
+
+use crate::fault::{Draft, Fault};
+use crate::network::link::Heal;
+use crate::network::shape::{PartitionShape, splits};
+use crate::random::Random;
+use crate::registry;
+use crate::schedule::place::whole_milliseconds;
+use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, divide, step};
+use crate::schedule::settings::Settings;
+use crate::schedule::{Entry, Schedule, Trigger};
+use crate::target::Target;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The election timeout for which the classes and recipes state their times.
+const USUAL_ELECTION: Duration = ms(300);
+/// How long a fault waits for a change of leader.
+const LEADER_CHANGE_WAIT: Duration = ms(800);
+/// The longest duration of a fault that follows a change of leader.
+const LONGEST_FOLLOW_UP: Duration = ms(1000);
+/// The first part of a delay, which is not scaled: it waits for a call or a signal, and not for a timer of the nodes.
+const UNSCALED: Duration = ms(10);
+/// The options that are scaled with the election timeout.
+const SCALED_OPTIONS: [&str; 7] =
+    ["latency_ms", "jitter_ms", "held_ms", "free_ms", "slow_ms", "ms", "delay_ms"];
+/// How many times a fault is drawn to get options that suit its target.
+const MAX_DRAFTS: usize = 8;
+
+/// Ways to replace the leader, with their weights.
+const UNSEAT: [(u64, Step); 6] = [
+    (35, divide(PartitionShape::Isolate, Target::Leader, NOW, (600, 1800))),
+    (20, divide(PartitionShape::Halves, Target::Leader, NOW, (600, 1800))),
+    (10, divide(PartitionShape::OneWayOut, Target::Leader, NOW, (600, 1800))),
+    (15, step("kill", Target::Leader, NOW, (300, 1500))),
+    (10, step("pause", Target::Leader, NOW, (600, 1800))),
+    (10, step("transfer", Target::Follower, NOW, (100, 100))),
+];
+
+/// The classes of a storm, with their weights.
+const STORM: [(u64, &str); 8] = [
+    (38, "partition"),
+    (16, "kill"),
+    (8, "pause"),
+    (10, "power-loss"),
+    (12, "transfer"),
+    (6, "snapshot"),
+    (5, "client-cut"),
+    (5, "unreachable"),
+];
+
+const fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// A round that is being drawn.
+pub(super) struct RoundBuilder<'a> {
+    settings: &'a Settings,
+    random: &'a mut Random,
+    entries: Vec<Entry>,
+}
+
+impl<'a> RoundBuilder<'a> {
+    pub(super) fn new(settings: &'a Settings, random: &'a mut Random) -> Self {
+        Self { settings, random, entries: Vec::new() }
+    }
+
+    /// Adds the steps of a recipe, and a change of leader if the recipe waits for one.
+    pub(super) fn add_recipe(&mut self, recipe: &Recipe) {
+        let waits = recipe.start == Start::LeaderChange;
+        if waits {
+            self.unseat_leader(Trigger::At { time: Duration::ZERO });
+        }
+        let first = self.entries.len();
+        for step in recipe.steps {
+            let After(soonest, last) = step.when;
+            let after = self.random.between(ms(soonest), ms(last));
+            let trigger = match step.healed.map(|earlier| &self.entries[first + earlier]) {
+                _ if waits => on_leader_change(Duration::ZERO, after),
+                None => Trigger::At { time: after },
+                Some(earlier) if step.before_heal => {
+                    Trigger::At { time: earlier.latest_end().saturating_sub(after) }
+                }
+                Some(earlier) => Trigger::At { time: expected_end(earlier) + after },
+            };
+            let Some(mut entry) = self.step_entry(step, trigger) else { return };
+            entry.same_as = step.same_as.map(|earlier| self.entries[first + earlier].id);
+            if entry.same_as.is_some() {
+                // The step holds up messages that an earlier step has caused. They must arrive late, not never.
+                entry.heal = entry.heal.and(Some(Heal::Deliver));
+            }
+            if waits {
+                entry.duration = entry.duration.min(LONGEST_FOLLOW_UP);
+            }
+            self.entries.push(entry);
+        }
+        // In a recipe for the end of a schedule, an election by chance would repair what it leaves unfinished.
+        if recipe.start != Start::End {
+            self.add_background(if waits { 80 } else { 35 });
+        }
+    }
+
+    /// Adds a fault of this class, and often a change of leader during it or right after it.
+    pub(super) fn add_class(&mut self, fault: &dyn Fault) {
+        let mut draft = self.draft(fault);
+        draft.duration = (draft.duration / 2).min(ms(1500)).max(fault.shortest_duration() * 2);
+        let time = self.random.between(draft.duration / 2, draft.duration + ms(300));
+        let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
+        self.entries.push(entry);
+        if self.random.chance(if fault.is_core() { 70 } else { 30 }) {
+            self.unseat_leader(Trigger::At { time });
+        }
+    }
+
+    /// Adds short random faults that overlap.
+    pub(super) fn add_storm(&mut self) {
+        let mut time = Duration::ZERO;
+        for _ in 0..8 {
+            let class = self.random.weighted(&STORM);
+            let Some(fault) = class.and_then(|class| self.available(class)) else { continue };
+            let duration = self.random.between(ms(150), ms(900));
+            let draft = Draft { duration, ..self.draft(fault) };
+            let entry = self.entry(fault, draft, Trigger::At { time });
+            self.add_unless_active(entry);
+            time += self.random.between(ms(20), ms(550));
+        }
+        self.add_background(70);
+    }
+
+    /// Replaces one leader after the other, each a few message delays after its election. The logs then end with
+    /// uncommitted entries of several terms, as in Figure 8 of the Raft paper.
+    pub(super) fn add_leaders_in_a_row(&mut self) {
+        self.unseat_leader(Trigger::At { time: ms(100) });
+        for turn in 0..4 {
+            let latest = if self.random.chance(50) { Duration::ZERO } else { ms(250) };
+            let after = self.random.between(Duration::ZERO, latest);
+            self.unseat_leader(on_leader_change(ms(100) + LEADER_CHANGE_WAIT * turn, after));
+        }
+        self.add_background(100);
+    }
+
+    /// Returns the faults, with their times scaled to the election timeout of the nodes.
+    pub(super) fn finish(mut self, election: Duration) -> Schedule {
+        let factor = election.div_duration_f64(USUAL_ELECTION);
+        let scale = |time: Duration| {
+            whole_milliseconds(time.min(UNSCALED) + time.saturating_sub(UNSCALED).mul_f64(factor))
+        };
+        for entry in &mut self.entries {
+            entry.duration = scale(entry.duration);
+            entry.trigger = match entry.trigger {
+                Trigger::At { time } => Trigger::At { time: scale(time) },
+                Trigger::OnLeaderChange { armed, after, latest } => {
+                    let [armed, after, latest] = [armed, after, latest].map(scale);
+                    Trigger::OnLeaderChange { armed, after, latest }
+                }
+            };
+            let mut scaled = entry.clone();
+            for name in SCALED_OPTIONS {
+                scaled.how.get_mut(name).into_iter().for_each(|one| scale_option(one, factor));
+            }
+            if is_accepted(&scaled, self.settings) {
+                *entry = scaled;
+            }
+        }
+        Schedule { entries: self.entries }
+    }
+
+    /// With a probability of `percent`, delays all messages or all syncs during the whole round. On loopback and on
+    /// disks in memory, a step of a protocol is otherwise over before a fault can interrupt it.
+    fn add_background(&mut self, percent: u64) {
+        let length = self.entries.iter().map(Entry::latest_end).max();
+        let Some(duration) = length.filter(|_| self.random.chance(percent)) else { return };
+        let delay = 20 + self.random.below(41);
+        let mut choices = vec![(60, "slow"), (15, "disk-slow"), (25, "message")];
+        choices.retain(|(_, class)| self.available(class).is_some());
+        let Some(fault) = self.random.weighted(&choices).and_then(registry::by_name) else {
+            return;
+        };
+        let mut draft = Draft { target: Target::All, duration, ..self.draft(fault) };
+        match fault.name() {
+            "slow" => draft.how = json!({ "latency_ms": delay, "jitter_ms": delay / 2 }),
+            "disk-slow" => draft.how = json!({ "ms": delay * 2 }),
+            _ => {}
+        }
+        let uses_disks = self.entries.iter().any(|entry| registry::is_of_disk(&entry.fault));
+        if !(uses_disks && registry::is_of_disk(fault.name())) {
+            let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
+            self.add_unless_active(entry);
+        }
+    }
+
+    fn unseat_leader(&mut self, trigger: Trigger) {
+        let mut choices = UNSEAT.to_vec();
+        choices.retain(|(_, step)| self.available(step.fault).is_some());
+        let step = self.random.weighted(&choices);
+        let entry = step.and_then(|step| self.step_entry(&step, trigger));
+        self.entries.extend(entry);
+    }
+
+    /// Adds the entry, unless it would overlap a fault of its class and the class does not allow this.
+    fn add_unless_active(&mut self, entry: Entry) {
+        let may_overlap = registry::by_name(&entry.fault).is_some_and(Fault::several_at_once);
+        let is_active = |other: &Entry| {
+            other.fault == entry.fault && entry.trigger.earliest() < expected_end(other)
+        };
+        if may_overlap || !self.entries.iter().any(is_active) {
+            self.entries.push(entry);
+        }
+    }
+
+    /// Draws the entry for a step. Returns `None` if the step is not possible on this system.
+    fn step_entry(&mut self, step: &Step, trigger: Trigger) -> Option<Entry> {
+        let fault = self.available(step.fault)?;
+        let suited = (0..MAX_DRAFTS).map(|_| self.draft(fault)).find(|d| d.target == step.target);
+        let drawn = suited.unwrap_or_else(|| self.draft(fault));
+        // More rounds find more bugs than longer faults.
+        let (least, most) = step.lasts;
+        let duration = self.random.between(ms(least), ms(least + (most - least) / 4));
+        let mut draft = Draft { target: step.target, shape: step.shape, duration, ..drawn };
+        if !step.how.is_empty() {
+            draft.how = serde_json::from_str(step.how).ok()?;
+        }
+        Some(self.entry(fault, draft, trigger)).filter(|entry| is_accepted(entry, self.settings))
+    }
+
+    fn available(&self, class: &str) -> Option<&'static dyn Fault> {
+        registry::by_name(class).filter(|_| self.settings.classes.iter().any(|one| one == class))
+    }
+
+    fn draft(&mut self, fault: &dyn Fault) -> Draft {
+        fault.draw(self.random, self.settings.nodes, &self.settings.budget)
+    }
+
+    /// Returns the next entry of the round, without adding it.
+    fn entry(&mut self, fault: &dyn Fault, draft: Draft, trigger: Trigger) -> Entry {
+        let Draft { target, shape, heal, duration, mut how, .. } = draft;
+        if shape.is_some() {
+            // The kernel repeats an unanswered call only after a second, which is longer than most rounds.
+            how["accept"] = json!("serve");
+        }
+        if shape == Some(PartitionShape::Split) {
+            how["side"] = json!(splits(self.settings.nodes, 1, self.random).first());
+        }
+        let (id, seed) = (self.entries.len() as u64 + 1, self.random.draw() >> 11);
+        let fault = fault.name().to_owned();
+        Entry { id, fault, trigger, duration, target, same_as: None, shape, heal, how, seed }
+    }
+}
+
+fn on_leader_change(armed: Duration, after: Duration) -> Trigger {
+    Trigger::OnLeaderChange { armed, after, latest: armed + LEADER_CHANGE_WAIT + after }
+}
+
+/// Returns when the heal is usually complete. [`Fault::heal_time`] is an upper limit.
+fn expected_end(entry: &Entry) -> Duration {
+    let heal = registry::by_name(&entry.fault).map_or(Duration::ZERO, Fault::heal_time);
+    entry.latest_end() + heal / 2
+}
+
+fn is_accepted(entry: &Entry, settings: &Settings) -> bool {
+    let check = |fault: &dyn Fault| fault.check(entry, settings.nodes, &settings.budget).is_ok();
+    registry::by_name(&entry.fault).is_some_and(check)
+}
+
+/// Scales a number of milliseconds, or a list of them.
+fn scale_option(option: &mut Value, factor: f64) {
+    if let Some(list) = option.as_array_mut() {
+        list.iter_mut().for_each(|one| scale_option(one, factor));
+    } else if let Some(milliseconds) = option.as_f64() {
+        *option = json!((milliseconds * factor).round() as u64);
+    }
+}
