@@ -52,6 +52,9 @@ pub struct Args {
     /// Size of a segment of the log, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 64 << 20)]
     pub segment_size: u64,
+    /// Maximum size of the entries in an append, in bytes; chunks of snapshots shrink with it
+    #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
+    pub message_size: usize,
     /// Take a snapshot after this many entries, and keep half as many in the log [default: after 32 MiB of log]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub snapshot_every: u64,
@@ -105,6 +108,7 @@ fn config(args: Args) -> Result<Config, Failure> {
     config.election = args.election;
     config.lease_drift_ppm = args.lease_drift;
     config.segment_size = args.segment_size;
+    config.message_size = args.message_size;
     config.snapshot_entries = args.snapshot_every;
     config.bugs = args.bugs.into_iter().collect();
     config.marks = args.marks;

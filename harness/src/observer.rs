@@ -6,13 +6,18 @@
 //!
 //! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
 //! nodes claim to lead, the one with the highest term counts. No check of the clients' history uses any of this.
+//! If nodes report their exact Raft state, `safety` looks for contradictions in it.
+
+mod safety;
 
 use crate::recorder::Journal;
 use crate::results::Observed;
 use crate::system::{NodeStatus, Probe, Role};
 use history::NodeId;
+use safety::SafetyMonitor;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -24,6 +29,8 @@ const PERIOD: Duration = Duration::from_millis(100);
 /// Time between two requests to a node while there is no leader. The first operation waits for a leader, so the
 /// period is short.
 const PERIOD_LEADERLESS: Duration = Duration::from_millis(20);
+/// Time between two requests to a node that reports its exact state, because a contradiction may not last long.
+const PERIOD_EXACT: Duration = Duration::from_millis(32);
 /// Time between two requests to a node while a fault waits for a change of leader, so that the fault strikes within
 /// milliseconds of the change.
 const PERIOD_WATCHED: Duration = Duration::from_millis(8);
@@ -62,6 +69,8 @@ pub struct ClusterView {
     last_error: Mutex<Option<String>>,
     /// When [`ClusterView::watch_leader_changes`] was last called.
     last_watched: Mutex<Option<Instant>>,
+    safety: Mutex<SafetyMonitor>,
+    has_violation: AtomicBool,
 }
 
 #[derive(Default)]
@@ -78,6 +87,8 @@ impl ClusterView {
             changes: Mutex::default(),
             last_error: Mutex::default(),
             last_watched: Mutex::default(),
+            safety: Mutex::default(),
+            has_violation: AtomicBool::new(false),
         }
     }
 
@@ -113,11 +124,24 @@ impl ClusterView {
         self.leader_changes()
     }
 
+    /// Returns whether the answers of the nodes prove a violation.
+    #[must_use]
+    pub fn has_violation(&self) -> bool {
+        self.has_violation.load(Ordering::Relaxed)
+    }
+
+    /// Records that the answers of the nodes prove a violation. Returns whether it is the first one.
+    pub(crate) fn record_violation(&self) -> bool {
+        !self.has_violation.swap(true, Ordering::Relaxed)
+    }
+
     fn period(&self) -> Duration {
         if lock(&self.last_watched)
             .is_some_and(|last_watched| last_watched.elapsed() < WATCH_DURATION)
         {
             PERIOD_WATCHED
+        } else if self.leader().is_some() && lock(&self.safety).answers() > 0 {
+            PERIOD_EXACT
         } else if self.leader().is_some() || self.has_no_leaders() {
             PERIOD
         } else {
@@ -229,9 +253,17 @@ impl NodePoller {
             self.probe = Some((address, self.nodes.probe(address)));
         }
         let (_, probe) = self.probe.as_mut()?;
+        let asked = lock(&self.view.safety).answers();
         let answer = tokio::time::timeout(2 * LIMIT, probe.status(LIMIT)).await;
         match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * LIMIT))) {
-            Ok(status) => Some(status),
+            Ok(status) => {
+                let found =
+                    probe.raft_state().and_then(|state| lock(&self.view.safety).add(state, asked));
+                if let Some(text) = found.filter(|_| self.view.record_violation()) {
+                    self.journal.observe(Observed::Unsafe { text });
+                }
+                Some(status)
+            }
             Err(why) => {
                 *lock(&self.view.last_error) = Some(format!("{}: {why}", self.node));
                 // Reconnect next time: a connection that fell silent may stay silent after the node has recovered.

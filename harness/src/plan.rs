@@ -9,6 +9,7 @@ mod budget;
 mod choice;
 mod machine;
 mod resolve;
+mod rounds;
 mod schedule_file;
 mod single_node;
 mod workload;
@@ -134,6 +135,9 @@ pub struct Plan {
     pub repeat_ineffective: bool,
     /// The faults with their times and targets.
     pub schedule: faults::Schedule,
+    /// Short schedules that are played in place of `schedule`, each when the cluster has recovered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<faults::Round>,
     /// The directory to which the paths in this plan are relative, if it is not the current one; not part of
     /// `plan.json`.
     #[serde(skip)]
@@ -194,16 +198,32 @@ impl Plan {
     /// harness serves.
     #[must_use]
     pub fn has_disk_faults(&self) -> bool {
-        self.schedule.classes().iter().any(|class| faults::registry::is_of_disk(class))
+        self.schedules().flat_map(faults::Schedule::classes).any(faults::registry::is_of_disk)
     }
 
     /// Returns whether the schedule has clock faults. Each node then needs its own clock.
     #[must_use]
     pub fn has_clock_faults(&self) -> bool {
-        let needs = |class: &&str| {
+        let needs = |class: &str| {
             faults::registry::by_name(class).is_some_and(|fault| fault.power() == Power::Clock)
         };
-        self.schedule.classes().iter().any(needs)
+        self.schedules().flat_map(faults::Schedule::classes).any(needs)
+    }
+
+    /// Returns the schedule, and those of all rounds.
+    fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
+        std::iter::once(&self.schedule).chain(self.rounds.iter().map(|round| &round.schedule))
+    }
+
+    fn schedule_settings(&self) -> faults::Settings {
+        faults::Settings {
+            classes: self.faults.clone(),
+            intensities: self.intensities.clone(),
+            nodes: usize::from(self.nodes),
+            budget: self.fault_budget,
+            work: self.time,
+            seed: self.seed.derive("schedule"),
+        }
     }
 }
 

@@ -308,7 +308,9 @@ async fn settle_and_read(
     }
     if live.len() > 1 {
         let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));
-        let observed = replicas::observe(&nodes, &live).await;
+        // A system file does not promise that followers catch up while no client writes.
+        let limit = (!crate::system::written::is_file(&run.plan.system)).then_some(limit);
+        let observed = replicas::observe(&nodes, &live, limit).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));
     }
     run.check_files()

@@ -36,7 +36,9 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(14);
 /// The timeout for a new leader to report that it leads.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
 /// The interval between checks whether a change has taken effect.
-const PAUSE: Duration = Duration::from_millis(30);
+const PAUSE: Duration = Duration::from_millis(15);
+/// How the error begins if a change of members was requested until its timeout.
+pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
 
 impl Deployment {
     /// Returns the member that the node currently is. Each replacement of a node is a new member.
@@ -197,7 +199,7 @@ impl<W: RunObserver> RealEnvironment<W> {
             };
             if Instant::now() >= end {
                 let seconds = limit.as_secs();
-                return Err(failed(format!("the members did not change in {seconds} s: {why}")));
+                return Err(failed(format!("{MEMBERS_UNCHANGED} in {seconds} s: {why}")));
             }
             sleep(PAUSE).await;
         }
@@ -294,7 +296,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             // The call returns when the snapshot file is complete. The status shows whether the
             // node uses it.
             let mut after = before;
-            for _ in 0..10 {
+            for _ in 0..20 {
                 after = administrator.view(address, VIEW_LIMIT).await.map_err(failed)?.snapshot;
                 if after > before {
                     break;

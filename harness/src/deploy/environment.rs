@@ -26,6 +26,11 @@ pub trait RunObserver: Send + Sync {
     /// Returns how often the observed leader has changed, which never decreases.
     fn leader_changes(&self) -> u64;
 
+    /// Completes when the system has served clients since this call, and `nodes` have caught up.
+    fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
     /// Writes an event of the nemesis to the history.
     fn record(&self, fault: &str, value: Value);
 
@@ -77,6 +82,10 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn leader_changes(&self) -> u64 {
         self.observer.leader_changes()
+    }
+
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        self.observer.recovered(self.nodes())
     }
 
     fn now(&self) -> Nanos {

@@ -40,6 +40,7 @@ mod proxies;
 mod record;
 mod stopping;
 
+pub(crate) use administration::MEMBERS_UNCHANGED;
 pub use audit::{Leak, NodeProcess};
 pub use callers::{CallerStats, check_caller_search};
 pub use environment::{RealEnvironment, RunObserver};

@@ -37,6 +37,13 @@ pub(super) fn snapshot_every(seed: Seed, usual: u64) -> u64 {
     usual * factor.first().copied().unwrap_or(1)
 }
 
+/// Does the same for a run in rounds, whose faults are shorter. After some of them a node needs a snapshot, and after
+/// others it does not.
+pub(super) fn snapshot_every_in_rounds(seed: Seed, usual: u64) -> u64 {
+    let percent = deal(&[40, 60, 90], 1, seed, SNAPSHOTS_STREAM);
+    usual * percent.first().copied().unwrap_or(100) / 100
+}
+
 /// Chooses the classes of `--faults all`: the core classes, which every such run has, and some of the others. Also
 /// returns the classes that are left to other seeds.
 pub(super) fn some_of_all(
@@ -57,6 +64,15 @@ pub(super) fn some_of_all(
     let omitted = omitted.collect();
     let chosen: BTreeSet<String> = core.into_iter().chain(dealt).collect();
     (chosen.into_iter().collect(), omitted)
+}
+
+/// Chooses the classes of a run in rounds. Only every fourth seed has `message`: its relays slow down the whole run,
+/// and clients must then repeat forwarded writes, which hides wrong answers.
+pub(super) fn all_in_rounds(available: Vec<String>, seed: Seed) -> (Vec<String>, Vec<Omitted>) {
+    let (chosen, left): (Vec<String>, Vec<String>) =
+        available.into_iter().partition(|class| class != "message" || seed.0.is_multiple_of(4));
+    let omitted = |fault| Omitted { fault, reason: "every fourth seed plays it".to_owned() };
+    (chosen, left.into_iter().map(omitted).collect())
 }
 
 /// Chooses the classes of `--faults swarm`, at least one, and how frequent the faults of each class are. Each seed

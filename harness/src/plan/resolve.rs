@@ -1,7 +1,9 @@
 //! Turns the command line into a plan, in which every default and every random choice is decided.
 
 use super::workload::{find_consistency, find_operations, find_workload};
-use super::{ClientCounts, Omitted, Plan, budget, choice, machine, schedule_file, single_node};
+use super::{
+    ClientCounts, Omitted, Plan, budget, choice, machine, rounds, schedule_file, single_node,
+};
 use crate::cli::RunArgs;
 use crate::exit::Failure;
 use crate::seed::Seed;
@@ -52,6 +54,8 @@ impl Plan {
         let shared_network = machine::check(system)?;
         let timing = find_timing(args, system)?;
         let bug = args.bug.as_deref().map(|name| find_bug(name, system, workload)).transpose()?;
+        let round_timing = rounds::timing(args, system, nodes, timing);
+        let (timing, in_rounds) = (round_timing.unwrap_or(timing), round_timing.is_some());
         let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
         let lease_drift_ppm = args.lease_drift.or(needed);
         if args.lease_drift.is_some() && !system.has_leases() {
@@ -59,7 +63,7 @@ impl Plan {
             return Err(Failure::usage(message));
         }
         let SelectedFaults { classes, intensities, swarm, omitted } =
-            find_faults(args, system, nodes, seed)?;
+            find_faults(args, system, nodes, seed, in_rounds)?;
         let mut plan = Self {
             plan: Self::FORMAT,
             system: selection.name,
@@ -99,10 +103,12 @@ impl Plan {
             omitted,
             repeat_ineffective: false,
             schedule: Schedule::default(),
+            rounds: Vec::new(),
             base_directory: None,
         };
         match &args.schedule {
             Some(path) => plan.load_schedule(path)?,
+            None if in_rounds => plan.draw_rounds(args, system)?,
             None => plan.draw_schedule(is_drawn(args))?,
         }
         plan.size_segments();
@@ -119,15 +125,7 @@ impl Plan {
     /// Draws the schedule. With `may_omit`, leaves out classes if the time is too short for all of them.
     fn draw_schedule(&mut self, may_omit: bool) -> Result<(), Failure> {
         while !self.faults.is_empty() {
-            let settings = faults::Settings {
-                classes: self.faults.clone(),
-                intensities: self.intensities.clone(),
-                nodes: usize::from(self.nodes),
-                budget: self.fault_budget,
-                work: self.time,
-                seed: self.seed.derive("schedule"),
-            };
-            match single_node::schedule(settings) {
+            match single_node::schedule(self.schedule_settings()) {
                 Ok(schedule) => {
                     self.schedule = schedule;
                     self.repeat_ineffective = true;
@@ -201,41 +199,49 @@ impl Plan {
         self.check_schedule()
     }
 
-    /// Returns whether the entry with this id may strike before `entry`.
-    fn begins_before(&self, id: u64, entry: &faults::Entry) -> bool {
-        let mut entries = self.schedule.entries.iter();
-        entries.any(|other| other.id == id && other.trigger.earliest() < entry.trigger.latest())
-    }
-
     fn check_schedule(&self) -> Result<(), Failure> {
         let system = system::select(&self.selection())?;
-        let mut ids = BTreeSet::new();
-        for entry in &self.schedule.entries {
-            if !ids.insert(entry.id) {
-                return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
-            }
-            check_entry(entry, self.time)
-                .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
-        }
-        for entry in &self.schedule.entries {
-            if let Some(other) = entry.same_as.filter(|other| !self.begins_before(*other, entry)) {
-                let (id, why) = (entry.id, "no entry with this id strikes earlier");
-                return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
-            }
-        }
-        for class in self.schedule.classes() {
+        self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
+        for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
             check_applicable(find_fault(class, "--schedule")?, system, self.nodes)
                 .map_err(|why| Failure::usage(format!("`{class}` cannot bite: {why}")))?;
         }
         let claimed = claimed_budget(system, self.nodes, self.lease_drift_ppm);
         let nodes = usize::from(self.nodes);
-        for entry in &self.schedule.entries {
+        for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
             find_fault(&entry.fault, "--schedule")?
                 .check(entry, nodes, &claimed)
                 .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
         }
+        if !self.rounds.is_empty() && !claimed.survives_outage(nodes) {
+            let name = system.name();
+            return Err(Failure::usage(format!(
+                "`rounds` may leave no majority, which `{name}` does not claim to survive"
+            )));
+        }
         budget::check(&self.schedule, nodes, &claimed).map_err(Failure::usage)
     }
+}
+
+/// Checks the entries of a schedule, and their references to each other.
+fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
+    let mut starts = BTreeMap::new();
+    for entry in &schedule.entries {
+        if starts.insert(entry.id, entry.trigger.earliest()).is_some() {
+            return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
+        }
+        check_entry(entry, work)
+            .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
+    }
+    for entry in &schedule.entries {
+        let is_earlier =
+            |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
+        if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
+            let (id, why) = (entry.id, "no entry with this id strikes earlier");
+            return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that an entry makes sense in a work phase of length `work`. The error says why not.
@@ -388,6 +394,7 @@ fn find_faults(
     system: &dyn System,
     nodes: u16,
     seed: Seed,
+    in_rounds: bool,
 ) -> Result<SelectedFaults, Failure> {
     let text = args.faults.as_deref().unwrap_or(single_node::default_faults(system, nodes));
     if text == "none" {
@@ -397,7 +404,11 @@ fn find_faults(
     let mut omitted = Vec::new();
     if is_drawn(args) {
         for fault in faults::registry::all() {
-            let wanted = fault.left_out_of_all().map_or(Ok(()), |why| Err(why.to_owned()));
+            // Only a system that expects message faults allows them.
+            let wanted = fault
+                .left_out_of_all()
+                .filter(|_| !in_rounds)
+                .map_or(Ok(()), |why| Err(why.to_owned()));
             let named =
                 system.only_by_name(fault.power()).map_or(Ok(()), |why| Err(why.to_owned()));
             match wanted.and_then(|()| check_applicable(*fault, system, nodes)).and(named) {
@@ -412,6 +423,10 @@ fn find_faults(
         if text == "swarm" {
             (chosen.classes, chosen.intensities) = choice::swarm(&available, args.time, seed);
             chosen.swarm = available;
+        } else if in_rounds {
+            let (classes, left) = choice::all_in_rounds(available, seed);
+            chosen.classes = classes;
+            omitted.extend(left);
         } else {
             let (classes, left) = choice::some_of_all(available, args.time, seed);
             chosen.classes = classes;

@@ -2,7 +2,7 @@
 //!
 //! The first line is the header `{"cluster":1}`. Each further line is one observation with its time, appended as it
 //! is made. All checks except the workload's own read these lines, during the run and from disk. Roles and terms are
-//! sampled by polling, so they appear in the report but never prove a violation.
+//! sampled by polling, and only some samples are written.
 
 use crate::event::Phase;
 use crate::system::Counters;
@@ -140,6 +140,20 @@ pub enum Observed {
         /// The node.
         node: NodeId,
         /// The last error.
+        text: String,
+    },
+    /// A running node did not catch up with the others within the recovery limit, after the clients had stopped.
+    Behind {
+        /// The node.
+        node: NodeId,
+        /// The index that the node had reached at the end of the wait.
+        index: u64,
+        /// The index that another node had reached at the start of the wait.
+        target: u64,
+    },
+    /// The answers of the nodes to status requests contradict a safety rule of Raft. Only the first case is written.
+    Unsafe {
+        /// What the nodes answered.
         text: String,
     },
     /// How often a seeded bug of a node was reached and had an effect. No check reads these

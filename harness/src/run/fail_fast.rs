@@ -9,6 +9,7 @@
 //! which judges everything again.
 
 use crate::deploy::{Deployment, PanicSearch};
+use crate::observer::ClusterView;
 use crate::recorder::Recorder;
 use checker::Limits;
 use history::Header;
@@ -53,10 +54,15 @@ pub(super) async fn watch(
     }
 }
 
-/// Returns once a node has ended or panicked by itself, or has given an answer that does not fit its operation.
-pub(super) async fn watch_nodes(recorder: Arc<Recorder>, deployment: Deployment) {
+/// Returns once a node has ended or panicked by itself, has given an answer that does not fit its operation, or
+/// contradicts another node.
+pub(super) async fn watch_nodes(
+    recorder: Arc<Recorder>,
+    deployment: Deployment,
+    view: Arc<ClusterView>,
+) {
     let mut search = PanicSearch::default();
-    while !recorder.has_wrong_answer() {
+    while !recorder.has_wrong_answer() && !view.has_violation() {
         tokio::time::sleep(PAUSE).await;
         let deployment = deployment.clone();
         let searched = tokio::task::spawn_blocking(move || {

@@ -6,13 +6,19 @@ use crate::event::{Event, Sink};
 use crate::observer::ClusterView;
 use crate::recorder::{JsonLines, Recorder};
 use crate::verdict::detail;
-use faults::Receipt;
+use faults::{BoxFuture, Receipt};
 use history::{Nanos, NodeId};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
+
+/// Time between two looks at whether the cluster has recovered.
+const RECOVERY_POLL: Duration = Duration::from_millis(5);
+/// Each announced heal starts an audit, which reads all sockets of the machine. Rounds heal several faults a second,
+/// and an audit after each one would take more processor time than the nodes do.
+const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(10);
 
 /// Gives the nemesis the clock and the leader of a run, and records what the nemesis does.
 #[derive(Clone)]
@@ -30,6 +36,8 @@ struct State {
     /// Faults that have started and not ended, by id.
     active: BTreeMap<u64, String>,
     failure: Option<String>,
+    /// In a run with rounds, the time before which no heal is announced.
+    next_announcement: Option<Instant>,
 }
 
 impl NemesisHooks {
@@ -43,7 +51,7 @@ impl NemesisHooks {
         Self { recorder, view, receipts, sink, healed, state }
     }
 
-    /// Returns a value that is notified after every heal.
+    /// Returns a value that is notified after every heal, and in rounds after some of them.
     pub(super) fn healed(&self) -> Arc<Notify> {
         Arc::clone(&self.healed)
     }
@@ -56,6 +64,15 @@ impl NemesisHooks {
     /// Returns the first write error of the nemesis, if any.
     pub(super) fn failure(&self) -> Option<String> {
         self.receipts.failure().or_else(|| self.lock().failure.clone())
+    }
+
+    /// Returns how many reads and how many other operations have succeeded.
+    fn successes(&self) -> [u64; 2] {
+        let mut sums = [0, 0];
+        for (f, count) in self.recorder.counts() {
+            sums[usize::from(f != "read")] += count.ok;
+        }
+        sums
     }
 
     fn emit_event(&self, fault: &str, value: &Value) {
@@ -94,6 +111,26 @@ impl RunObserver for NemesisHooks {
         self.view.watch_leader_changes()
     }
 
+    fn recovered(&self, nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
+        self.lock().next_announcement.get_or_insert_with(Instant::now);
+        Box::pin(async move {
+            let statuses = || nodes.iter().map(|node| self.view.status(*node));
+            let before = self.successes();
+            // A workload may lack one of the two kinds of operations.
+            let has_served = |now: [u64; 2]| {
+                now != before
+                    && now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
+            };
+            while !has_served(self.successes()) {
+                tokio::time::sleep(RECOVERY_POLL).await;
+            }
+            let commit = statuses().flatten().map(|status| status.commit).max().unwrap_or(0);
+            while !statuses().all(|status| status.is_some_and(|status| status.applied >= commit)) {
+                tokio::time::sleep(RECOVERY_POLL).await;
+            }
+        })
+    }
+
     fn record(&self, fault: &str, value: Value) {
         self.emit_event(fault, &value);
         if let Err(error) = self.recorder.nemesis(fault, value) {
@@ -103,6 +140,11 @@ impl RunObserver for NemesisHooks {
 
     fn receipt(&self, receipt: &Receipt) {
         self.receipts.append(receipt);
+        match &mut self.lock().next_announcement {
+            Some(next) if Instant::now() < *next => return,
+            Some(next) => *next = Instant::now() + ANNOUNCEMENT_PAUSE,
+            None => {}
+        }
         // The receipt is the last message about a fault, so the fault is healed.
         self.healed.notify_one();
     }

@@ -17,7 +17,7 @@ use crate::results::Observed;
 use crate::system::ReplicaState;
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -28,12 +28,14 @@ const LIMIT: Duration = Duration::from_secs(10);
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// Time between two requests to a node.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Time between two comparisons while clients work.
-const PERIOD: Duration = Duration::from_millis(150);
-/// How long a node may take to reach the index of such a comparison.
+/// Time until a node is asked again that did not answer while clients work.
+const RETRY_PAUSE: Duration = Duration::from_millis(30);
+/// For how many indexes the answers are kept.
+const RECENT: usize = 32;
+/// How long a node may take to reach the index of a comparison.
 const REACH_LIMIT: Duration = Duration::from_millis(1500);
-/// How far ahead of the nodes this index is, as a part of the operations of one second.
-const AHEAD_PART: u64 = 10;
+/// The distance between two such indexes, as a part of the operations of one second.
+const STEP_PART: u64 = 20;
 /// The largest number of differing keys that are recorded.
 const KEYS: usize = 10;
 
@@ -52,55 +54,106 @@ impl Comparisons {
         journal: Arc<Journal>,
         operations_per_second: u32,
     ) -> Self {
-        let ahead = u64::from(operations_per_second) / AHEAD_PART + 1;
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move {
+        let step = u64::from(operations_per_second) / STEP_PART + 1;
+        let shared = Arc::new(Comparer { nodes, view, journal, step, recent: Mutex::default() });
+        Self(ids.into_iter().map(|id| Arc::clone(&shared).follow(id)).collect())
+    }
+}
+
+/// Asks each node for its state after every `step` entries. No node waits for another one, so a node that is down
+/// delays nothing, and a node that catches up is compared with the earlier answers of the others.
+struct Comparer {
+    nodes: Arc<dyn Nodes>,
+    view: Arc<ClusterView>,
+    journal: Arc<Journal>,
+    step: u64,
+    /// The answers for the latest indexes.
+    recent: Mutex<BTreeMap<u64, BTreeMap<NodeId, Answer>>>,
+}
+
+impl Comparer {
+    /// Asks one node again and again. Returns if the system cannot answer.
+    async fn follow(self: Arc<Self>, id: NodeId) {
+        loop {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            let Some((address, status)) = self.nodes.address(id).zip(self.view.status(id)) else {
+                continue;
+            };
+            let (mut probe, mut index) = (self.nodes.probe(address), status.applied);
             loop {
-                let applied = ids.iter().filter_map(|id| Some(view.status(*id)?.applied)).max();
-                let index = applied.unwrap_or(0) + ahead;
-                let answers = ask(&nodes, &ids, Some(index)).await;
-                if answers.values().any(|answer| *answer == Ok(None)) {
-                    return;
+                index = (index / self.step + 1) * self.step;
+                match probe.state_at(index, REACH_LIMIT).await {
+                    Ok(Some(state)) => self.add(id, state),
+                    Ok(None) => return,
+                    Err(_) => break,
                 }
-                compared(answers).into_iter().for_each(|one| journal.observe(one));
-                tokio::time::sleep(PERIOD).await;
             }
-        });
-        Self(tasks)
+        }
+    }
+
+    fn add(&self, id: NodeId, state: ReplicaState) {
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let answers = recent.entry(state.index).or_default();
+        answers.insert(id, Ok(Some(state)));
+        let observed = compared(answers);
+        let differ = observed.iter().any(|one| matches!(one, Observed::Replica { .. }));
+        // Write the first difference of the run, and one line for each index without a difference.
+        let is_new = if differ { self.view.record_violation() } else { answers.len() == 2 };
+        if is_new {
+            observed.into_iter().for_each(|one| self.journal.observe(one));
+        }
+        if recent.len() > RECENT {
+            recent.pop_first();
+        }
     }
 }
 
 /// Returns what a comparison at one index has shown. Nodes that did not answer are left out.
-fn compared(mut answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
-    answers.retain(|_, answer| matches!(answer, Ok(Some(_))));
-    let Some((_, first)) = states(&answers).next() else { return Vec::new() };
-    let (index, nodes) = (first.index, answers.len());
-    let differ = states(&answers).any(|(_, state)| state.digests != first.digests);
-    if differ {
-        return observations(answers);
+fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
+    let Some((_, first)) = states(answers).next() else { return Vec::new() };
+    let (index, nodes) = (first.index, states(answers).count());
+    if states(answers).any(|(_, state)| state.digests != first.digests) {
+        return observations(
+            states(answers).map(|(id, state)| (id, Ok(Some(state.clone())))).collect(),
+        );
     }
     if nodes > 1 { vec![Observed::EqualReplicas { index, nodes }] } else { Vec::new() }
 }
 
-/// Asks each of `ids` for its state, until all have reached the same index or the limit has passed.
-/// Returns nothing if the system does not provide digests.
-pub(super) async fn observe(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> Vec<Observed> {
-    let end = Instant::now() + LIMIT;
+/// Asks each of `ids` for its state, until all have reached the same index or [`LIMIT`] has passed.
+/// A node that is behind must catch up within `recovery_limit`, if there is one. Returns nothing if
+/// the system does not provide digests.
+pub(super) async fn observe(
+    nodes: &Arc<dyn Nodes>,
+    ids: &[NodeId],
+    recovery_limit: Option<Duration>,
+) -> Vec<Observed> {
+    let mut answers = ask(nodes, ids).await;
+    let start = Instant::now();
+    let target = states(&answers).map(|(_, state)| state.index).max().unwrap_or(0);
     loop {
-        let answers = ask(nodes, ids, None).await;
         let has_digests = states(&answers).next().is_some();
         if !has_digests && answers.values().any(|answer| *answer == Ok(None)) {
             return Vec::new();
         }
-        if are_comparable(&answers) || Instant::now() >= end {
+        let behind =
+            states(&answers).filter(|(_, state)| recovery_limit.is_some() && state.index < target);
+        let behind: Vec<Observed> = behind
+            .map(|(node, state)| Observed::Behind { node, index: state.index, target })
+            .collect();
+        if are_comparable(&answers) {
             return observations(answers);
         }
+        if start.elapsed() >= recovery_limit.filter(|_| !behind.is_empty()).unwrap_or(LIMIT) {
+            return [observations(answers), behind].concat();
+        }
         tokio::time::sleep(PAUSE).await;
+        answers = ask(nodes, ids).await;
     }
 }
 
-/// Asks all nodes for their present states, or for those after the entry `at`.
-async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId], at: Option<u64>) -> BTreeMap<NodeId, Answer> {
+/// Asks all nodes for their present states.
+async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer> {
     let mut tasks = JoinSet::new();
     for id in ids {
         let (nodes, id) = (Arc::clone(nodes), *id);
@@ -109,12 +162,8 @@ async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId], at: Option<u64>) -> BTreeMa
                 return (id, Err("it is down".to_owned()));
             };
             let mut probe = nodes.probe(address);
-            let (limit, asked) = match at {
-                None => (ANSWER_LIMIT, probe.state(ANSWER_LIMIT)),
-                Some(index) => (REACH_LIMIT, probe.state_at(index, REACH_LIMIT)),
-            };
-            let answer = tokio::time::timeout(limit, asked).await;
-            let late = || Err(format!("no answer in {} s", limit.as_secs_f32()));
+            let answer = tokio::time::timeout(ANSWER_LIMIT, probe.state(ANSWER_LIMIT)).await;
+            let late = || Err(format!("no answer in {} s", ANSWER_LIMIT.as_secs()));
             (id, answer.unwrap_or_else(|_| late()))
         });
     }
@@ -231,7 +280,7 @@ mod tests {
 
     async fn observed(value: &'static str, ids: &[u16]) -> Vec<Observed> {
         let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value });
-        observe(&nodes, &ids.iter().copied().map(NodeId).collect::<Vec<_>>()).await
+        observe(&nodes, &ids.iter().copied().map(NodeId).collect::<Vec<_>>(), None).await
     }
 
     #[tokio::test(start_paused = true)]
@@ -253,6 +302,13 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_misses_the_recovery_limit_is_behind() {
+        let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value: "1" });
+        let observed = observe(&nodes, &[NodeId(1), NodeId(3)], Some(PAUSE * 2)).await;
+        assert_eq!(observed[2..], [Observed::Behind { node: NodeId(3), index: 2, target: 5 }]);
+    }
+
     #[test]
     fn a_comparison_records_states_only_if_they_differ() {
         let state = |value: &str| {
@@ -260,7 +316,7 @@ mod tests {
             Ok(Some(ReplicaState { index: 7, digests, content: None }))
         };
         let late = || Err("no answer in 1.5 s".to_owned());
-        let judged = |answers: [Answer; 3]| compared((1..).map(NodeId).zip(answers).collect());
+        let judged = |answers: [Answer; 3]| compared(&(1..).map(NodeId).zip(answers).collect());
         let equal = judged([state("1"), late(), state("1")]);
         assert_eq!(equal, [Observed::EqualReplicas { index: 7, nodes: 2 }]);
         assert_eq!(judged([state("1"), late(), late()]), []);

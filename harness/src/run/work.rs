@@ -121,13 +121,16 @@ fn spawn_workers(
 ) -> JoinSet<Result<(), RecordError>> {
     let plan = run.plan;
     let rng = plan.seed.stream("pace");
-    let pace = Arc::new(Pace::new(f64::from(plan.rate_per_second), rng));
+    let pace = Pace::new(f64::from(plan.rate_per_second), rng);
+    let pace = Arc::new(if plan.rounds.is_empty() { pace } else { pace.in_bursts() });
     // Message faults may duplicate a request that a node forwards to the leader, so that the request is refused once
     // and applied once. Clients that are pinned to a node rely on forwarding, so they make several attempts under
     // these faults.
     let repeats_forwarded = plan.faults.iter().any(|class| class == "message");
     let mut workers = JoinSet::new();
     for (number, role) in roles(plan.clients, &run.nodes).into_iter().enumerate() {
+        let mut context = run.worker_context.clone();
+        context.deadline = role.deadline(plan);
         let worker = Worker {
             number,
             role,
@@ -135,7 +138,7 @@ fn spawn_workers(
                 && !(repeats_forwarded && role.node().is_some()),
             pace: Arc::clone(&pace),
             generator: Arc::clone(generator),
-            context: run.worker_context.clone(),
+            context,
         };
         workers.spawn(worker.run(stopped.clone()));
     }
@@ -147,6 +150,7 @@ fn spawn_nemesis(
     stopped: &watch::Receiver<bool>,
 ) -> JoinHandle<PlayedSchedule> {
     let schedule = run.plan.schedule.clone();
+    let (rounds, time) = (run.plan.rounds.clone(), run.plan.time);
     let (repeats, budget) = (run.plan.repeat_ineffective, run.plan.fault_budget);
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone());
     let mut stopped = stopped.clone();
@@ -155,7 +159,9 @@ fn spawn_nemesis(
             // An error means that the sender was dropped, which happens only when the run has ended.
             let _ = stopped.wait_for(|stopped| *stopped).await;
         };
-        if repeats {
+        if !rounds.is_empty() {
+            Nemesis::play_rounds(&rounds, time, &environment, stop).await
+        } else if repeats {
             Nemesis::play_repeating(&schedule, &budget, &environment, stop).await
         } else {
             Nemesis::play(&schedule, &environment, stop).await
@@ -172,7 +178,11 @@ async fn await_end(
     let end = start + run.plan.time;
     let interrupted = run.signals.reached(1);
     let recorder = Arc::clone(&run.worker_context.recorder);
-    let watch_nodes = fail_fast::watch_nodes(Arc::clone(&recorder), run.deployment.clone());
+    let watch_nodes = fail_fast::watch_nodes(
+        Arc::clone(&recorder),
+        run.deployment.clone(),
+        Arc::clone(&run.view),
+    );
     let watch = fail_fast::watch(recorder, run.workload, run.header.clone());
     let fail_fast = run.options.fail_fast;
     let mut watching = fail_fast;

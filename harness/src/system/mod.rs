@@ -56,7 +56,7 @@ pub use node_program::{
     ProtocolMarks, Timing,
 };
 pub use selection::{Selection, all, select};
-pub use status::{Counters, NodeStatus, Probe, ReplicaState, Role};
+pub use status::{Counters, NodeStatus, Probe, RaftState, ReplicaState, Role};
 pub use tolerance::FaultTolerance;
 
 use crate::exit::Failure;

@@ -49,6 +49,11 @@ pub trait NodeProgram {
         Timing { heartbeat: Duration::from_millis(100), election: Duration::from_millis(300) }
     }
 
+    /// Returns the shortest timing with which the nodes work well on one machine, for `--faults all`.
+    fn fastest_timing(&self) -> Timing {
+        self.timing()
+    }
+
     /// Checks that the nodes can run with this timing.
     ///
     /// # Errors

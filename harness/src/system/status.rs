@@ -1,9 +1,10 @@
 //! What a node reports about itself.
 //!
 //! A node's view of the cluster is read by polling. Reports show this view and faults use it to
-//! find the leader, but no verdict depends on it. Digests of the node's replicated state are read
-//! once all clients have stopped, and the check `replicas` compares them between nodes.
+//! find the leader. The check `replicas` compares digests of the nodes' replicated states, and
+//! their exact [`RaftState`] if they report one.
 
+use faults::Member;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -85,6 +86,41 @@ pub struct Counters {
     pub leaderless_elections: u64,
 }
 
+/// The Raft state of a node, all read at one instant.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RaftState {
+    /// The node. A node that replaces it is another member.
+    pub member: Member,
+    /// The current term.
+    pub term: u64,
+    /// The leader of the current term, if the node knows it.
+    pub leader: Option<Member>,
+    /// The term on stable storage.
+    pub stored_term: u64,
+    /// The vote in `stored_term` on stable storage.
+    pub stored_vote: Option<Member>,
+    /// The commit index.
+    pub commit: u64,
+    /// The term of the entry at the commit index; 0 if unknown.
+    pub commit_term: u64,
+    /// The last index on stable storage, in the log or in a snapshot.
+    pub stored: u64,
+    /// The last index of the log.
+    pub last: u64,
+    /// The voters of the latest configuration in the log, sorted. During a change, the new voters.
+    pub voters: Vec<Member>,
+    /// The index as of which the node knows this configuration.
+    pub configured: u64,
+}
+
+impl RaftState {
+    /// Returns whether the node considers itself the leader.
+    #[must_use]
+    pub fn leads(&self) -> bool {
+        self.leader == Some(self.member)
+    }
+}
+
 /// The replicated state of a node at one index of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaState {
@@ -104,6 +140,12 @@ pub trait Probe: Send {
     /// # Errors
     /// Says why there is no status, as a sentence fragment: the node is down, paused or slow.
     fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>>;
+
+    /// Returns the exact state from the last answer to [`Probe::status`]. A contradiction between
+    /// such states is a violation, so a system that reads the fields one by one must return `None`.
+    fn raft_state(&self) -> Option<&RaftState> {
+        None
+    }
 
     /// Returns digests of the node's own replicated state within `limit`, without asking other
     /// nodes. Returns `None` if the system does not provide them.

@@ -8,6 +8,10 @@ use crate::system::Counters;
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 
+/// The kernel does not pass these calls on to a FUSE server, and a system from a file may rely on them.
+const UNSEEN_SYNCS: &str = "the simulated disks do not see `sync` and `syncfs`: if the nodes rely on these \
+    calls, data lost in a power loss proves no bug";
+
 /// Judges how much a run tested. The verdict is unknown if no fault of a requested class had an effect, or if no
 /// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
 /// only cause a warning.
@@ -72,6 +76,10 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
             "no change of leader was observed; a longer `--time` or other faults would show more"
                 .to_owned(),
         );
+    }
+    let lost_data = coverage.faults.get("power-loss").is_some_and(|class| class.effective > 0);
+    if lost_data && !facts.own_clients {
+        check.warnings.push(UNSEEN_SYNCS.to_owned());
     }
     let notes = facts.observations.iter().filter_map(|observation| match &observation.what {
         Observed::Note { text } => Some(text.clone()),

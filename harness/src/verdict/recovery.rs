@@ -1,11 +1,14 @@
 //! The check `recovery`: after the last heal, the whole system must serve requests again within its limit.
+//! Within the same limit, every node must catch up, and a change of members must complete.
 //!
 //! The limit starts at the first attempt after the heal. In a long run, minutes may pass after the
 //! heal before a client writes through a certain node. These minutes do not count as a delay.
 
 use super::facts::only_reads;
 use super::{Check, Facts, Ruling};
+use crate::deploy::MEMBERS_UNCHANGED;
 use crate::duration::short;
+use crate::event::Phase;
 use crate::results::{ExitCause, Observed};
 use history::{Nanos, NodeId, Outcome};
 use std::time::Duration;
@@ -22,6 +25,10 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
     };
     if facts.injections.is_empty() {
         return check(Ruling::Valid, "nothing was broken, so nothing had to recover".to_owned());
+    }
+    if let Some((since, message)) = stuck_change(facts).or_else(|| node_behind(facts)) {
+        let (ruling, message) = missed_limit(facts, since, message);
+        return check(ruling, message);
     }
     let Some(healed) = facts.last_heal() else {
         return check(Ruling::Unknown, unhealed(facts));
@@ -67,13 +74,43 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
         return check(Ruling::Unknown, message);
     }
     let message = format!("{missing} within {} of the last heal", short(limit));
-    if starved_after(facts, healed) {
-        return check(Ruling::Unknown, format!("{message}; but the harness itself was starved"));
+    let (ruling, message) = missed_limit(facts, healed, message);
+    check(ruling, message)
+}
+
+/// Judges a limit that began at `since` and was missed.
+fn missed_limit(facts: &Facts<'_>, since: Nanos, message: String) -> (Ruling, String) {
+    if starved_after(facts, since) {
+        (Ruling::Unknown, format!("{message}; but the harness itself was starved"))
+    } else if !facts.recovery_claimed {
+        (Ruling::Unknown, format!("{message}; but the system claims no limit"))
+    } else {
+        (Ruling::Invalid, message)
     }
-    if !facts.recovery_claimed {
-        return check(Ruling::Unknown, format!("{message}; but the system claims no limit"));
-    }
-    check(Ruling::Invalid, message)
+}
+
+/// Finds a node that did not catch up although all faults were healed. Also returns when the wait for it began.
+fn node_behind(facts: &Facts<'_>) -> Option<(Nanos, String)> {
+    facts.last_heal()?;
+    let (since, limit) = (facts.phase(Phase::FinalReads)?, short(facts.recovery_limit));
+    facts.observations.iter().find_map(|observation| {
+        let Observed::Behind { node, index, target } = observation.what else { return None };
+        let place = format!("it stayed at index {index}, and others had reached {target}");
+        Some((since, format!("{node} did not catch up within {limit} of the last heal: {place}")))
+    })
+}
+
+/// Finds a change of members that was requested for the whole limit, while no other fault was in effect. Also returns
+/// since when.
+fn stuck_change(facts: &Facts<'_>) -> Option<(Nanos, String)> {
+    let open: Vec<_> = facts.injections.iter().filter(|one| one.end.is_none()).collect();
+    let [change] = open[..] else { return None };
+    change.ineffective.as_ref().filter(|why| why.contains(MEMBERS_UNCHANGED))?;
+    let since = facts.injections.iter().map(|one| one.end.unwrap_or(one.start)).max()?;
+    let given_up = facts.history.nemesis.last()?.time;
+    let (node, limit) = (&change.detail, short(facts.recovery_limit));
+    (Duration::from_nanos(given_up.0.saturating_sub(since.0)) >= facts.recovery_limit)
+        .then(|| (since, format!("{node} could not be replaced within {limit} of the last heal")))
 }
 
 /// Returns a sentence about the faults that were not healed: `kill n2 at 5.0 s was never healed`.

@@ -5,6 +5,7 @@
 //! same index are a violation. Nodes at different indexes are not compared.
 //!
 //! The nodes are compared at the end of a run, and some systems also allow it while clients work.
+//! The check also reports if the observer has seen the nodes break a safety rule of Raft.
 
 use super::{Check, Facts, Ruling};
 use crate::results::Observed;
@@ -30,6 +31,11 @@ pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
             Observed::Replica { node, index, digests, differing } => {
                 let replica = Replica { node: *node, digests, differing };
                 indexes.entry(*index).or_default().push(replica);
+            }
+            Observed::Unsafe { text } => {
+                let message = format!("{text} (seen at {:.1} s)", observation.time.as_seconds());
+                let check = Check::new("replicas", Ruling::Invalid, message);
+                return Some(check.fact("differences", vec![text.clone()]));
             }
             Observed::EqualReplicas { .. } => earlier += 1,
             Observed::ReplicaUnknown { node, text } => apart.push(format!("{node}: {text}")),

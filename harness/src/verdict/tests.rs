@@ -127,6 +127,33 @@ fn only_an_unexplained_exit_is_a_crash() {
 }
 
 #[test]
+fn a_node_that_stays_behind_has_not_recovered() {
+    let (served, faults) = (history(&SERVED), [kill(5, Some(10), None)]);
+    let behind = seen(45, Observed::Behind { node: NodeId(2), index: 7, target: 9 });
+    let observations =
+        [seen(14, Observed::Phase { phase: Phase::FinalReads }), behind, starved(45)];
+    let judge = |count| recovery(&facts(&served, &faults, &observations[..count], &[])).verdict;
+    assert_eq!([1, 2, 3].map(judge), [Ruling::Valid, Ruling::Invalid, Ruling::Unknown]);
+}
+
+#[test]
+fn a_change_of_members_must_complete_within_the_limit_after_all_other_faults() {
+    let mut served = history(&SERVED);
+    let end = json!({"index": 12, "time": 42 * SECOND, "process": "nemesis", "type": "info",
+        "f": "membership", "value": null});
+    served.nemesis.push(serde_json::from_value(end).unwrap());
+    let judge = |other_end, why| {
+        let faults = [kill(4, None, Some(why)), kill(5, other_end, None)];
+        recovery(&facts(&served, &faults, &[], &[])).verdict
+    };
+    let stuck = crate::deploy::MEMBERS_UNCHANGED;
+    assert_eq!(judge(Some(10), stuck), Ruling::Invalid);
+    assert_eq!(judge(Some(20), stuck), Ruling::Unknown);
+    assert_eq!(judge(None, stuck), Ruling::Unknown);
+    assert_eq!(judge(Some(10), "its data could not be removed"), Ruling::Unknown);
+}
+
+#[test]
 fn recovery_wants_a_write_and_a_read_through_every_live_node() {
     let faults = [kill(5, Some(10), None)];
     let late = seen(60, Observed::Note { text: "end".to_owned() });

@@ -14,11 +14,15 @@ use tokio::time::Instant;
 
 /// The longest gap, in multiples of the mean. One draw in 3,000 would be longer.
 const MAX_GAP: f64 = 8.0;
+/// The mean number of operations in a burst.
+const BURST: u32 = 4;
 
 /// The times at which the operations of one run start, shared by its workers.
 #[derive(Debug)]
 pub struct Pace {
     mean_seconds: f64,
+    /// How many operations start together on average.
+    burst: u32,
     state: Mutex<State>,
 }
 
@@ -35,7 +39,14 @@ impl Pace {
     #[must_use]
     pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
-        Self { mean_seconds: mean, state: Mutex::new(State { rng, next: None }) }
+        Self { mean_seconds: mean, burst: 1, state: Mutex::new(State { rng, next: None }) }
+    }
+
+    /// Lets operations start in groups of random size, at the same mean rate. More operations then overlap, and nodes
+    /// handle them in batches, which takes other paths through their code and less processor time.
+    #[must_use]
+    pub fn in_bursts(self) -> Self {
+        Self { mean_seconds: self.mean_seconds * f64::from(BURST), burst: BURST, ..self }
     }
 
     /// Returns the time at which the caller's next operation starts.
@@ -45,7 +56,8 @@ impl Pace {
         let uniform = ((state.rng.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64;
         let gap = Duration::from_secs_f64(self.mean_seconds * (-uniform.ln()).min(MAX_GAP));
         let arrival = state.next.map_or(now, |next| next.max(now));
-        state.next = Some(arrival + gap);
+        let ends_burst = self.burst == 1 || state.rng.next_u32().is_multiple_of(self.burst);
+        state.next = Some(if ends_burst { arrival + gap } else { arrival });
         arrival
     }
 }
@@ -65,6 +77,15 @@ mod tests {
         let last = (0..10_000).map(|_| pace.take(start)).last().unwrap();
         let seconds = (last - start).as_secs_f64();
         assert!((19.0..21.0).contains(&seconds), "{seconds}");
+    }
+
+    #[test]
+    fn bursts_keep_the_rate() {
+        let (pace, start) = (pace(500.0).in_bursts(), Instant::now());
+        let mut times: Vec<Duration> = (0..10_000).map(|_| pace.take(start) - start).collect();
+        assert!((18..22).contains(&times[9_999].as_secs()), "{:?}", times[9_999]);
+        times.dedup();
+        assert!((2_300..2_700).contains(&times.len()), "{}", times.len());
     }
 
     #[test]

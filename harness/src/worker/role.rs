@@ -8,8 +8,9 @@
 //! that it did not, another attempt would hide this bug: the session recognises the repeated write and reports
 //! success.
 
-use crate::plan::ClientCounts;
+use crate::plan::{ClientCounts, Plan};
 use history::NodeId;
+use std::time::Duration;
 
 /// Which node a client asks during the whole run, and whether it only reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +28,13 @@ impl ClientRole {
     #[must_use]
     pub fn reads_only(self) -> bool {
         matches!(self, Self::Reader(_))
+    }
+
+    /// Returns how long the client waits for an operation. A read proves a stale value only if it began after the
+    /// newer write had ended. In rounds, a reader therefore soon gives up on a deposed leader, and begins a new read.
+    #[must_use]
+    pub fn deadline(self, plan: &Plan) -> Duration {
+        if self.reads_only() && !plan.rounds.is_empty() { plan.attempt / 2 } else { plan.deadline }
     }
 
     /// Returns the only node that the client asks, or `None` if the client follows the leader.

@@ -79,10 +79,25 @@ fn none_and_all() {
 
 #[test]
 fn every_class_is_in_the_schedule() {
-    let plan = resolve("--faults all --time 20s").unwrap();
+    let plan = resolve("--faults all --time 15s").unwrap();
     let mut classes = plan.schedule.classes();
     classes.sort_unstable();
     assert_eq!(classes, plan.faults);
+}
+
+#[test]
+fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
+    for seed in 0..12 {
+        let mut plan = resolve(&format!("--faults all --seed {seed}")).unwrap();
+        assert!(plan.schedule.entries.is_empty() && plan.rounds.len() > 40);
+        assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (75, Some(50_000)));
+        let text = serde_json::to_string(&plan).unwrap();
+        assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
+        plan.check().unwrap();
+        plan.rounds[0].schedule.entries[0].same_as = Some(99);
+        assert!(plan.check().is_err());
+    }
+    assert!(resolve("--faults all --election 300ms").unwrap().rounds.is_empty());
 }
 
 /// Some disk faults need small log segments. With large ones, a node needs no new space while its
@@ -307,7 +322,7 @@ fn what_is_wrong_with_a_written_schedule_is_said_with_its_place() {
 
 #[test]
 fn a_swarm_is_some_of_all_by_the_seed() {
-    let all = resolve("--faults all --time 60s").unwrap();
+    let all = resolve("--faults all --time 60s --election 300ms").unwrap();
     let mut sizes = std::collections::BTreeSet::new();
     let mut intensities = std::collections::BTreeSet::new();
     for seed in 1..60 {

@@ -24,7 +24,7 @@ pub mod simulate;
 
 use super::{
     Administrator, ClientFactory, ClientObservers, ClientSettings, FaultTolerance, LIVES,
-    MarkCount, NodeAddresses, NodeCommand, NodeProgram, NodeSpec, Probe, SeededBug, System,
+    MarkCount, NodeAddresses, NodeCommand, NodeProgram, NodeSpec, Probe, SeededBug, System, Timing,
 };
 use crate::guardian::READY_FD;
 use cluster::bug::Bug;
@@ -43,6 +43,9 @@ const LEASE_BUG_DRIFT_PPM: u32 = 50_000;
 const OPERATIONS_PER_ENTRY: u32 = 5;
 /// The minimum default interval between two snapshots, in log entries.
 const SNAPSHOT_EVERY_MIN: u64 = 20;
+/// Runs with small segments also get small messages. A node then needs several appends or several
+/// chunks of a snapshot to catch up, as it would with much data.
+const MESSAGES_PER_SEGMENT: u64 = 32;
 
 /// The reference cluster of this workspace.
 #[derive(Clone, Copy, Debug)]
@@ -118,6 +121,10 @@ impl NodeProgram for Reference {
         Some(PathBuf::from(OWN_PROGRAM))
     }
 
+    fn fastest_timing(&self) -> Timing {
+        Timing { heartbeat: Duration::from_millis(25), election: Duration::from_millis(75) }
+    }
+
     /// Returns roughly the number of log entries that are written in one second. After a snapshot,
     /// the log keeps half that many entries. A node that was down for one or two seconds therefore
     /// needs a snapshot to catch up.
@@ -147,6 +154,10 @@ impl NodeProgram for Reference {
         flag("heartbeat", format!("{}ms", settings.heartbeat.as_millis()));
         flag("election", format!("{}ms", settings.election.as_millis()));
         flag("segment-size", settings.segment_bytes.to_string());
+        flag(
+            "message-size",
+            (settings.segment_bytes / MESSAGES_PER_SEGMENT).min(1 << 20).to_string(),
+        );
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());
         }

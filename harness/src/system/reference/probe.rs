@@ -1,7 +1,8 @@
 //! Reads a node's status and the digests of its state over its admin service.
 
+use super::administrator::decode_id;
 use super::channel;
-use crate::system::{Counters, NodeStatus, Probe, ReplicaState, Role};
+use crate::system::{Counters, NodeStatus, Probe, RaftState, ReplicaState, Role};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{self, ReadStateRequest, ReadStateResponse, StatusRequest, StatusResponse};
 use history::NodeId;
@@ -17,13 +18,14 @@ use workloads::BoxFuture;
 pub struct ReferenceProbe {
     address: SocketAddr,
     channel: Option<Channel>,
+    raft_state: Option<RaftState>,
 }
 
 impl ReferenceProbe {
     /// Creates a probe of the node behind `address`. It connects on its first use.
     #[must_use]
     pub fn new(address: SocketAddr) -> Self {
-        Self { address, channel: None }
+        Self { address, channel: None, raft_state: None }
     }
 
     /// Makes one call. After an error or a timeout, the next call uses a new connection.
@@ -54,8 +56,14 @@ impl Probe for ReferenceProbe {
             let call = |mut client: AdminClient<Channel>| async move {
                 client.status(StatusRequest {}).await
             };
-            of_response(&self.call(limit, call).await?)
+            let response = self.call(limit, call).await?;
+            self.raft_state = raft_state(&response);
+            of_response(&response)
         })
+    }
+
+    fn raft_state(&self) -> Option<&RaftState> {
+        self.raft_state.as_ref()
     }
 
     fn state<'a>(
@@ -91,6 +99,23 @@ fn replica_state(response: ReadStateResponse) -> ReplicaState {
     ReplicaState { index: applied, digests: digests.into(), content }
 }
 
+fn raft_state(response: &StatusResponse) -> Option<RaftState> {
+    let snapshot = response.snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
+    Some(RaftState {
+        member: decode_id(response.id)?,
+        term: response.term,
+        leader: decode_id(response.leader),
+        stored_term: response.durable_term,
+        stored_vote: decode_id(response.durable_vote),
+        commit: response.commit,
+        commit_term: response.commit_term,
+        stored: response.durable.max(snapshot),
+        last: response.last,
+        voters: response.voters.iter().map(|id| decode_id(*id)).collect::<Option<_>>()?,
+        configured: response.configured,
+    })
+}
+
 fn of_response(response: &StatusResponse) -> Result<NodeStatus, String> {
     let role = match response.role() {
         proto::Role::Leader => Role::Leader,
@@ -117,5 +142,5 @@ fn of_response(response: &StatusResponse) -> Result<NodeStatus, String> {
 /// Returns the node that a member ID belongs to, however often the node was replaced; 0 means no
 /// node.
 pub(super) fn node_id(number: u64) -> Option<NodeId> {
-    super::administrator::decode_id(number).map(|member| member.node)
+    decode_id(number).map(|member| member.node)
 }

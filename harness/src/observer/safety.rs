@@ -1,0 +1,184 @@
+//! Finds answers to status requests that contradict the safety rules of Raft.
+//!
+//! A lost vote or an entry that was committed too early harms a client only if several further faults follow at the
+//! right moments. The nodes' own answers show it at once.
+//!
+//! Nodes answer at different times, so every rule here is about facts that stay true: a term has one leader, a stored
+//! vote stays, and a node that has stored a committed entry keeps it. A leader's claim to a majority is compared only
+//! with answers to requests that were sent after the claim had arrived. Polling can miss a violation, but cannot
+//! invent one.
+
+use crate::system::RaftState;
+use faults::Member;
+use std::collections::{BTreeMap, VecDeque};
+
+/// How many claims and how many terms are remembered.
+const REMEMBERED: usize = 64;
+
+/// What the nodes have reported so far.
+#[derive(Default)]
+pub(super) struct SafetyMonitor {
+    /// The last answer of each member.
+    states: BTreeMap<Member, RaftState>,
+    /// The leaders of the latest terms.
+    leaders: BTreeMap<u64, Member>,
+    claims: VecDeque<Claim>,
+    answers: u64,
+}
+
+/// An answer of a leader, which implies that a majority of the voters has stored something.
+struct Claim {
+    kind: ClaimKind,
+    leader: RaftState,
+    /// How many answers had arrived, this one included.
+    arrival: u64,
+    /// The voters that have answered later, and had not stored it.
+    lacking: Vec<Member>,
+}
+
+#[derive(Clone, Copy)]
+enum ClaimKind {
+    Elected,
+    Committed,
+}
+
+impl SafetyMonitor {
+    /// Returns how many answers have arrived. The caller reads this before it sends a request.
+    pub(super) fn answers(&self) -> u64 {
+        self.answers
+    }
+
+    /// Adds the answer to a request that was sent after `asked` answers had arrived. Returns the violation that the
+    /// answer proves, if any.
+    pub(super) fn add(&mut self, state: &RaftState, asked: u64) -> Option<String> {
+        self.answers += 1;
+        let before = self.states.insert(state.member, state.clone());
+        let violation = self
+            .second_leader(state)
+            .or_else(|| lost_data(before.as_ref()?, state))
+            .or_else(|| self.states.values().find_map(|other| disagreement(state, other)))
+            .or_else(|| {
+                let mut earlier = self.claims.iter_mut().filter(|claim| claim.arrival <= asked);
+                earlier.find_map(|claim| claim.compare(state))
+            });
+        if let Some(before) = before.filter(|_| state.leads()) {
+            self.add_claims(&before, state);
+        }
+        violation
+    }
+
+    fn second_leader(&mut self, state: &RaftState) -> Option<String> {
+        let (term, leader) = (state.term, state.leader?);
+        let first = *self.leaders.entry(term).or_insert(leader);
+        if self.leaders.len() > REMEMBERED {
+            self.leaders.pop_first();
+        }
+        (first != leader).then(|| format!("term {term} has two leaders, {first} and {leader}"))
+    }
+
+    /// Remembers the claims of a leader, if its present voters are those that had to agree.
+    fn add_claims(&mut self, before: &RaftState, leader: &RaftState) {
+        let same_voters =
+            (before.configured, &before.voters) == (leader.configured, &leader.voters);
+        let is_new = before.term < leader.term || !before.leads();
+        let has_committed = leader.commit > before.commit && leader.commit > leader.configured;
+        let kinds = [
+            (is_new && same_voters).then_some(ClaimKind::Elected),
+            has_committed.then_some(ClaimKind::Committed),
+        ];
+        for kind in kinds.into_iter().flatten() {
+            let arrival = self.answers;
+            let mut claim = Claim { kind, leader: leader.clone(), arrival, lacking: Vec::new() };
+            claim.count(leader);
+            self.claims.push_back(claim);
+        }
+        self.claims.drain(..self.claims.len().saturating_sub(REMEMBERED));
+    }
+}
+
+impl Claim {
+    fn count(&mut self, state: &RaftState) {
+        let RaftState { member, term, commit, ref voters, .. } = self.leader;
+        let lacks = match self.kind {
+            ClaimKind::Elected if state.stored_term == term => state.stored_vote != Some(member),
+            ClaimKind::Elected => state.stored_term < term,
+            ClaimKind::Committed => state.stored < commit,
+        };
+        if lacks && voters.contains(&state.member) && !self.lacking.contains(&state.member) {
+            self.lacking.push(state.member);
+        }
+    }
+
+    /// Compares the claim with a later answer.
+    fn compare(&mut self, state: &RaftState) -> Option<String> {
+        self.count(state);
+        let RaftState { member, term, commit, ref voters, .. } = self.leader;
+        if state.leads() && state.term > term && state.last < commit {
+            let (new, new_term) = (state.member, state.term);
+            return Some(format!(
+                "{new} leads term {new_term} without entry {commit}, which {member} had committed in term {term}"
+            ));
+        }
+        if self.lacking.len() * 2 < voters.len().max(1) {
+            return None;
+        }
+        let lacking: Vec<String> = self.lacking.iter().map(Member::to_string).collect();
+        let lacking =
+            format!("{} of {} voters ({})", lacking.len(), voters.len(), lacking.join(", "));
+        Some(match self.kind {
+            ClaimKind::Elected => {
+                format!(
+                    "{member} led term {term}, but {lacking} had no vote for it on disk afterwards"
+                )
+            }
+            ClaimKind::Committed => format!(
+                "{member} committed entry {commit}, but {lacking} did not have it on disk afterwards"
+            ),
+        })
+    }
+}
+
+/// Compares two answers of one member.
+fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
+    let (member, term, kept) = (now.member, before.stored_term, before.stored.min(before.commit));
+    if now.stored_term < term {
+        return Some(format!(
+            "{member} had term {term} on disk, and later term {}",
+            now.stored_term
+        ));
+    }
+    if now.last < kept {
+        return Some(format!(
+            "{member} had the committed entry {kept} on disk, and later its log ended at entry {}",
+            now.last
+        ));
+    }
+    let vote = before.stored_vote.filter(|_| now.stored_term == term)?;
+    let later = now.stored_vote.map_or("no vote".to_owned(), |other| format!("a vote for {other}"));
+    (now.stored_vote != Some(vote)).then(|| {
+        format!("{member} had a vote for {vote} in term {term} on disk, and later {later}")
+    })
+}
+
+/// Compares what two members consider committed.
+fn disagreement(one: &RaftState, other: &RaftState) -> Option<String> {
+    let mut pair = [one, other];
+    pair.sort_by_key(|state| (state.commit, std::cmp::Reverse(state.commit_term)));
+    let [low, high] = pair;
+    // Terms never decrease along a log.
+    if high.commit_term > 0 && low.commit_term > high.commit_term {
+        let [low, high] = pair.map(|state| {
+            format!("{} has entry {} of term {}", state.member, state.commit, state.commit_term)
+        });
+        return Some(format!("two nodes have committed different logs: {low}, and {high}"));
+    }
+    // A node that has just joined knows no voters.
+    let knows = |state: &&RaftState| state.configured <= low.commit && !state.voters.is_empty();
+    (pair.iter().all(knows) && low.voters != high.voters).then(|| {
+        let (one, other, index) = (low.member, high.member, low.commit);
+        format!("{one} and {other} have both committed entry {index}, but know different voters as of it")
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,67 @@
+//! Decides whether `--faults all` is played in rounds, and chooses the settings of such a run.
+//!
+//! The number of elections in a run decides how many bugs it finds. Nodes therefore get the shortest timeouts that
+//! their system offers, and faults and clients keep pace with them.
+
+use super::{Plan, choice};
+use crate::cli::RunArgs;
+use crate::exit::Failure;
+use crate::system::{System, Timing};
+use std::time::Duration;
+
+/// How many election timeouts a run must last to have a round for every class.
+const LEAST_ELECTIONS: u32 = 300;
+/// The default of `--attempt`.
+const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
+/// The default of `--rate`.
+const USUAL_RATE: u32 = 500;
+/// The rate in its place. With short timeouts, nodes need spare processor time to keep a leader.
+const RATE: u32 = 300;
+/// How many attempts fit into the deadline of an operation.
+const ATTEMPTS: u32 = 5;
+
+/// Returns the timing of the nodes if the run is played in rounds. `given` is the timing of the command line.
+pub(super) fn timing(
+    args: &RunArgs,
+    system: &dyn System,
+    nodes: u16,
+    given: Timing,
+) -> Option<Timing> {
+    let is_typed = args.election.is_some() || args.heartbeat.is_some() || args.slow_node.is_some();
+    let timing = if is_typed { given } else { system.fastest_timing() };
+    let is_possible = args.faults.as_deref() == Some("all")
+        && nodes >= 3
+        && system.takes_settings()
+        && system.fault_budget(nodes).survives_outage(usize::from(nodes))
+        && args.time >= timing.election * LEAST_ELECTIONS;
+    is_possible.then_some(timing)
+}
+
+impl Plan {
+    /// Draws the rounds, and adapts the settings that the command line leaves open.
+    pub(super) fn draw_rounds(
+        &mut self,
+        args: &RunArgs,
+        system: &dyn System,
+    ) -> Result<(), Failure> {
+        if args.attempt == USUAL_ATTEMPT {
+            // Clients must leave a deposed leader in time to write through its successor.
+            self.attempt = (self.election * 5 / 3).min(USUAL_ATTEMPT);
+            self.deadline = self.attempt * ATTEMPTS;
+        }
+        if args.rate == USUAL_RATE {
+            self.rate_per_second = RATE;
+        }
+        if system.has_leases() {
+            self.lease_drift_ppm.get_or_insert(self.fault_budget.drift_ppm);
+        }
+        // Snapshots grow during a run, so a long run takes them less often.
+        let minutes = (self.time.as_secs() / 60).clamp(1, 30);
+        let usual = system.snapshot_every(self.rate_per_second).map(|entries| entries * minutes);
+        let drawn = usual.map(|usual| choice::snapshot_every_in_rounds(self.seed, usual));
+        self.snapshot_every = args.snapshot_every.or(drawn);
+        self.rounds = faults::rounds(&self.schedule_settings(), self.election)
+            .map_err(|error| Failure::usage(error.to_string()))?;
+        Ok(())
+    }
+}
