@@ -264,9 +264,7 @@ pub fn judge(
         None => Coverage::default(),
     };
     checks.extend(recorded.revisions.as_deref().map(verdict::revisions));
-    if let (Some(bug), Some(revisions)) = (stale_read_bug(recorded), &recorded.revisions) {
-        verdict::name_known_bug(&mut checks, revisions, &injections, &bug);
-    }
+    name_known_bugs(&mut checks, recorded, &facts);
     let document = VerdictDocument {
         format: VerdictDocument::FORMAT,
         verdict: VerdictDocument::worst(&checks),
@@ -364,11 +362,17 @@ fn has_protocol_check(name: &str) -> bool {
     system::all().iter().any(|one| one.name() == name && reads(one))
 }
 
-/// Describes the known bug by which the tested version can return stale reads, if it has one.
-fn stale_read_bug(recorded: &CheckInput) -> Option<String> {
-    let plan = recorded.plan.as_ref()?;
-    let system = system::all().iter().find(|one| one.name() == plan.system)?;
-    system.stale_read_bug(plan.version.as_deref()?)
+/// Adds the known bugs of the tested version to the messages of the checks that they explain.
+fn name_known_bugs(checks: &mut [Check], recorded: &CheckInput, facts: &Facts<'_>) {
+    let Some(plan) = &recorded.plan else { return };
+    let system = system::all().iter().find(|system| system.name() == plan.system);
+    let (Some(system), Some(version)) = (system, &plan.version) else { return };
+    if let (Some(bug), Some(revisions)) = (system.stale_read_bug(version), &recorded.revisions) {
+        verdict::name_known_bug(checks, revisions, facts.injections, &bug);
+    }
+    if let Some(bug) = system.lease_bug(version).filter(|_| !facts.leader_changes().is_empty()) {
+        verdict::name_lease_bug(checks, &bug);
+    }
 }
 
 fn counts(facts: &Facts<'_>) -> BTreeMap<String, OutcomeCounts> {

@@ -38,5 +38,5 @@ pub use power::{power, unsuccessful};
 pub use protocol::protocol;
 pub use recovery::recovery;
 pub use replicas::replicas;
-pub use revisions::{name_known_bug, revisions};
+pub use revisions::{name_known_bug, name_lease_bug, revisions};
 pub use workload::{isolation, workload};

@@ -97,6 +97,12 @@ pub trait System: NodeProgram + ClientFactory + FaultTolerance + Sync {
         None
     }
 
+    /// Describes the known bug by which `version` of the system can end a lease early after a change
+    /// of leader, if it has one.
+    fn lease_bug(&self, _version: &str) -> Option<String> {
+        None
+    }
+
     /// Starts the companion service of the nodes for one run, if the system needs one. `seed` seeds
     /// the random choices of the service. Must be called within a Tokio runtime.
     ///

@@ -72,6 +72,13 @@ pub fn name_known_bug(
     }
 }
 
+/// Adds `bug`, a known bug of the tested version, to the message of a check that found a lease or lock ending early.
+pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
+    for check in checks.iter_mut().filter(|check| check.message.contains("ended before its time")) {
+        check.message.push_str(&format!("; probably a known bug: {bug}"));
+    }
+}
+
 /// Finds all pairs of answers that contradict each other, in the order in which the later ones ended.
 fn contradictions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     let mut found = decreasing_revisions(revisions);

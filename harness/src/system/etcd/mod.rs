@@ -142,6 +142,10 @@ impl System for Etcd {
         self.cached_version().as_ref().ok().and_then(|version| version::warning(version))
     }
 
+    fn lease_bug(&self, version: &str) -> Option<String> {
+        version::lease_bug(version)
+    }
+
     fn stale_read_bug(&self, version: &str) -> Option<String> {
         version::stale_read_bug(version)
     }

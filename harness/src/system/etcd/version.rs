@@ -27,6 +27,10 @@ const CLASSIFIED_VERSIONS: [&str; 3] = ["3.4.", "3.5.", "3.6."];
 /// by process pausing".
 const STALE_READS: [(&str, u32, u32); 3] = [("3.4.", 20, 42), ("3.5.", 0, 28), ("3.6.", 0, 9)];
 
+/// The releases in which a deposed leader still revokes the leases that it considers expired. etcd's changelog calls
+/// the bug "leases wrongly revoked by the leader".
+const WRONG_REVOCATIONS: [(&str, u32, u32); 2] = [("3.4.", 0, 31), ("3.5.", 0, 13)];
+
 /// Asks `program` for its version.
 ///
 /// # Errors
@@ -106,13 +110,24 @@ pub(super) fn warning(version: &str) -> Option<String> {
 /// Describes the bug by which this version can return stale reads after a member was paused, if it
 /// has that bug.
 pub(super) fn stale_read_bug(version: &str) -> Option<String> {
-    STALE_READS.iter().find_map(|(series, first, fixed)| {
+    let fixed = fixed_in(&STALE_READS, version)?;
+    Some(format!("etcd {version} can return stale reads after a pause, {fixed} does not"))
+}
+
+/// Describes the bug by which this version can end a lease early, if it has that bug.
+pub(super) fn lease_bug(version: &str) -> Option<String> {
+    let fixed = fixed_in(&WRONG_REVOCATIONS, version)?;
+    Some(format!(
+        "a deposed leader of etcd {version} can revoke leases, see the changelog of {fixed}"
+    ))
+}
+
+/// Returns the release that fixes a bug, if `version` is among the affected ones.
+fn fixed_in(affected: &[(&str, u32, u32)], version: &str) -> Option<String> {
+    affected.iter().find_map(|(series, first, fixed)| {
         let patch = version.strip_prefix(series)?;
         let digits = patch.split(|c: char| !c.is_ascii_digit()).next()?;
-        let has_bug = (*first..*fixed).contains(&digits.parse::<u32>().ok()?);
-        has_bug.then(|| {
-            format!("etcd {version} can return stale reads after a pause, {series}{fixed} does not")
-        })
+        (*first..*fixed).contains(&digits.parse::<u32>().ok()?).then(|| format!("{series}{fixed}"))
     })
 }
 
@@ -177,6 +192,12 @@ mod tests {
         {
             assert_eq!(stale_read_bug(version), None, "{version}");
         }
+    }
+
+    #[test]
+    fn only_old_releases_revoke_leases_wrongly() {
+        assert!(lease_bug("3.4.23").unwrap().ends_with("3.4.31"));
+        assert_eq!(["3.4.31", "3.5.13", "3.6.0"].map(lease_bug), [None, None, None]);
     }
 
     #[test]
