@@ -229,7 +229,7 @@ fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<
         return None;
     }
     let sentences = vec![
-        format!("After {}, {name} could no longer be valid.", named(over)),
+        format!("After {}, {name} was invalid: {}.", named(over), why_over(over)),
         format!("But {} began later, and the system treated it as valid.", named(in_force)),
     ];
     // The grant is needed only if the end of the lease is the evidence.
@@ -258,18 +258,31 @@ fn ended_early(
     let when =
         match time.0.checked_sub(renewal.recorded.invoked.0).map(|nanos| nanos / NANOS_PER_MS) {
             Some(ms) if ms >= ttl_ms.saturating_mul(CERTAIN_PERCENT) / 100 => return None,
-            Some(ms) => format!("only {ms} ms after that began"),
-            None => "even before that began".to_owned(),
+            Some(ms) => format!("only {ms} ms later"),
+            None => "even earlier".to_owned(),
         };
     let sentences = vec![
         format!(
             "{} made the lease last for {ttl_ms} ms, and no client gave {name} up.",
             named(renewal)
         ),
-        format!("But {} showed that it was no longer valid, {when}.", named(over)),
+        format!("But {when}, {} showed that {}.", named(over), why_over(over)),
     ];
     let proof = [lease.creation, Some(renewal), lifetime.creation, Some(over)];
     Some(violation(format!("{name} ended before its time"), &proof, sentences))
+}
+
+/// Says how an operation shows that a tenure or lease is over.
+fn why_over(over: &LockOperation<'_>) -> &'static str {
+    match over.function {
+        LockFunction::Renew { .. } | LockFunction::Revoke { .. } => "the lease had ended",
+        _ if over.answered(false) => "the token was refused",
+        LockFunction::Release { .. } => "the lock was released",
+        LockFunction::Read if over.answer.is_some_and(|read| read["token"].is_null()) => {
+            "the lock was free"
+        }
+        _ => "the lock had gone to a greater token",
+    }
 }
 
 fn is_overdue(tenure: &Lifetime<'_>, lease: &Lifetime<'_>) -> bool {
