@@ -5,16 +5,19 @@
 //! | `operation` | which operations are there, and how does a store perform them? |
 //! | `generate` | what does a client do next? |
 //! | `tenures` | did each lock have one holder at a time, for as long as its lease promised? |
+//! | `fencing` | did every token come from an acquire, and did it keep old holders from writing? |
 //!
 //! The values that the locks guard are judged as registers. Histories of other tools have only `acquire` and `release`,
 //! without leases. Such a lock never changes hands by itself, so it is judged as a linearizable object.
 
+mod fencing;
 mod generate;
 mod operation;
 mod tenures;
 
 use crate::decode::lock::LockDecoder;
 use crate::kv::Kv;
+use crate::promise::WorkloadVerdict;
 use crate::store::StoreProgram;
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode};
 use checker::specs::lock::Lock;
@@ -59,7 +62,7 @@ impl Workload for Locks {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<Judgement, DecodeError> {
-        if history.operations.iter().any(operation::needs_leases) {
+        if operation::have_leases(&history.operations) {
             return judge_with_leases(history, options);
         }
         if !history.header.initial.is_null() {
@@ -90,6 +93,13 @@ fn judge_with_leases(
     let accesses: Vec<Operation> =
         operations.iter().filter_map(LockOperation::on_register).collect();
     let values = Kv.judge(&crate::judge::part(history, accesses.iter()), options)?;
+    // Counterexamples of the other rules leave out acquires, so the rule about unissued tokens comes last.
+    if values.ruling != Ruling::Invalid
+        && let Some(found) =
+            fencing::late_write(&operations).or_else(|| fencing::unissued_token(&operations))
+    {
+        return Ok(WorkloadVerdict::Invalid(vec![found]).into());
+    }
     Ok(if accesses.is_empty() || values.ruling == Ruling::Valid { locks } else { values })
 }
 

@@ -114,7 +114,7 @@ impl<'a> ShellClient<'a> {
                 Failure { exit: Exit::Unknown, ..failure }
             }
             (_, "too-large" | "malformed") => Failure::usage("the request was refused"),
-            _ => self.endpoints.failure("nothing was changed: no leader answered"),
+            _ => self.endpoints.failure("not done: no leader answered"),
         };
         failure.details([error.to_string()])
     }

@@ -81,7 +81,7 @@ pub(super) async fn lock(
     tokio::select! {
         held = hold(client, name, lease, ttl, start) => {
             held?;
-            to_stderr(&format!("lost {}: its lease was not renewed in time\n", name.escape_debug()));
+            to_stderr(&format!("lost the lease for {}: it was not renewed in time\n", name.escape_debug()));
             return Ok(Exit::Invalid);
         }
         _ = interrupt.recv() => {}

@@ -1,7 +1,7 @@
 //! The operations on locks with leases: their form in a history, and their calls to a store.
 
 use crate::decode::{answer, unknown_function};
-use crate::promise::shortened;
+use crate::promise::{PromiseViolation, process_and_node, shortened};
 use crate::store::{self, Guard, Store, StoreStep};
 use crate::{ClientError, DecodeError, Invocation};
 use history::{Operation, Outcome};
@@ -49,9 +49,11 @@ impl LockFunction {
     }
 }
 
-/// Returns whether an operation only exists for locks with leases.
-pub(super) fn needs_leases(operation: &Operation) -> bool {
-    operation.f != "release" && LockOperation::decode(operation).is_ok()
+/// Returns whether these are operations on locks with leases. Other tools may record any value with an acquire.
+pub(super) fn have_leases(operations: &[Operation]) -> bool {
+    let fits = |operation| LockOperation::decode(operation).is_ok();
+    operations.iter().any(|operation| operation.f == "grant")
+        || !operations.is_empty() && operations.iter().all(fits)
 }
 
 /// A recorded operation with its decoded function.
@@ -71,6 +73,23 @@ impl<'a> LockOperation<'a> {
         };
         let function = function.map_err(|problem| DecodeError::new(recorded, problem))?;
         Ok(Self { recorded, function, answer: answer(recorded) })
+    }
+
+    /// Returns the name of the lock.
+    pub(super) fn lock(&self) -> &'a str {
+        self.recorded.key.as_deref().unwrap_or("the lock")
+    }
+
+    /// Returns the token with which the lock was held during the operation, if the answer shows one.
+    pub(super) fn token_in_force(&self) -> Option<u64> {
+        match self.function {
+            LockFunction::Acquire { .. } => self.answer?.as_u64(),
+            LockFunction::Read => self.answer?["token"].as_u64(),
+            LockFunction::Write { token, .. } | LockFunction::Release { token } => {
+                self.answered(true).then_some(token)
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether the answer is this boolean.
@@ -133,6 +152,21 @@ impl fmt::Display for LockOperation<'_> {
             (_, Some(token)) => write!(f, " → token {}", shortened(token)),
         }
     }
+}
+
+/// Describes an operation with its process and node, for a sentence.
+pub(super) fn named(operation: &LockOperation<'_>) -> String {
+    format!("{operation} ({})", process_and_node(operation.recorded))
+}
+
+/// Creates a violation from the operations that prove it.
+pub(super) fn violation(
+    message: String,
+    proof: &[Option<&LockOperation<'_>>],
+    sentences: Vec<String>,
+) -> PromiseViolation {
+    let operations = proof.iter().flatten().map(|operation| operation.recorded.index).collect();
+    PromiseViolation { message, operations, sentences }
 }
 
 /// Performs an operation on a store. The guarded value has a key of its own, so that it outlasts the lock.

@@ -4,17 +4,16 @@
 //! moment during the operation: the acquire, an accepted write or release, a read of the token. Other answers show that
 //! it was over: a refusal, a release, the end of its lease, a free lock, or a greater token in force. The rules:
 //!
-//! 1. A token is given once.
+//! 1. A token is given to one lease, and released once.
 //! 2. A tenure or lease that was over is never in force again. So tokens grow, and a lock has one holder at a time.
 //! 3. A tenure or lease lasts for its time to live, unless a client may have ended it.
 //!
-//! A lease may last longer than asked, because a new leader counts its time again. So a lock that never expires is no
-//! violation, but makes the verdict unknown. A refused acquire proves nothing.
+//! A lease may last longer than asked, because a new leader counts its time again. So an overdue lock is no
+//! violation, but makes the verdict unknown if no other lock expired. A refused acquire proves nothing.
 
-use super::operation::{LockFunction, LockOperation};
+use super::operation::{LockFunction, LockOperation, named, violation};
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
-    process_and_node,
 };
 use history::Outcome;
 use std::collections::BTreeMap;
@@ -38,6 +37,8 @@ struct Lifetime<'a> {
     first_over: Evidence<'a>,
     /// The first release or revoke that may have happened.
     first_ending: Evidence<'a>,
+    /// The release that was accepted.
+    release: Evidence<'a>,
 }
 
 fn first_ended<'a>(one: Evidence<'a>, other: Evidence<'a>) -> Evidence<'a> {
@@ -45,6 +46,14 @@ fn first_ended<'a>(one: Evidence<'a>, other: Evidence<'a>) -> Evidence<'a> {
 }
 
 impl<'a> Lifetime<'a> {
+    /// Records an acquire or a grant. Returns an earlier one with the same answer.
+    fn record_creation(&mut self, operation: &'a LockOperation<'a>) -> Evidence<'a> {
+        let earlier = self.creation;
+        self.creation.get_or_insert(operation);
+        self.last_in_force = Some(operation);
+        earlier
+    }
+
     /// Records an operation that is answered with whether the tenure or lease was in force.
     fn record_use(&mut self, operation: &'a LockOperation<'a>) {
         if operation.answered(true) {
@@ -132,49 +141,54 @@ struct Lifetimes<'a> {
 impl<'a> Lifetimes<'a> {
     /// Records the next operation, in the order of the invocations. Returns a violation of rule 1.
     fn record(&mut self, operation: &'a LockOperation<'a>) -> Option<PromiseViolation> {
-        let lock =
-            self.locks.entry(operation.recorded.key.as_deref().unwrap_or("the lock")).or_default();
-        let created = match operation.function {
-            LockFunction::Grant { .. } => self.leases.entry(operation.answer?.as_u64()?),
-            LockFunction::Acquire { .. } => lock.tenures.entry(operation.answer?.as_u64()?),
-            LockFunction::Renew { lease } => {
-                self.leases.entry(lease).or_default().record_use(operation);
-                return None;
+        let lock = self.locks.entry(operation.lock()).or_default();
+        let (tenures, leases) = (&mut lock.tenures, &mut self.leases);
+        let mut twin = None;
+        match operation.function {
+            LockFunction::Grant { .. } => {
+                twin = leases
+                    .entry(operation.answer?.as_u64()?)
+                    .or_default()
+                    .record_creation(operation)
             }
+            LockFunction::Acquire { .. } => {
+                let earlier = tenures
+                    .entry(operation.token_in_force()?)
+                    .or_default()
+                    .record_creation(operation);
+                // A system may give the holder its own token again.
+                twin = earlier.filter(|earlier| earlier.function != operation.function);
+            }
+            LockFunction::Renew { lease } => leases.entry(lease).or_default().record_use(operation),
             LockFunction::Revoke { lease } => {
-                self.leases.entry(lease).or_default().record_ending(operation);
-                return None;
+                leases.entry(lease).or_default().record_ending(operation)
             }
-            LockFunction::Write { token, .. } | LockFunction::Release { token } => {
-                let tenure = lock.tenures.entry(token).or_default();
+            LockFunction::Write { token, .. } => {
+                tenures.entry(token).or_default().record_use(operation)
+            }
+            LockFunction::Release { token } => {
+                let tenure = tenures.entry(token).or_default();
                 tenure.record_use(operation);
-                if operation.function == (LockFunction::Release { token }) {
-                    tenure.record_ending(operation);
+                tenure.record_ending(operation);
+                if operation.answered(true) {
+                    twin = tenure.release.replace(operation);
                 }
-                return None;
             }
-            LockFunction::Read => {
-                match operation.answer?["token"].as_u64() {
-                    Some(token) => {
-                        lock.tenures.entry(token).or_default().last_in_force = Some(operation)
-                    }
-                    None => lock.free.push(operation),
-                }
-                return None;
-            }
+            LockFunction::Read => match operation.answer?["token"].as_u64() {
+                Some(token) => tenures.entry(token).or_default().last_in_force = Some(operation),
+                None => lock.free.push(operation),
+            },
+        }
+        let sentence = format!(
+            "Both {} and {} succeeded, but only one of them may.",
+            named(twin?),
+            named(operation)
+        );
+        let message = match operation.function {
+            LockFunction::Release { .. } => "a token was released twice",
+            _ => "a token or lease was given twice",
         };
-        let fresh = Lifetime {
-            creation: Some(operation),
-            last_in_force: Some(operation),
-            ..Lifetime::default()
-        };
-        let earlier = std::mem::replace(created.or_default(), fresh).creation?;
-        let sentence = format!("{} got the same number as {}.", named(operation), named(earlier));
-        Some(violation(
-            "a token or lease was given twice".to_owned(),
-            &[Some(earlier), Some(operation)],
-            vec![sentence],
-        ))
+        Some(violation(message.to_owned(), &[twin, Some(operation)], vec![sentence]))
     }
 }
 
@@ -196,7 +210,8 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     }
     let (mut handovers, mut expired, mut overdue) = (0, 0, None);
     for (key, lock) in &lifetimes.locks {
-        handovers += lock.tenures.len().saturating_sub(1);
+        handovers +=
+            lock.tenures.values().filter(|tenure| tenure.creation.is_some()).skip(1).count();
         for (token, tenure, lease) in lock.resolve(&lifetimes.leases) {
             let name = format!("token {token} of {key}");
             violations.extend(
@@ -291,13 +306,4 @@ fn is_overdue(tenure: &Lifetime<'_>, lease: &Lifetime<'_>) -> bool {
             held.recorded.invoked.0.saturating_sub(renewal.recorded.invoked.0) / NANOS_PER_MS;
         age_ms > ttl_ms.saturating_mul(OVERDUE_TTLS)
     })
-}
-
-fn named(operation: &LockOperation<'_>) -> String {
-    format!("{operation} ({})", process_and_node(operation.recorded))
-}
-
-fn violation(message: String, proof: &[Evidence<'_>], sentences: Vec<String>) -> PromiseViolation {
-    let operations = proof.iter().flatten().map(|operation| operation.recorded.index).collect();
-    PromiseViolation { message, operations, sentences }
 }

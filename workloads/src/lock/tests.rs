@@ -110,3 +110,42 @@ fn a_lock_that_never_changes_hands_does_not_pass() {
         "unknown: no lease ever expired",
     );
 }
+
+#[test]
+fn a_write_without_an_answer_must_not_land_after_the_next_holder() {
+    let with = |middle| {
+        judge(
+            "lock",
+            &[
+                Line::Ok("acquire", LEASE_1, "5"),
+                Line::Info("write", WRITE_5),
+                Line::Ok("acquire", LEASE_2, "6"),
+                middle,
+                Line::Ok("read", "null", r#"{"token":6,"value":9}"#),
+            ],
+        )
+    };
+    let late = "invalid: the value of an old holder";
+    assert_starts(&with(Line::Ok("write", r#"{"token":6,"value":2}"#, "true")), late);
+    assert_starts(&with(Line::Ok("read", "null", r#"{"token":6,"value":null}"#)), late);
+    assert_starts(&with(Line::Ok("read", "null", r#"{"token":6,"value":9}"#)), "valid");
+}
+
+#[test]
+fn a_token_comes_from_an_acquire_that_may_have_happened() {
+    let with = |acquire| judge("lock", &[acquire, Line::Ok("read", "null", TOKEN_5)]);
+    assert_starts(&with(Line::Info("acquire", LEASE_1)), "unknown");
+    assert_starts(
+        &with(Line::Fail("acquire", LEASE_1)),
+        "invalid: token 5 of the lock was valid before",
+    );
+}
+
+#[test]
+fn a_holder_may_acquire_again_but_releases_once() {
+    assert_starts(&after_acquire(&[(10, "acquire", LEASE_1, "5")]), "unknown");
+    assert_starts(
+        &after_acquire(&[(10, "release", TOKEN_5, "true"); 2]),
+        "invalid: a token was released twice",
+    );
+}

@@ -57,7 +57,9 @@ impl<'a> Delivery<'a> {
             Some(Sighting { revision: change[0].as_u64()?, write, by: watch })
         };
         let changes = answer["changes"].as_array()?.iter().map(change).collect::<Option<_>>()?;
-        Some(Self { watch, from, through: answer["through"].as_u64()?, changes })
+        let until = watch.input["until"].as_u64().unwrap_or(0);
+        let through = answer["through"].as_u64().filter(|through| *through >= until)?;
+        Some(Self { watch, from, through, changes })
     }
 
     /// Checks rule 1.
@@ -127,9 +129,9 @@ impl<'a> WatchHistory<'a> {
         }
         match answer(watch).map(|answer| Delivery::decode(watch, from, answer)) {
             Some(Some(delivery)) => self.deliveries.push(delivery),
-            Some(None) => {
-                self.impossible.record(watch, "is not a list of changes with its last revision")
-            }
+            Some(None) => self
+                .impossible
+                .record(watch, "is not a list of changes up to the requested revision"),
             None => {}
         }
         Ok(())

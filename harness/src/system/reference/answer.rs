@@ -104,7 +104,7 @@ table! {
         "no answer came in time; the attempt may be anywhere";
     /// A gRPC status without a typed error of the node.
     STATUS = "connection", Indefinite, Retry,
-        "a bare gRPC status: the transport's word, not the node's";
+        "the connection failed before the node answered";
 }
 
 /// A failed attempt.

@@ -111,8 +111,11 @@ impl Store for ReferenceClient {
     }
 
     fn acquire(&mut self, lock: String, lease: u64) -> StoreFuture<'_, Option<u64>> {
-        let acquire =
-            proto::AcquireLock { name: lock.into(), lease, value: lease.to_string().into() };
+        let acquire = proto::AcquireLock {
+            name: lock.into(),
+            lease,
+            value: format!("locked with lease {lease}").into(),
+        };
         let acquired = self.ask(Operation::AcquireLock(acquire), expect!(Lock));
         Box::pin(async { acquired.await.map(|result| result.done.then_some(result.token)) })
     }

@@ -1,0 +1,93 @@
+//! The rules that tie tokens to the guarded values and to the acquires.
+
+use super::operation::{LockFunction, LockOperation, named, violation};
+use crate::promise::{PromiseViolation, failed, precedes};
+use history::Outcome;
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+/// Finds a write that took effect although the lock had gone to a greater token. Such a write may have begun in time,
+/// and may have no answer. A read shows it: the value appears after another one was seen with a greater token.
+pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
+    // The write of each value; `None` if the value was written more than once.
+    let mut writes = HashMap::new();
+    for write in operations.iter().filter(|one| !failed(one.recorded) && !one.answered(false)) {
+        if let LockFunction::Write { token, value } = write.function {
+            writes
+                .entry((write.lock(), value))
+                .and_modify(|one| *one = None)
+                .or_insert(Some((token, write)));
+        }
+    }
+    let mut states: Vec<_> = operations
+        .iter()
+        .filter_map(|one| Some((one.token_in_force()?, value_after(one)?, one)))
+        .collect();
+    states.sort_by_key(|(.., one)| Reverse(one.recorded.end));
+    // For each lock, the two values that were seen with the greatest tokens. One of them differs from any read.
+    let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
+    for read in operations.iter().filter(|one| one.function == LockFunction::Read) {
+        while let Some(state) = states.pop_if(|(.., one)| precedes(one.recorded, read.recorded)) {
+            let seen = newest.entry(state.2.lock()).or_default();
+            seen.push(state);
+            seen.sort_by_key(|(token, ..)| Reverse(*token));
+            seen.dedup_by_key(|(_, value, _)| *value);
+            seen.truncate(2);
+        }
+        let Some(Some(value)) = value_after(read) else { continue };
+        let Some(Some((token, write))) = writes.get(&(read.lock(), value)) else { continue };
+        let mut seen = newest.get(read.lock()).into_iter().flatten();
+        if let Some((.., newer)) =
+            seen.find(|(greater, other, _)| greater > token && *other != Some(value))
+        {
+            let sentences = vec![
+                format!(
+                    "After {}, the lock had gone to a greater token than {token}.",
+                    named(newer)
+                ),
+                format!("But later {} showed the value of {}.", named(read), named(write)),
+            ];
+            let message =
+                format!("the value of an old holder of {} replaced a newer one", read.lock());
+            return Some(violation(message, &[Some(write), Some(newer), Some(read)], sentences));
+        }
+    }
+    None
+}
+
+/// Returns the guarded value that a write leaves or a read shows.
+fn value_after(operation: &LockOperation<'_>) -> Option<Option<u64>> {
+    match operation.function {
+        LockFunction::Write { value, .. } => Some(Some(value)),
+        LockFunction::Read => Some(operation.answer?["value"].as_u64()),
+        _ => None,
+    }
+}
+
+/// Finds a token that was in force before any acquire can have got it.
+pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
+    // The first acquire of each token. An acquire of unknown outcome may have got any token, and is listed under `None`.
+    let mut acquires = HashMap::new();
+    for acquire in
+        operations.iter().filter(|one| matches!(one.function, LockFunction::Acquire { .. }))
+    {
+        let token = acquire.token_in_force();
+        if token.is_some() || matches!(acquire.recorded.outcome, Outcome::Info { .. }) {
+            acquires.entry((acquire.lock(), token)).or_insert(acquire.recorded);
+        }
+    }
+    operations.iter().find_map(|operation| {
+        let (lock, token) = (operation.lock(), operation.token_in_force()?);
+        let mut sources =
+            [Some(token), None].into_iter().filter_map(|token| acquires.get(&(lock, token)));
+        sources.all(|acquire| precedes(operation.recorded, acquire)).then(|| {
+            let sentence =
+                format!("No acquire can have got token {token} before {} ended.", named(operation));
+            violation(
+                format!("token {token} of {lock} was valid before it was given"),
+                &[Some(operation)],
+                vec![sentence],
+            )
+        })
+    })
+}
