@@ -11,7 +11,8 @@
 use crate::budget::{Budget, Limits, MemoryPool, Reservation};
 use crate::hash::Table;
 use crate::key_history::sort_calls;
-use crate::route::{Decision, decide};
+use crate::proof::Decision;
+use crate::route::decide;
 use crate::{Call, Judgement, Order, Spec, UnknownKey};
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -13,10 +13,26 @@ use crate::explain::explain;
 use crate::fast::blocks::{self, Effort};
 use crate::key_history::KeyHistory;
 use crate::problem::Problem;
-use crate::route::{Decision, SEARCH};
 use crate::search::{Rules, SearchOutcome, search};
 use crate::shrink::{Counterexample, Start, search_up_to, shrink};
-use crate::{Call, Excerpt, Finding, Options, Spec, UnknownKey};
+use crate::{Call, Excerpt, Finding, Options, Spec, UnknownKey, Violation};
+
+/// The name of the search in reports.
+pub(crate) const SEARCH: &str = "search";
+
+/// The result for one key.
+pub(crate) enum Decision {
+    Valid {
+        by: &'static str,
+        /// The indexes of the invocations, if a certificate was requested.
+        order: Option<Vec<u64>>,
+    },
+    Invalid {
+        by: &'static str,
+        violation: Box<Violation>,
+    },
+    Unknown(UnknownKey),
+}
 
 /// The largest counterexample for which a second search is expected to finish.
 pub(crate) const MOST_CONFIRMED: usize = 60;

@@ -9,29 +9,12 @@ use crate::coarse::{CoarseTimes, lower_extreme_times, needs_no_adjustment};
 use crate::fast::blocks::{self, Effort};
 use crate::key_history::KeyHistory;
 use crate::problem::Problem;
-use crate::proof;
+use crate::proof::{self, Decision, SEARCH};
 use crate::repair::repair;
 use crate::search::{Progress, Rules, SearchOutcome, search};
 use crate::shrink::{self, Counterexample};
 use crate::spec::NO_ALGORITHM;
-use crate::{Call, Finding, Options, Spec, UnknownKey, Violation};
-
-/// The name of the search in reports.
-pub(crate) const SEARCH: &str = "search";
-
-/// The result for one key.
-pub(crate) enum Decision {
-    Valid {
-        by: &'static str,
-        /// The indexes of the invocations, if a certificate was requested.
-        order: Option<Vec<u64>>,
-    },
-    Invalid {
-        by: &'static str,
-        violation: Box<Violation>,
-    },
-    Unknown(UnknownKey),
-}
+use crate::{Call, Finding, Options, Spec, UnknownKey};
 
 /// The reason that is reported if the fast algorithms cannot decide a history with a coarse clock.
 const NO_ORDER_BY_PROCESS: &str =

@@ -24,14 +24,16 @@
 //! ([`Fault::pairs_with_isolation`]). A stopped node may be hit too ([`Fault::reaches_stopped`]): it wakes up to a
 //! different time, like a machine after suspend.
 
+pub(crate) mod control;
 mod page;
 mod program;
 
+pub use control::Clocks;
 pub use page::{ClockPage, ClockReading, PAGE_VARIABLE, SHIM, Skew};
 pub use program::preloadable;
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options};
 use crate::random::Random;
 use crate::schedule::Entry;
@@ -45,22 +47,6 @@ use std::time::Duration;
 const MAX_STEP_MS: u64 = 366 * 86_400_000;
 /// The smallest allowed `strobe_ms`.
 const MIN_STROBE_MS: u64 = 20;
-
-/// Controls the clocks of the nodes.
-pub trait Clocks: Send + Sync {
-    /// Sets the node's clocks to `skew`, in place of any earlier skew.
-    ///
-    /// # Errors
-    /// If the node has no clocks of its own, or its clock page cannot be written.
-    fn set(&self, node: NodeId, skew: Skew) -> Result<(), EnvironmentError>;
-
-    /// Returns how often the node has read its clocks so far, and how many of these times were wrong. The node's clock
-    /// shim counts them.
-    ///
-    /// # Errors
-    /// If the node has no clocks of its own, or its clock page cannot be read.
-    fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError>;
-}
 
 /// The fault class `clock`.
 #[derive(Clone, Copy, Debug)]

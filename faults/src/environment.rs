@@ -6,50 +6,17 @@
 //!
 //! Every method that waits has its own time limit, and the nemesis adds a longer one.
 
-use crate::clock::Clocks;
+use crate::clock::control::Clocks;
 use crate::disk::Disks;
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::membership::administration::Administration;
 use crate::message::Messages;
 use crate::network::link::{ClientConnection, ClientCounters, Link, LinkCounters, NetworkPlan};
-use crate::process::starve::Processors;
+use crate::process::control::{ObservedProcess, Processors};
 use crate::receipt::Receipt;
 use history::{Nanos, NodeId};
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::pin::Pin;
-
-/// A boxed future, for traits that are used as trait objects.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// The reason why the environment could not do what a fault requested.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct EnvironmentError(pub String);
-
-/// The state of a process, as observed after an action on it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ProcessState {
-    /// The process no longer exists and has been reaped.
-    Gone,
-    /// Stopped: state `T` in `/proc/PID/stat`.
-    Stopped,
-    /// Alive and not stopped. After a restart, the process is also ready to serve requests.
-    Running,
-}
-
-/// An observation of a node's process after an action on it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ObservedProcess {
-    /// The node.
-    pub node: NodeId,
-    /// The process id at the time of the observation.
-    pub pid: u32,
-    /// The state of the process.
-    pub state: ProcessState,
-}
 
 /// Controls the network between the nodes, and between clients and nodes.
 pub trait Network: Send + Sync {

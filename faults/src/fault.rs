@@ -1,9 +1,10 @@
 //! The interface of a fault class: its name and description, and how to draw, inject and heal it.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, Environment, EnvironmentError};
-use crate::nemesis::ActivePlans;
+use crate::environment::Environment;
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::network::link::{Heal, Link};
+use crate::network::plans::ActivePlans;
 use crate::network::shape::PartitionShape;
 use crate::random::Random;
 use crate::schedule::Entry;

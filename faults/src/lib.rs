@@ -36,7 +36,9 @@ mod claims;
 pub mod clock;
 pub mod disk;
 mod environment;
+mod error;
 mod fault;
+mod join;
 mod membership;
 pub mod message;
 mod milliseconds;
@@ -59,16 +61,15 @@ pub use disk::full::DiskFull;
 pub use disk::hang::DiskHang;
 pub use disk::power_loss::PowerLoss;
 pub use disk::slow::DiskSlow;
-pub use environment::{
-    AppliedPlan, BoxFuture, Environment, EnvironmentError, Network, ObservedProcess, ProcessState,
-};
+pub use environment::{AppliedPlan, Environment, Network};
+pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{Context, Draft, Fault, Proof};
 pub use membership::administration::{Administration, Handover, Member, Members, SnapshotTaken};
 pub use membership::replace::Membership;
 pub use membership::snapshot::Snapshot;
 pub use membership::transfer::Transfer;
 pub use message::{Message, Messages};
-pub use nemesis::{ActivePlans, Nemesis, PlayedSchedule};
+pub use nemesis::{Nemesis, PlayedSchedule};
 pub use network::client_cut::ClientCut;
 pub use network::flap::Flap;
 pub use network::link::{
@@ -77,13 +78,15 @@ pub use network::link::{
 };
 pub use network::pace::{AcceptPolicy, Distribution, FlapPeriod, Pace, SLOT};
 pub use network::partition::Partition;
+pub use network::plans::ActivePlans;
 pub use network::shape::PartitionShape;
 pub use network::slow::Slow;
 pub use network::unreachable::Unreachable;
+pub use process::control::{CpuShare, ObservedProcess, ProcessState, ProcessUsage, Processors};
 pub use process::crash::Crash;
 pub use process::kill::Kill;
 pub use process::pause::Pause;
-pub use process::starve::{CpuShare, ProcessUsage, Processors, Starve};
+pub use process::starve::Starve;
 pub use proxy::Hub;
 pub use random::Random;
 pub use receipt::Receipt;

@@ -18,9 +18,12 @@
 mod rounds;
 
 use crate::claims::{Budget, Power};
-use crate::environment::{AppliedPlan, BoxFuture, Environment, EnvironmentError, Network};
+use crate::environment::Environment;
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Fault, Proof};
+use crate::join::run_all;
 use crate::network::link::NetworkPlan;
+use crate::network::plans::ActivePlans;
 use crate::random::Random;
 use crate::receipt::Receipt;
 use crate::registry;
@@ -30,10 +33,9 @@ use crate::target::{Target, resolve, resolve_again};
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::task::Poll;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -53,46 +55,6 @@ const HEAL_LIMIT: Duration = Duration::from_secs(30);
 const HEAL_ATTEMPTS: u32 = 3;
 /// The pause between two attempts to heal.
 const HEAL_PAUSE: Duration = Duration::from_millis(200);
-
-/// The network plans of all active faults. Each fault adds its own plan and removes it again. The network always
-/// follows the combination of the remaining plans.
-#[derive(Debug, Default)]
-pub struct ActivePlans(tokio::sync::Mutex<BTreeMap<u64, NetworkPlan>>);
-
-impl ActivePlans {
-    /// Adds the plan of one fault and returns when it is in effect.
-    ///
-    /// # Errors
-    /// If the network does not accept the plan.
-    pub async fn add(
-        &self,
-        network: &dyn Network,
-        id: u64,
-        plan: NetworkPlan,
-    ) -> Result<AppliedPlan, EnvironmentError> {
-        let mut plans = self.0.lock().await;
-        plans.insert(id, plan);
-        network.apply(combined(&plans)).await
-    }
-
-    /// Removes the plan of one fault and returns when the remaining plans are in effect.
-    ///
-    /// # Errors
-    /// If the network does not accept the plan.
-    pub async fn remove(
-        &self,
-        network: &dyn Network,
-        id: u64,
-    ) -> Result<AppliedPlan, EnvironmentError> {
-        let mut plans = self.0.lock().await;
-        plans.remove(&id);
-        network.apply(combined(&plans)).await
-    }
-}
-
-fn combined(plans: &BTreeMap<u64, NetworkPlan>) -> NetworkPlan {
-    plans.values().fold(NetworkPlan::default(), NetworkPlan::and)
-}
 
 /// The result of playing a schedule.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -437,22 +399,4 @@ async fn with_time_limit<T>(
     timeout(time, doing).await.unwrap_or_else(|_| {
         Err(EnvironmentError(format!("{what} took longer than {} s", time.as_secs())))
     })
-}
-
-/// Runs all futures concurrently in one task, so that dropping this future drops all of them. The results are in
-/// the order in which the futures completed.
-pub(crate) async fn run_all<T>(mut futures: Vec<BoxFuture<'_, T>>) -> Vec<T> {
-    let mut results = Vec::new();
-    poll_fn(|context| {
-        futures.retain_mut(|future| match future.as_mut().poll(context) {
-            Poll::Ready(result) => {
-                results.push(result);
-                false
-            }
-            Poll::Pending => true,
-        });
-        if futures.is_empty() { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
-    results
 }

@@ -295,6 +295,6 @@ pub enum Effect {
         /// The leader of that term, if known.
         leader: Option<NodeId>,
     },
-    /// Reports that a deliberate bug was reached or triggered (see [`bug`](crate::bug)).
+    /// Reports that a replaced rule was asked, or answered differently than the paper.
     Mark(Bug, Mark),
 }

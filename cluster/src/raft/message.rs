@@ -5,11 +5,10 @@
 //! for a current one.
 
 use super::quorum::Configuration;
+pub use super::quorum::NodeId;
 use std::fmt;
 use std::sync::Arc;
 
-/// The number of a node; never 0.
-pub type NodeId = u64;
 /// A term: a period of time with at most one leader. Terms start at 1; a new node is in term 0.
 pub type Term = u64;
 /// The index of a log entry. The first entry has index 1.

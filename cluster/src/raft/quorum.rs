@@ -6,9 +6,11 @@
 //! voters, and every decision needs a majority of each. The old and the new voters can therefore
 //! never decide independently. Learners receive the log but never count towards a majority.
 
-use super::message::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// The number of a node; never 0.
+pub type NodeId = u64;
 
 /// The members of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -5,7 +5,7 @@
 //! of this folder keep the state that the decisions need.
 //!
 //! The rules are passed into each step together with the list of effects ([`Effects`]). A
-//! deliberate bug (`bug/raft.rs`) can thus replace a rule, and a node remains a plain value.
+//! caller can thus replace a rule, and a node remains a plain value.
 
 use super::event::{ClockReading, Effect, Role};
 use super::gate::DeferredAction;
@@ -53,7 +53,7 @@ pub(crate) struct PaperRules;
 impl Rules for PaperRules {}
 
 /// The decisions of the algorithm. The default bodies are the correct rules. Parameters that they
-/// ignore are used by deliberate bugs (`bug/raft.rs`).
+/// ignore are there for callers that replace a rule.
 pub(crate) trait Rules {
     // Leader election
 

@@ -53,7 +53,8 @@ pub use disk::{Directory, Disk, DiskFile};
 pub use format::{FORMAT, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
 #[cfg(test)]
 pub(crate) use memory::MemoryDisk;
-pub use recovery::{RecoveredLog, RecoveryReport};
+pub use recovery::RecoveryReport;
+pub use replay::RecoveredLog;
 pub use segments::SEGMENT_MIN;
 
 /// The former name of [`AppendError`].

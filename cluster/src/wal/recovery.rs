@@ -15,20 +15,7 @@
 use super::WalError;
 use super::disk::Disk;
 use super::format::{self, Header, Item, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
-use super::replay::Replay;
-use crate::raft::{Entry, HardState, Position};
-
-/// The recovered content of a log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecoveredLog {
-    /// The last hard state.
-    pub hard_state: HardState,
-    /// The position that precedes the first entry: 0@0 for a complete log, otherwise the position
-    /// up to which the log was compacted.
-    pub base: Position,
-    /// The entries after `base`.
-    pub entries: Vec<Entry>,
-}
+use super::replay::{RecoveredLog, Replay};
 
 /// Figures about the recovery, for the node's log messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,8 +7,19 @@
 //! it without a gap.
 
 use super::format::{Compaction, Item};
-use super::recovery::RecoveredLog;
-use crate::raft::{Entry, Position};
+use crate::raft::{Entry, HardState, Position};
+
+/// The recovered content of a log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecoveredLog {
+    /// The last hard state.
+    pub hard_state: HardState,
+    /// The position that precedes the first entry: 0@0 for a complete log, otherwise the position
+    /// up to which the log was compacted.
+    pub base: Position,
+    /// The entries after `base`.
+    pub entries: Vec<Entry>,
+}
 
 /// The state while the log is being read.
 #[derive(Debug)]
@@ -84,7 +95,7 @@ impl Replay {
         self.contents.base.index + self.contents.entries.len() as u64
     }
 
-    fn hard_state(&mut self, state: crate::raft::HardState) -> Result<(), String> {
+    fn hard_state(&mut self, state: HardState) -> Result<(), String> {
         let before = self.contents.hard_state.term;
         if state.term < before {
             return Err(format!("term {} follows term {before}", state.term));

@@ -25,9 +25,8 @@ use super::format::{
 };
 use super::next_segment::{NextSegment, SPARE_NAME, TakenSegment};
 use super::policy::{self, DiskOperation, Reaction};
-use super::recovery::{
-    self, LastSegment, RecoveredLog, RecoveryReport, Scan, SealedSegment, segment_name,
-};
+use super::recovery::{self, LastSegment, RecoveryReport, Scan, SealedSegment, segment_name};
+use super::replay::RecoveredLog;
 use crate::bug::{Bug, Bugs, Mark};
 use crate::raft::{Batch, HardState};
 

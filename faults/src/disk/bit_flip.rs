@@ -11,8 +11,9 @@
 use crate::claims::{Budget, Power};
 use crate::disk::FlippedBit;
 use crate::disk::control::{disks, first_not_running, kill_all, restart_all};
-use crate::environment::{BoxFuture, EnvironmentError, ObservedProcess};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof};
+use crate::process::control::ObservedProcess;
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;

@@ -2,8 +2,9 @@
 //! disks.
 
 use super::{DiskCommand, DiskCounters, DiskReply, Disks};
-use crate::environment::{EnvironmentError, ObservedProcess, ProcessState};
+use crate::error::EnvironmentError;
 use crate::fault::{Context, Proof, for_each_node};
+use crate::process::control::{ObservedProcess, ProcessState};
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

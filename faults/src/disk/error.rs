@@ -13,7 +13,7 @@ use crate::disk::DiskCommand;
 use crate::disk::control::{
     command_all, evict_all, heal_all, kill_all, prove_by_counter, restart_after,
 };
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, draw_target};
 use crate::random::Random;
 use serde_json::{Value, json};

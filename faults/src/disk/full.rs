@@ -11,7 +11,7 @@
 use crate::claims::{Budget, Load, Power};
 use crate::disk::DiskCommand;
 use crate::disk::control::{command_all, heal_all, kill_all, prove_by_counter, restart_after};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options};
 use crate::random::Random;
 use crate::schedule::Entry;

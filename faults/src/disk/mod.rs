@@ -36,7 +36,7 @@ pub mod namespace;
 pub(crate) mod power_loss;
 pub(crate) mod slow;
 
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

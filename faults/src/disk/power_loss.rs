@@ -12,8 +12,9 @@ use crate::disk::control::{
 };
 use crate::disk::full::{check_crash_budget, crash_load};
 use crate::disk::{DiskCommand, LostData, Torn};
-use crate::environment::{BoxFuture, EnvironmentError, ObservedProcess, ProcessState};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options};
+use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;

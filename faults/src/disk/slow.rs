@@ -6,7 +6,7 @@
 use crate::claims::{Budget, Power};
 use crate::disk::DiskCommand;
 use crate::disk::control::{command_all, heal_all, prove_by_counter};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, draw_target, options};
 use crate::random::Random;
 use crate::schedule::Entry;

@@ -3,7 +3,8 @@
 //! Each call returns once the cluster confirms that the operation is complete, or gives up with an error. A failed call
 //! may be repeated: the new call keeps the steps that were completed and does the rest.
 
-use crate::environment::{BoxFuture, EnvironmentError, ObservedProcess};
+use crate::error::{BoxFuture, EnvironmentError};
+use crate::process::control::ObservedProcess;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;

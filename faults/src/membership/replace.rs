@@ -9,9 +9,10 @@
 //! to the same final configuration, whatever the cluster has decided.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError, ObservedProcess, ProcessState};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof};
 use crate::membership::administration::{Administration, Members};
+use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;
@@ -151,8 +152,8 @@ fn parse<T: serde::de::DeserializeOwned>(seen: &Value, name: &str) -> Option<T> 
 #[cfg(test)]
 mod tests {
     use super::prove;
-    use crate::environment::{ObservedProcess, ProcessState};
     use crate::membership::administration::{Member, Members};
+    use crate::process::control::{ObservedProcess, ProcessState};
     use history::NodeId;
     use serde_json::{Value, json};
 

@@ -5,10 +5,10 @@
 //! catch up.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof};
+use crate::join::run_all;
 use crate::membership::administration::SnapshotTaken;
-use crate::nemesis::run_all;
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;

@@ -4,7 +4,7 @@
 //! unresponsive node.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof};
 use crate::membership::administration::Handover;
 use crate::random::Random;

@@ -4,7 +4,7 @@
 use super::Messages;
 use super::rule::{MessageCounts, MessageRule};
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof};
 use crate::network::link::Link;
 use crate::network::traffic::links_touching;

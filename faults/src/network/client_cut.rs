@@ -9,7 +9,7 @@
 //! something tried to pass.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
 use crate::network::link::{ClientConnection, ClientRule, Heal, LinkRule, NetworkPlan};
 use crate::network::traffic::{self, TrafficDelta, TrafficDirection};

@@ -6,7 +6,7 @@
 //! nothing crossed a held link, and something tried to.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
 use crate::nemesis::SHAPE_STREAM;
 use crate::network::link::{Heal, Link, LinkRule};

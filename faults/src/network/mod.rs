@@ -7,6 +7,7 @@ pub(crate) mod flap;
 pub(crate) mod link;
 pub(crate) mod pace;
 pub(crate) mod partition;
+pub(crate) mod plans;
 pub(crate) mod shape;
 pub(crate) mod slow;
 pub(crate) mod traffic;

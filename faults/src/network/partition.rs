@@ -12,7 +12,7 @@
 //! two sides still have different states.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
 use crate::network::link::{Heal, Link, LinkCounters, LinkRule};
 use crate::network::pace::AcceptPolicy;

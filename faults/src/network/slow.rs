@@ -6,7 +6,7 @@
 //! hub delayed some data, and delivered more than half of that data no earlier than requested.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, draw_target, options_or_default};
 use crate::network::link::{ClientRule, LinkRule, NetworkPlan};
 use crate::network::pace::{Distribution, Pace};

@@ -4,7 +4,8 @@
 //! The hub reads its counters at exactly the moments when a plan takes effect. The difference between two readings is
 //! therefore exactly what happened under that plan.
 
-use crate::environment::{AppliedPlan, EnvironmentError};
+use crate::environment::AppliedPlan;
+use crate::error::EnvironmentError;
 use crate::fault::Context;
 use crate::network::link::{Link, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;

@@ -11,7 +11,7 @@
 //! identify its caller. It then counts the connection, and resets it or leaves it waiting.
 
 use crate::claims::{Budget, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
 use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
 use crate::network::pace::AcceptPolicy;

@@ -12,9 +12,11 @@
 //! whether writes were synced. A node counts as back when it serves requests, whether or not it knows a leader.
 
 use crate::claims::{Budget, Load, Power};
-use crate::environment::{BoxFuture, Environment, EnvironmentError, ObservedProcess, ProcessState};
+use crate::environment::Environment;
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options};
-use crate::nemesis::run_all;
+use crate::join::run_all;
+use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;

@@ -5,8 +5,9 @@
 //! calls fsync survives it.
 
 use crate::claims::{Budget, Power};
-use crate::environment::{BoxFuture, EnvironmentError, ObservedProcess, ProcessState};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, draw_target, for_each_node};
+use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -8,11 +8,12 @@
 //! leader and a follower.
 
 use crate::claims::{Budget, Power};
-use crate::environment::{BoxFuture, EnvironmentError, ObservedProcess, ProcessState};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, draw_target, for_each_node, options_or_default};
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::network::partition;
 use crate::network::traffic;
+use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;

@@ -11,9 +11,10 @@
 //! idle node uses little of it even without the fault.
 
 use crate::claims::{Budget, Power};
-use crate::environment::{BoxFuture, EnvironmentError};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, draw_target, options};
-use crate::nemesis::run_all;
+use crate::join::run_all;
+use crate::process::control::{CpuShare, ProcessUsage, Processors};
 use crate::random::Random;
 use crate::schedule::Entry;
 use history::NodeId;
@@ -29,41 +30,6 @@ const OBSERVE_INTERVAL: Duration = Duration::from_millis(13);
 const MIN_OBSERVATIONS: u64 = 5;
 /// The length of a period in milliseconds. In each period, the process first runs and is then stopped.
 const PERIOD_MS: u64 = 100;
-
-/// How long a process alternately runs and is stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CpuShare {
-    /// How long the process runs in each period, in milliseconds; at least 1.
-    pub run_ms: u64,
-    /// How long the process is stopped in each period, in milliseconds; at least 1.
-    pub stop_ms: u64,
-}
-
-/// An observation of a process and its processor time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProcessUsage {
-    /// The process id.
-    pub pid: u32,
-    /// The processor time that the process has used so far, in milliseconds.
-    pub cpu_ms: u64,
-    /// Whether the process is stopped.
-    pub stopped: bool,
-}
-
-/// Controls how much the processes of the nodes may run.
-pub trait Processors: Send + Sync {
-    /// Lets the node's process run only for its share of each period. If `ration` is `None`, the
-    /// process runs all the time again, and the call returns once the process is seen not to be
-    /// stopped.
-    fn ration(
-        &self,
-        node: NodeId,
-        ration: Option<CpuShare>,
-    ) -> BoxFuture<'_, Result<(), EnvironmentError>>;
-
-    /// Observes the node's process.
-    fn look(&self, node: NodeId) -> BoxFuture<'_, Result<ProcessUsage, EnvironmentError>>;
-}
 
 /// The fault class `starve`.
 #[derive(Clone, Copy, Debug)]

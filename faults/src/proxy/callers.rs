@@ -10,7 +10,7 @@ use super::counters::count;
 use super::port::{CallerState, Port};
 use super::proxy_socket::ProxySocket;
 use super::{MAX_CONNECTIONS, active_plan::ActivePlan};
-use crate::environment::BoxFuture;
+use crate::error::BoxFuture;
 use crate::network::pace::AcceptPolicy;
 use history::NodeId;
 use std::net::{SocketAddr, SocketAddrV4};

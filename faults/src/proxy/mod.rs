@@ -48,7 +48,8 @@ mod proxy_socket;
 mod route;
 mod shared;
 
-use crate::environment::{AppliedPlan, BoxFuture, EnvironmentError, Network};
+use crate::environment::{AppliedPlan, Network};
+use crate::error::{BoxFuture, EnvironmentError};
 use crate::netns::Namespaces;
 pub use crate::network::link::{ClientConnection, ClientCounters};
 use crate::network::link::{Link, LinkCounters, NetworkPlan};

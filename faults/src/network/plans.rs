@@ -1,0 +1,46 @@
+//! Combines the network plans of faults that overlap.
+
+use crate::environment::{AppliedPlan, Network};
+use crate::error::EnvironmentError;
+use crate::network::link::NetworkPlan;
+use std::collections::BTreeMap;
+
+/// The network plans of all active faults. Each fault adds its own plan and removes it again. The network always
+/// follows the combination of the remaining plans.
+#[derive(Debug, Default)]
+pub struct ActivePlans(tokio::sync::Mutex<BTreeMap<u64, NetworkPlan>>);
+
+impl ActivePlans {
+    /// Adds the plan of one fault and returns when it is in effect.
+    ///
+    /// # Errors
+    /// If the network does not accept the plan.
+    pub async fn add(
+        &self,
+        network: &dyn Network,
+        id: u64,
+        plan: NetworkPlan,
+    ) -> Result<AppliedPlan, EnvironmentError> {
+        let mut plans = self.0.lock().await;
+        plans.insert(id, plan);
+        network.apply(combined(&plans)).await
+    }
+
+    /// Removes the plan of one fault and returns when the remaining plans are in effect.
+    ///
+    /// # Errors
+    /// If the network does not accept the plan.
+    pub async fn remove(
+        &self,
+        network: &dyn Network,
+        id: u64,
+    ) -> Result<AppliedPlan, EnvironmentError> {
+        let mut plans = self.0.lock().await;
+        plans.remove(&id);
+        network.apply(combined(&plans)).await
+    }
+}
+
+fn combined(plans: &BTreeMap<u64, NetworkPlan>) -> NetworkPlan {
+    plans.values().fold(NetworkPlan::default(), NetworkPlan::and)
+}
