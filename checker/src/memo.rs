@@ -98,7 +98,7 @@ impl Memo<'_> {
             && (fewer == more || fields.iter().all(|field| field.get(fewer) <= field.get(more)))
     }
 
-    /// Returns the moment of a configuration.
+    /// Returns the position of a configuration in the history.
     pub(crate) fn moment(&self, row: u32) -> u32 {
         (self.rows[row as usize * (self.width + 1)] >> 32) as u32
     }

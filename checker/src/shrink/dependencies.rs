@@ -309,8 +309,7 @@ impl CallDependencies {
         self.shields_reads || !matches!(item.needs, Needs::Exactly(_))
     }
 
-    /// Returns the calls on which this one depends unless it is shielded from them, in two slices.
-    /// The call itself may be among them.
+    /// Returns the possible dependencies of `item`, before shields are applied. They may include `item`.
     fn possible_dependencies(&self, item: &CallSummary) -> [&[usize]; 2] {
         let start = |state: StateId| self.group_starts[state as usize];
         let end = |state: StateId| self.group_starts[state as usize + 1];

@@ -21,7 +21,7 @@ pub(super) struct Accesses {
 
 impl Accesses {
     /// Adds the accesses of the next transaction, in the order in which the transaction made them.
-    /// An access has the key, whether it is a write, and for a read the place of the writer.
+    /// Each is `(key, is_write, writer_index)`. Only reads use the index.
     pub(super) fn push(&mut self, accesses: impl Iterator<Item = (KeyId, bool, u32)>) {
         let mut accesses: Vec<_> = accesses.collect();
         accesses.sort_by_key(|access| access.0);

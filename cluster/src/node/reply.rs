@@ -212,7 +212,7 @@ fn answer_outcome(answer: Answer) -> response::Outcome {
         Answer::Swapped => response::Outcome::Cas(CasResult { swapped: true }),
         Answer::Mismatch => response::Outcome::Cas(CasResult { swapped: false }),
         Answer::Transaction(result) => {
-            // The session table may share the result.
+            // Clones the result only if the session table still holds it.
             let result = Arc::unwrap_or_clone(result);
             let kind = ReadKind::Unspecified;
             response::Outcome::Transaction(results::transaction(result, kind))

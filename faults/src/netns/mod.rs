@@ -148,7 +148,7 @@ impl Namespaces {
         self.handle(node)
     }
 
-    /// Returns the process id of the holder.
+    /// Returns the id of the process that keeps the namespaces alive.
     #[must_use]
     pub fn holder(&self) -> i32 {
         self.holder.pid()

@@ -58,8 +58,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Withdraws the record of a removal that was not requested after all. A later exit of the node
-    /// is then not explained by a removal.
+    /// Clears a removal that was never requested, so that it cannot excuse a later exit of the node.
     fn cancel_removal(&self, node: NodeId) {
         lock(&self.inner.process_log).forget_intent(node, Intent::Remove);
     }

@@ -249,8 +249,7 @@ enum Parsed<'a> {
     Event(Box<Event>),
 }
 
-/// The lines of a block, up to the first one that is not an event. If there is such a line, the
-/// second part is the column and the reason of its error.
+/// The events before the first invalid line, and the error of that line as `(column, reason)`.
 type ParsedLines<'a> = (Vec<Parsed<'a>>, Option<(u64, String)>);
 
 fn parse_lines(bytes: &[u8]) -> ParsedLines<'_> {

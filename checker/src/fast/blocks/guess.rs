@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of writes considered for one read.
 const MOST_CANDIDATES: usize = 16;
-/// Gives up after this many moves of a read to another block, plus one move for each read.
+/// The limit on moving reads between blocks. Each read raises it by one.
 const LEAST_MOVES: usize = 1_000;
 /// Gives up after this many conflicts for which no read could be moved.
 const MOST_FAILURES: usize = 100;
