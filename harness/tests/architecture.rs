@@ -210,7 +210,9 @@ fn the_traced_paths_point_at_what_is_there() {
             } else if let Some((path, text)) = &file
                 && token.contains('_') | line.contains(&format!("`{path}` `{token}`"))
             {
-                assert!(text.contains(&format!("fn {token}(")), "{path} has no fn {token}: {line}");
+                let is_defined =
+                    ["(", "<"].iter().any(|next| text.contains(&format!("fn {token}{next}")));
+                assert!(is_defined, "{path} has no fn {token}: {line}");
                 functions += 1;
             }
         }

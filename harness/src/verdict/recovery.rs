@@ -10,7 +10,7 @@ use crate::deploy::MEMBERS_UNCHANGED;
 use crate::duration::short;
 use crate::event::Phase;
 use crate::results::{ExitCause, Observed};
-use history::{Nanos, NodeId, Outcome};
+use history::{Nanos, NodeId, Operation, Outcome};
 use std::time::Duration;
 
 /// Checks that a write and a read succeeded through every live node within the limit after the last
@@ -149,22 +149,39 @@ fn served_after(facts: &Facts<'_>, live: &[NodeId], healed: Nanos) -> Vec<(Strin
     let kinds = [("write", false), ("read", true)].into_iter().filter(|(_, reads)| has(*reads));
     for node in live {
         for (what, reads) in kinds.clone() {
-            let first = tried(*node, reads).map(|op| op.invoked).min();
-            let ok = tried(*node, reads).filter_map(|op| match op.outcome {
-                Outcome::Ok { time, .. } => Some(time),
-                _ => None,
-            });
-            let result = match (first, ok.min()) {
-                (None, _) => Served::Untried,
-                (Some(_), None) => Served::Never,
-                (Some(first), Some(ok)) => {
-                    Served::After(Duration::from_nanos(ok.0.saturating_sub(first.0)))
-                }
-            };
-            served.push((format!("{what} through {node}"), result));
+            served.push((format!("{what} through {node}"), first_success(tried(*node, reads))));
         }
     }
+    // A replica may serve only the transactions and watches that read. Some node must also accept a change.
+    let later =
+        facts.history.operations.iter().filter(|op| op.invoked >= healed && !only_reads(&op.f));
+    if later.clone().any(changes_nothing) {
+        served.push(("change".to_owned(), first_success(later.filter(|op| !changes_nothing(op)))));
+    }
     served
+}
+
+/// Returns whether an operation is a watch, a poll, or a transaction of reads.
+fn changes_nothing(operation: &Operation) -> bool {
+    match operation.f.as_str() {
+        "txn" => operation.input.as_array().into_iter().flatten().all(|step| step[0] == "r"),
+        f => matches!(f, "watch" | "poll" | "list_committed_offsets"),
+    }
+}
+
+fn first_success<'a>(attempts: impl Iterator<Item = &'a Operation> + Clone) -> Served {
+    let first = attempts.clone().map(|op| op.invoked).min();
+    let ok = attempts.filter_map(|op| match op.outcome {
+        Outcome::Ok { time, .. } => Some(time),
+        _ => None,
+    });
+    match (first, ok.min()) {
+        (None, _) => Served::Untried,
+        (Some(_), None) => Served::Never,
+        (Some(first), Some(ok)) => {
+            Served::After(Duration::from_nanos(ok.0.saturating_sub(first.0)))
+        }
+    }
 }
 
 /// Returns the nodes whose processes are running, and the nodes that are down because of a fault. A stop at the end

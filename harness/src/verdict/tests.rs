@@ -154,6 +154,21 @@ fn a_change_of_members_must_complete_within_the_limit_after_all_other_faults() {
 }
 
 #[test]
+fn watches_alone_are_no_recovery() {
+    let (faults, end) =
+        ([kill(5, Some(10), None)], [seen(60, Observed::Note { text: "end".to_owned() })]);
+    for (write, expected) in [(Kind::Ok, Ruling::Valid), (Kind::Info, Ruling::Invalid)] {
+        let history = history(&[
+            ("watch", 1, 11, 12, Kind::Ok),
+            ("watch", 2, 11, 12, Kind::Ok),
+            ("write", 1, 11, 12, write),
+        ]);
+        let facts = Facts { functions: &["write", "watch"], ..facts(&history, &faults, &end, &[]) };
+        assert_eq!(recovery(&facts).verdict, expected);
+    }
+}
+
+#[test]
 fn recovery_wants_a_write_and_a_read_through_every_live_node() {
     let faults = [kill(5, Some(10), None)];
     let late = seen(60, Observed::Note { text: "end".to_owned() });
