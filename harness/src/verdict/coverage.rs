@@ -21,6 +21,9 @@ pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
     let mut missing = Vec::new();
     for class in facts.requested {
         match coverage.faults.get(class) {
+            Some(one) if one.effective > 0 && facts.nodes == 1 && !follows_work(facts, class) => {
+                missing.push(format!("no operation had succeeded before the last {class}"));
+            }
             Some(one) if one.effective > 0 => {}
             Some(one) if one.injected > 0 => {
                 let why = one.ineffective.first().map_or(String::new(), |why| format!(" ({why})"));
@@ -48,6 +51,14 @@ pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
         check
     };
     (with_warnings(check, facts, &coverage), coverage)
+}
+
+/// Returns whether an effective fault of this class struck after an operation had succeeded. Until then, a single node
+/// has nothing to lose.
+fn follows_work(facts: &Facts<'_>, class: &str) -> bool {
+    let first = ok_operations(&facts.history.operations).map(|(_, time)| time).min();
+    let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    effective.any(|one| one.fault == class && first.is_some_and(|first| first <= one.start))
 }
 
 /// Returns which part of the run is missing if the run ended early. Returns `None` for a history
