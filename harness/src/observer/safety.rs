@@ -124,7 +124,7 @@ impl Claim {
         }
         let lacking: Vec<String> = self.lacking.iter().map(Member::to_string).collect();
         let lacking =
-            format!("{} of {} voters ({})", lacking.len(), voters.len(), lacking.join(", "));
+            format!("{} of {} voters ({})", lacking.len(), voters.len(), lacking.join("; "));
         Some(match self.kind {
             ClaimKind::Elected => {
                 format!(

@@ -62,7 +62,7 @@ fn a_node_keeps_what_it_has_stored() {
 fn a_committed_entry_is_on_a_majority_and_on_later_leaders() {
     let answers = [at(1, 5), at(1, 6), at(2, 5), at(2, 5), at(3, 5)];
     let text =
-        "n1 committed entry 6, but 2 of 3 voters (n2, n3) did not have it on disk afterwards";
+        "n1 committed entry 6, but 2 of 3 voters (n2; n3) did not have it on disk afterwards";
     assert_eq!(violation(&answers), text);
     assert_eq!(violation(&answers[..4]), "");
     let mut monitor = SafetyMonitor::default();
@@ -74,7 +74,7 @@ fn a_committed_entry_is_on_a_majority_and_on_later_leaders() {
 #[test]
 fn a_leader_has_the_stored_votes_of_a_majority() {
     let unelected = violation(&[at(2, 5), successor(5), at(1, 5), at(3, 5)]);
-    assert!(unelected.starts_with("n2 led term 3, but 2 of 3 voters (n1, n3)"), "{unelected}");
+    assert!(unelected.starts_with("n2 led term 3, but 2 of 3 voters (n1; n3)"), "{unelected}");
     let moved_on = RaftState { stored_term: 4, ..at(3, 5) };
     assert_eq!(violation(&[at(2, 5), successor(5), at(1, 5), moved_on]), "");
     let changed = RaftState { configured: 6, voters: vec![n(2), n(3)], ..successor(5) };
