@@ -107,8 +107,11 @@ fn culprit(violation: &Violation, workload: &str) -> Option<u64> {
             answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
         }
         "lock" => answered.rfind(|row| {
-            let named = format!("But {} ({}", row.text, row.process);
-            violation.sentences.iter().any(|sentence| sentence.starts_with(&named))
+            let named = format!("{} ({}", row.text, row.process);
+            violation
+                .sentences
+                .iter()
+                .any(|sentence| sentence.starts_with("But ") && sentence.contains(&named))
         }),
         "watch" => answered.rfind(|row| row.text.starts_with("watch")),
         "bank" | "bank-overdraft" | "broadcast" | "g-set" | "g-counter" | "pn-counter" => {

@@ -1,6 +1,6 @@
 //! The rules that tie tokens to the guarded values and to the acquires.
 
-use super::operation::{LockFunction, LockOperation, named, violation};
+use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
 use crate::promise::{PromiseViolation, failed, precedes};
 use history::Outcome;
 use std::cmp::Reverse;
@@ -47,8 +47,10 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
                 ),
                 format!("But later {} showed the value of {}.", named(read), named(write)),
             ];
-            let message =
-                format!("the value of an old holder of {} replaced a newer one", read.lock());
+            let message = format!(
+                "the value of an old holder of {} replaced a newer one",
+                lock_name(read.lock())
+            );
             return Some(violation(message, &[Some(write), Some(newer), Some(read)], sentences));
         }
     }
@@ -84,7 +86,7 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
             let sentence =
                 format!("No acquire can have got token {token} before {} ended.", named(operation));
             violation(
-                format!("token {token} of {lock} was valid before it was given"),
+                format!("token {token} of {} was valid before it was given", lock_name(lock)),
                 &[Some(operation)],
                 vec![sentence],
             )

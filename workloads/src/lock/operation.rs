@@ -75,9 +75,9 @@ impl<'a> LockOperation<'a> {
         Ok(Self { recorded, function, answer: answer(recorded) })
     }
 
-    /// Returns the name of the lock.
+    /// Returns the key of the lock. Empty if the history has only one.
     pub(super) fn lock(&self) -> &'a str {
-        self.recorded.key.as_deref().unwrap_or("the lock")
+        self.recorded.key.as_deref().unwrap_or_default()
     }
 
     /// Returns the token with which the lock was held during the operation, if the answer shows one.
@@ -145,13 +145,18 @@ impl fmt::Display for LockOperation<'_> {
             (LockFunction::Grant { .. }, Some(lease)) => write!(f, " → lease {}", shortened(lease)),
             (LockFunction::Read, Some(answer)) => match answer["token"].as_u64() {
                 Some(token) => {
-                    write!(f, " → {}, held with token {token}", shortened(&answer["value"]))
+                    write!(f, " → held with token {token}, value {}", shortened(&answer["value"]))
                 }
-                None => write!(f, " → {}, free", shortened(&answer["value"])),
+                None => write!(f, " → lock free, value {}", shortened(&answer["value"])),
             },
             (_, Some(token)) => write!(f, " → token {}", shortened(token)),
         }
     }
+}
+
+/// Names the lock with this key, for a sentence.
+pub(super) fn lock_name(key: &str) -> String {
+    if key.is_empty() { "the lock".to_owned() } else { format!("lock {key}") }
 }
 
 /// Describes an operation with its process and node, for a sentence.

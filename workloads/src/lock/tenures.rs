@@ -11,7 +11,7 @@
 //! A lease may last longer than asked, because a new leader counts its time again. So an overdue lock is no
 //! violation, but makes the verdict unknown if no other lock expired. A refused acquire proves nothing.
 
-use super::operation::{LockFunction, LockOperation, named, violation};
+use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
 };
@@ -213,7 +213,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
         handovers +=
             lock.tenures.values().filter(|tenure| tenure.creation.is_some()).skip(1).count();
         for (token, tenure, lease) in lock.resolve(&lifetimes.leases) {
-            let name = format!("token {token} of {key}");
+            let name = format!("token {token} of {}", lock_name(key));
             violations.extend(
                 revived(&name, &tenure, &lease).or_else(|| ended_early(&name, &tenure, &lease)),
             );

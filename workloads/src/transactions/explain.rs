@@ -2,10 +2,11 @@
 
 use super::decode;
 use super::names::Names;
-use crate::promise::explain_failure;
+use crate::promise::{answer_and_end, explain_failure};
 use checker::Violation;
 use checker::transactions::{self, Anomaly, AnomalyKind, DataType, Proof, Reason, Step, TxnId};
-use history::Operation;
+use history::{Operation, key_text, value_text};
+use serde_json::Value;
 use std::collections::BTreeSet;
 
 /// What the transactions of a violation did, and how they depend on each other.
@@ -77,6 +78,13 @@ impl Explainer<'_> {
             key: &|key| self.names.key_text(key).to_owned(),
             value: &|_, value| self.names.value_text(value),
         });
+        if let (DataType::List, Proof::Cycle(steps)) = (self.data_type, &anomaly.proof) {
+            for (sentence, step) in sentences.iter_mut().zip(steps) {
+                if let Some(evidence) = self.unseen_append(anomaly, step, &number) {
+                    *sentence = evidence;
+                }
+            }
+        }
         sentences.push(format!("This is {}, which {} forbids.", anomaly.name(), anomaly.rules_out));
         // If a value of a failed transaction was read, the transaction may have committed after all.
         if let Proof::Access { other: Some(other), .. } = anomaly.proof {
@@ -84,6 +92,35 @@ impl Explainer<'_> {
         }
         sentences.extend(self.spelling(anomaly));
         sentences
+    }
+
+    /// Explains the order of two appends by a read that shows only the first. If the second was lost, that order
+    /// contradicts the times, and needs its evidence.
+    fn unseen_append(
+        &self,
+        anomaly: &Anomaly,
+        step: &Step,
+        number: &dyn Fn(TxnId) -> String,
+    ) -> Option<String> {
+        let Reason::Write { key, earlier, later } = step.reason else { return None };
+        let key = self.names.key_text(key);
+        let [earlier, later] = [earlier, later].map(|value| self.names.value_text(value));
+        let is_evidence = |read: &Value| {
+            let shows = |text: &str| {
+                read[2]
+                    .as_array()
+                    .is_some_and(|list| list.iter().any(|one| value_text(one) == text))
+            };
+            read[0] == "r" && key_text(&read[1]) == key && shows(&earlier) && !shows(&later)
+        };
+        let steps_of = |txn| answer_and_end((self.operation)(txn)?)?.0.as_array();
+        let has_evidence =
+            |txn: &TxnId| steps_of(*txn).is_some_and(|steps| steps.iter().any(is_evidence));
+        let reader = anomaly.transactions.iter().copied().find(has_evidence)?;
+        let [reader, from, to] = [reader, step.from, step.to].map(number);
+        Some(format!(
+            "{reader} read {key} with {from}'s {earlier} but without {to}'s {later}, so {from} came before {to}."
+        ))
     }
 
     /// Returns advice if a value may only seem unwritten because the recorder spells it, or its key, in two ways.
@@ -143,5 +180,29 @@ fn key(reason: &Reason) -> Option<transactions::KeyId> {
             Some(*key)
         }
         Reason::Process | Reason::RealTime => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::promise::tests::{Line, judge};
+
+    #[test]
+    fn the_read_that_lacks_an_append_is_named() {
+        let (first, second) =
+            (r#"[["append","x",1],["append","y",2]]"#, r#"[["append","x",3],["append","y",4]]"#);
+        let read = Line::Ok(
+            "txn",
+            r#"[["r","x",null],["r","y",null]]"#,
+            r#"[["r","x",[1,3]],["r","y",[4]]]"#,
+        );
+        let verdict = judge(
+            "append",
+            &[Line::Ok("txn", first, first), Line::Ok("txn", second, second), read],
+        );
+        assert!(
+            verdict.contains("T3 read y with T2's 4 but without T1's 2, so T2 came before T1."),
+            "{verdict}"
+        );
     }
 }
