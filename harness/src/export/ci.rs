@@ -27,7 +27,7 @@ fn cases(page: &Page) -> Vec<TestCase<'_>> {
 
 fn case<'a>(page: &'a Page, number: usize, check: &'a Check) -> TestCase<'a> {
     // Only the first check, that of the workload, has counterexamples.
-    let (message, lines) = match page.violations.first().filter(|_| number == 0) {
+    let (message, mut lines) = match page.violations.first().filter(|_| number == 0) {
         Some(violation) => {
             let explanation = &violation.explanation;
             let mut lines = vec![format!("Broken promise: {}", explanation.promise)];
@@ -39,17 +39,20 @@ fn case<'a>(page: &'a Page, number: usize, check: &'a Check) -> TestCase<'a> {
         }
         None => (&check.message, check.hints.clone()),
     };
+    // A warning of any check may cast doubt on a violation.
+    lines.extend(page.checks.iter().flat_map(|check| &check.warnings).cloned());
     TestCase { name: &check.name, verdict: check.verdict, message, lines }
 }
 
-/// Returns a test suite in which an invalid check has failed and an unknown one is skipped.
+/// Returns a test suite in which an invalid check has failed and an unknown one has an error.
 pub(super) fn junit(page: &Page) -> String {
     let (cases, run) = (cases(page), escape(&page.run));
     let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
-    let [failures, errors, skipped] = [Ruling::Invalid, Ruling::Error, Ruling::Unknown].map(count);
+    let (failures, errors) =
+        (count(Ruling::Invalid), count(Ruling::Error) + count(Ruling::Unknown));
     let mut xml = format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"{run}\" tests=\"{}\" \
-         failures=\"{failures}\" errors=\"{errors}\" skipped=\"{skipped}\">\n",
+         failures=\"{failures}\" errors=\"{errors}\">\n",
         cases.len()
     );
     for case in &cases {
@@ -59,8 +62,7 @@ pub(super) fn junit(page: &Page) -> String {
         let result = match case.verdict {
             Ruling::Valid => format!("<system-out>{message}</system-out>"),
             Ruling::Invalid => element("failure"),
-            Ruling::Error => element("error"),
-            Ruling::Unknown => element("skipped"),
+            Ruling::Error | Ruling::Unknown => element("error"),
         };
         let (class, name) = (escape(&page.workload), escape(case.name));
         xml += &format!(

@@ -31,6 +31,10 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     } else if ok == 0 {
         message = "no operation succeeded, so nothing was observed".to_owned();
         Ruling::Unknown
+    } else if is_idle_until_last_heal(facts) {
+        message = "no operation succeeded before the last fault ended, so nothing could be lost"
+            .to_owned();
+        Ruling::Unknown
     } else if power.never_ok.is_empty() {
         Ruling::Valid
     } else {
@@ -54,6 +58,16 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
         check.warnings.push(format!("no {f} was issued; a longer `--time` would"));
     }
     check
+}
+
+/// Returns whether all faults were over before the first operation succeeded.
+fn is_idle_until_last_heal(facts: &Facts<'_>) -> bool {
+    let Some(healed) = facts.last_heal().filter(|_| !facts.injections.is_empty()) else {
+        return false;
+    };
+    let is_in_time =
+        |outcome: &Outcome| matches!(outcome, Outcome::Ok { time, .. } if *time <= healed);
+    !facts.history.operations.iter().any(|operation| is_in_time(&operation.outcome))
 }
 
 /// Returns a warning if functions were invoked but never succeeded. This is for histories from a

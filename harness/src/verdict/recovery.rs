@@ -95,7 +95,7 @@ fn node_behind(facts: &Facts<'_>) -> Option<(Nanos, String)> {
     let (since, limit) = (facts.phase(Phase::FinalReads)?, short(facts.recovery_limit));
     facts.observations.iter().find_map(|observation| {
         let Observed::Behind { node, index, target } = observation.what else { return None };
-        let place = format!("it stayed at index {index}, and others had reached {target}");
+        let place = format!("it reached only index {index}, and others had reached {target}");
         Some((since, format!("{node} did not catch up within {limit} of the last heal: {place}")))
     })
 }

@@ -342,6 +342,14 @@ fn changes_of_leader_are_counted_once() {
 }
 
 #[test]
+fn faults_before_the_first_success_test_nothing() {
+    let history = history(&[("write", 1, 11, 12, Kind::Ok), ("read", 1, 21, 22, Kind::Ok)]);
+    let judge =
+        |start| power(&facts(&history, &[kill(start, Some(start + 5), None)], &[], &[]), 0).verdict;
+    assert_eq!([judge(5), judge(15)], [Ruling::Unknown, Ruling::Valid]);
+}
+
+#[test]
 fn power_wants_every_function_to_succeed_once() {
     let judge = |operations: &[_]| power(&facts(&history(operations), &[], &[], &[]), 0);
     assert_eq!(judge(&SERVED).verdict, Ruling::Valid);

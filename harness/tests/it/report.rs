@@ -89,7 +89,7 @@ fn ci_services_get_the_headline_and_no_pass_for_an_unknown_verdict() {
         "{junit}"
     );
     place.file("empty", "{\"history\":1,\"workload\":\"kv\"}\n");
-    assert!(written(&place, "empty --as junit").contains("<skipped "));
+    assert!(written(&place, "empty --as junit").contains("<error "));
     let mut command = place.command("report results/old ./results/old empty --as github");
     let left = Left::of(command.env("GITHUB_STEP_SUMMARY", "summary").output().unwrap());
     let levels: Vec<_> = left.stdout.lines().filter_map(|line| line.split(' ').next()).collect();

@@ -33,6 +33,8 @@ pub(super) struct LogOperations<'a> {
     pub(super) acknowledged: Vec<Placement<'a>>,
     /// For each poll, the first offset that it asked for and what it got.
     pub(super) polls: Vec<(i64, Vec<Placement<'a>>)>,
+    /// Whether the last answered poll from offset 0 returned nothing, like all polls after it.
+    pub(super) ends_empty: bool,
     /// The commits that may have happened.
     pub(super) commits: Vec<(i64, &'a Operation)>,
     /// The offsets that were listed as committed.
@@ -110,7 +112,12 @@ impl<'a> LogHistory<'a> {
                 None | Some(Value::Null) => Vec::new(),
                 Some(pairs) => pairs.as_array()?.iter().map(placement).collect::<Option<_>>()?,
             };
-            self.logs.entry(log).or_default().polls.push((from, messages));
+            let log = self.logs.entry(log).or_default();
+            if from == 0 && answer(by).is_some() {
+                log.ends_empty = messages.is_empty();
+            }
+            log.ends_empty &= messages.is_empty();
+            log.polls.push((from, messages));
         }
         answer(by).is_none_or(Value::is_object).then_some(())
     }

@@ -45,6 +45,9 @@ pub(super) fn judge(LogHistory { logs, impossible }: LogHistory<'_>) -> Workload
             "no poll returned {}, which may be lost or only late",
             pluralized(unseen, "acknowledged message")
         )),
+        None if logs.values().any(|log| log.ends_empty && polled(log).next().is_some()) => {
+            WorkloadVerdict::Unknown("a log that had messages was empty in the end".to_owned())
+        }
         None => WorkloadVerdict::Valid(format!(
             "{} polled in order, none skipped",
             pluralized(seen, "message")

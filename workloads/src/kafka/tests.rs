@@ -52,3 +52,10 @@ fn only_the_sends_of_one_client_are_ordered() {
         assert!(verdict.starts_with(expected), "{verdict}");
     }
 }
+
+#[test]
+fn a_log_that_vanishes_does_not_pass() {
+    let (all, none) = (poll(r#"{"":[[2,10],[5,40]]}"#), Ok("poll", r#"{"":0}"#, "{}"));
+    assert_verdict(&[none, all], "valid");
+    assert_verdict(&[all, none], "unknown: a log that had messages");
+}
