@@ -113,9 +113,9 @@ pub struct RunArgs {
     /// With the default, each node of a usual cluster has clients of its own
     #[arg(long, value_name = "N", default_value = "20")]
     pub clients: usize,
-    /// Operations per second, of all clients together
-    #[arg(long, value_name = "N", default_value = "500")]
-    pub rate: u32,
+    /// Operations per second, of all clients together [default: 500; in rounds 300]
+    #[arg(long, value_name = "N")]
+    pub rate: Option<u32>,
     /// How long clients work
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub time: Duration,
@@ -128,9 +128,9 @@ pub struct RunArgs {
     /// Number of keys in use at a time
     #[arg(long, value_name = "N", default_value = "8")]
     pub keys: usize,
-    /// Timeout of one attempt of an operation
-    #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = duration::parse)]
-    pub attempt: Duration,
+    /// Timeout of one attempt of an operation [default: 500ms; in rounds less]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub attempt: Option<Duration>,
     /// Make one node slow for the whole run
     #[arg(long, value_name = "NODE")]
     pub slow_node: Option<NodeId>,

@@ -1,5 +1,6 @@
 //! Turns the command line into a plan, in which every default and every random choice is decided.
 
+use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
 use super::workload::{find_consistency, find_operations, find_workload};
 use super::{
     ClientCounts, Omitted, Plan, budget, choice, machine, rounds, schedule_file, single_node,
@@ -79,13 +80,13 @@ impl Plan {
             seed,
             nodes,
             clients: ClientCounts::divide(args.clients, nodes),
-            rate_per_second: args.rate,
+            rate_per_second: args.rate.unwrap_or(USUAL_RATE),
             time: args.time,
             keys: args.keys,
             retire_operations: RETIRE_OPERATIONS,
             retire_unknown: RETIRE_UNKNOWN,
-            deadline: DEADLINE.max(args.attempt),
-            attempt: args.attempt,
+            deadline: DEADLINE.max(args.attempt.unwrap_or(USUAL_ATTEMPT)),
+            attempt: args.attempt.unwrap_or(USUAL_ATTEMPT),
             heartbeat: timing.heartbeat,
             election: timing.election,
             segment_bytes: SEGMENT_BYTES,
@@ -375,7 +376,7 @@ fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
 /// Returns after how many entries nodes take a snapshot: what was typed, or what the system prefers. For `all` and
 /// `swarm`, the seed may choose fewer snapshots.
 fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Option<u64> {
-    let usual = system.snapshot_every(args.rate);
+    let usual = system.snapshot_every(args.rate.unwrap_or(USUAL_RATE));
     let drawn = usual.map(|usual| match is_drawn(args) {
         true => choice::snapshot_every(seed, usual),
         false => usual,
@@ -482,7 +483,7 @@ fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Resul
 fn check_ranges(args: &RunArgs, nodes: u16) -> Result<(), Failure> {
     check_range("--nodes", u64::from(nodes), &NODES)?;
     check_range("--clients", args.clients as u64, &CLIENTS)?;
-    check_range("--rate", u64::from(args.rate), &RATE)?;
+    check_range("--rate", u64::from(args.rate.unwrap_or(USUAL_RATE)), &RATE)?;
     check_range("--keys", args.keys as u64, &KEYS)?;
     if let Some(entries) = args.snapshot_every {
         check_range("--snapshot-every", entries, &(1..=1_000_000_000))?;
@@ -497,8 +498,9 @@ fn check_ranges(args: &RunArgs, nodes: u16) -> Result<(), Failure> {
         let given = crate::duration::text(args.time);
         return Err(Failure::usage(format!("`--time {given}` is out of range: 1s to 24h")));
     }
-    if !(SHORTEST_ATTEMPT..=Duration::from_secs(60)).contains(&args.attempt) {
-        let given = crate::duration::text(args.attempt);
+    let attempt = args.attempt.unwrap_or(USUAL_ATTEMPT);
+    if !(SHORTEST_ATTEMPT..=Duration::from_secs(60)).contains(&attempt) {
+        let given = crate::duration::text(attempt);
         return Err(Failure::usage(format!("`--attempt {given}` is out of range: 1ms to 1m")));
     }
     if let Some(node) = args.slow_node.filter(|node| !(1..=nodes).contains(&node.0)) {

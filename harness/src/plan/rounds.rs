@@ -12,9 +12,9 @@ use std::time::Duration;
 /// How many election timeouts a run must last to have a round for every class.
 const LEAST_ELECTIONS: u32 = 300;
 /// The default of `--attempt`.
-const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
+pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
 /// The default of `--rate`.
-const USUAL_RATE: u32 = 500;
+pub(super) const USUAL_RATE: u32 = 500;
 /// The rate in its place. With short timeouts, nodes need spare processor time to keep a leader.
 const RATE: u32 = 300;
 /// How many attempts fit into the deadline of an operation.
@@ -44,12 +44,12 @@ impl Plan {
         args: &RunArgs,
         system: &dyn System,
     ) -> Result<(), Failure> {
-        if args.attempt == USUAL_ATTEMPT {
+        if args.attempt.is_none() {
             // Clients must leave a deposed leader in time to write through its successor.
             self.attempt = (self.election * 5 / 3).min(USUAL_ATTEMPT);
             self.deadline = self.attempt * ATTEMPTS;
         }
-        if args.rate == USUAL_RATE {
+        if args.rate.is_none() {
             self.rate_per_second = RATE;
         }
         if system.has_leases() {

@@ -16,6 +16,8 @@ use std::path::Path;
 
 /// The largest file that is served.
 const FILE_LIMIT_BYTES: u64 = 64 << 20;
+/// How deep the log of a node lies in a run folder. Only its data lies deeper.
+const LOG_DEPTH: usize = 3;
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// The answer to a request.
@@ -59,6 +61,10 @@ fn of_run(runs: &[RunFolder], path: &str) -> Option<Reply> {
     let file = fs::canonicalize(file)
         .ok()
         .filter(|file| file.starts_with(run.root()) && file.is_file())?;
+    // The data of a node may hold passwords, and every user of the machine can reach this server.
+    if file.strip_prefix(run.root()).ok()?.components().count() > LOG_DEPTH {
+        return Some(Reply::refusal(StatusCode::FORBIDDEN, "The data of nodes is not served."));
+    }
     if file.metadata().ok()?.len() > FILE_LIMIT_BYTES {
         let reason = format!("This file is too large for a browser; open {}.", file.display());
         return Some(Reply::refusal(StatusCode::FORBIDDEN, &reason));
