@@ -311,10 +311,10 @@ fn a_budget_that_ends_says_which_and_how_far_it_came() {
     place.file("h.jsonl", hard());
     let left = place.harness("check h.jsonl --budget 0s");
     refused(&left, "`0s` leaves no time to decide anything");
-    let left = place.harness("check h.jsonl --budget 1ms");
+    let left = place.harness("check h.jsonl --budget 300ms");
     assert_eq!(left.code, 2, "{left:?}");
     for part in [
-        "Undecided: the history: the time limit of 1ms was reached (no faster algorithm: ",
+        "Undecided: the history: the time limit of 300ms was reached (no faster algorithm: ",
         "answered operations were put in order; ",
         "looked at",
         "hint: search longer",
