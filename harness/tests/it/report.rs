@@ -128,6 +128,7 @@ impl Drop for Server {
 fn the_server_shows_runs_and_nothing_else() {
     let place = place();
     place.file("outside", "text");
+    place.file("results/old/nodes/n1/data/settings", "text");
     std::os::unix::fs::symlink("../../outside", place.directory.path().join("results/old/link"))
         .unwrap();
     let mut server =
@@ -141,6 +142,7 @@ fn the_server_shows_runs_and_nothing_else() {
         ("GET /old/history.jsonl", address, "\"invoke\""),
         ("GET /old/%2e%2e/../outside", address, "404 Not Found"),
         ("GET /old/link", address, "404 Not Found"),
+        ("GET /old/nodes/n1/data/settings", address, "403 Forbidden"),
         ("DELETE /old/", address, "405 Method"),
         ("GET /", "other.test", "403 Forbidden"),
     ] {

@@ -338,3 +338,10 @@ fn a_swarm_is_some_of_all_by_the_seed() {
     assert!(sizes.len() > 2, "{sizes:?}");
     assert_eq!(intensities.len(), 2, "rare and dense; as usual is not written down");
 }
+
+#[test]
+fn rounds_keep_typed_flags_that_equal_the_defaults() {
+    let plan = resolve("--faults all --rate 500 --attempt 500ms").unwrap();
+    assert!(!plan.rounds.is_empty());
+    assert_eq!((plan.rate_per_second, plan.attempt.as_millis()), (500, 500));
+}
