@@ -38,9 +38,9 @@ pub(super) fn snapshot_every(seed: Seed, usual: u64) -> u64 {
 }
 
 /// Does the same for a run in rounds, whose faults are shorter. After some of them a node needs a snapshot, and after
-/// others it does not.
+/// others it does not. Some seeds take few snapshots, because a snapshot replaces a wrong log.
 pub(super) fn snapshot_every_in_rounds(seed: Seed, usual: u64) -> u64 {
-    let percent = deal(&[40, 60, 90], 1, seed, SNAPSHOTS_STREAM);
+    let percent = deal(&[40, 60, 90, 1000], 1, seed, SNAPSHOTS_STREAM);
     usual * percent.first().copied().unwrap_or(100) / 100
 }
 
