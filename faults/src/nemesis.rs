@@ -42,8 +42,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// The random stream that chooses the nodes of an entry's target.
 pub(crate) const TARGET_STREAM: u64 = 1;
-/// The random stream that chooses how an entry partitions the network.
-pub(crate) const SHAPE_STREAM: u64 = 2;
 
 /// How often the observed leader is polled while an entry waits for a change of leader.
 const LEADER_POLL: Duration = Duration::from_millis(2);

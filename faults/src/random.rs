@@ -9,6 +9,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::time::Duration;
 
+/// The random stream that chooses how an entry partitions the network.
+pub(crate) const SHAPE_STREAM: u64 = 2;
+
 /// A stream of random values.
 #[derive(Clone, Debug)]
 pub struct Random(ChaCha8Rng);

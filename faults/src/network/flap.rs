@@ -8,12 +8,12 @@
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
-use crate::nemesis::SHAPE_STREAM;
 use crate::network::link::{Heal, Link, LinkRule};
 use crate::network::pace::FlapPeriod;
 use crate::network::shape::PartitionShape;
 use crate::network::traffic::{self, TrafficDelta};
 use crate::random::Random;
+use crate::random::SHAPE_STREAM;
 use crate::schedule::Entry;
 use crate::target::Target;
 use history::NodeId;

@@ -191,7 +191,7 @@ impl Fault for Partition {
 
     fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
         let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
-        let mut random = Random::new(entry.seed, crate::nemesis::SHAPE_STREAM);
+        let mut random = Random::new(entry.seed, crate::random::SHAPE_STREAM);
         let how = options_or_default::<How>(entry).unwrap_or_default();
         let chosen = if how.side.is_empty() { chosen } else { &how.side };
         shape.links(nodes, chosen, &mut random).into_iter().collect()
