@@ -8,8 +8,8 @@
 //! ```
 //!
 //! The number is the size of the history in transactions. Without a number, the sizes are 1,000 to
-//! 10 million. The keys hold lists, or registers with `registers`. The system is strictly
-//! serializable, or with `snapshot` only snapshot isolated.
+//! 10 million. By default, the keys hold lists and the system is strictly serializable. The
+//! argument `registers` selects registers, and `snapshot` selects snapshot isolation.
 //!
 //! Transactions are like those of Elle's generator: 20 clients use 10 keys at a time, some keys
 //! much more than others. A transaction has 1 to 4 operations, half of them reads. One transaction
@@ -58,7 +58,7 @@ impl System {
     }
 }
 
-/// An operation on a key: a write of a value, or a read after this many writes.
+/// An operation on a key: a write of a value, or a read with the number of writes that it sees.
 #[derive(Clone, Copy)]
 enum Op {
     Write(u32, ValueId),

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// Limits on the steps and the memory of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The step limit of the search for one key. Shrinking a counterexample may take as many steps
-    /// again. One core takes some tens of millions of steps a second.
+    /// The step limit of the search for one key. Shrinking a counterexample may take the same
+    /// number of steps in addition. One core takes some tens of millions of steps a second.
     pub steps: u64,
-    /// The memory limit in bytes, for all keys together. It includes their calls.
+    /// The memory limit in bytes, for all keys together. The memory of the calls counts towards it.
     pub bytes: u64,
 }
 
@@ -120,7 +120,7 @@ impl<'a> Budget<'a> {
     }
 
     /// Takes steps from the budget. One step is a bounded amount of work, such as looking at a call
-    /// or comparing two calls. After the first failure every later call fails too.
+    /// or comparing two calls. Once this method has failed, it always fails.
     ///
     /// # Errors
     /// Fails if the budget is spent, and returns the reason.

@@ -11,8 +11,8 @@
 //!   strict as the original, because calls that did not overlap keep their order. So an order that
 //!   is legal for the refined calls is legal for the history.
 //! - *Unchanged*: calls that touch count as concurrent. This form is less strict than the history,
-//!   so if it has no legal order, the history is illegal. If it has one, that order may still swap
-//!   calls of one process. [`repair`] then tries to rearrange those calls.
+//!   so if it has no legal order, the history is illegal. If it has a legal order, that order may
+//!   still swap calls of one process. [`repair`] then tries to rearrange those calls.
 //!
 //! If neither form gives a result, the search decides. The search takes processes into account.
 //!
@@ -152,9 +152,9 @@ pub(crate) fn needs_no_adjustment<S: Spec>(calls: &[Call<S>]) -> bool {
     })
 }
 
-/// Lowers the highest timestamps if they are too close to the maximum, without changing their order
-/// or making any two equal. All timestamps above the last wide gap are lowered by the same amount,
-/// which is less than the gap.
+/// Lowers the highest timestamps if they are too close to the maximum. The timestamps keep their
+/// order, and different ones stay different. All timestamps above the last wide gap are lowered by
+/// the same amount, which is less than the gap.
 pub(crate) fn lower_extreme_times<S: Spec>(calls: &mut [Call<S>]) {
     const LOWER: u64 = 2 * HEADROOM;
     let ends = calls.iter().filter_map(|call| call.answer.as_ref().map(|answer| answer.end));

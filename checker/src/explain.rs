@@ -2,9 +2,9 @@
 //!
 //! An explanation shows a longest legal order of some of the operations, with the state before and
 //! after each operation. For each operation that could come next in real time, it says why the spec
-//! forbids it. Sentences repeat this, and say which operations had finished before others started.
-//! The explanation refers only to the operations of the counterexample and their answers, so it can
-//! be followed with the counterexample's file alone.
+//! forbids it. The explanation also states these facts in sentences, and says which operations had
+//! finished before others started. The explanation refers only to the operations of the
+//! counterexample and their answers, so it can be followed with the counterexample's file alone.
 
 mod longest_order;
 mod sentences;
@@ -14,7 +14,8 @@ use crate::shrink::Counterexample;
 use crate::{Blocked, Configuration, Earlier, Leaves, Needs, Options, Spec, Step, Violation};
 use longest_order::{LongestOrder, longest_order};
 
-/// The most operations that are explained step by step. A larger counterexample is summarised.
+/// The maximum number of operations that are explained step by step. A larger counterexample is
+/// summarised.
 const MOST_EXPLAINED: usize = 60;
 
 /// Turns a counterexample into a violation.

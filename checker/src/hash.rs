@@ -20,7 +20,7 @@ pub(crate) fn table_bytes(len: usize, capacity: usize, entry: usize) -> u64 {
     (if is_full { 3 * now } else { now }) as u64
 }
 
-/// The most entries that are added to a table between two checks of the memory limit.
+/// The maximum number of entries that are added to a table between two checks of the memory limit.
 const MOST_INSERTS_BETWEEN_CHECKS: usize = 4_096;
 
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;

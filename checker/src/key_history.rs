@@ -128,8 +128,8 @@ impl<S: Spec> KeyHistory<S> {
     }
 
     /// Computes what each call would need and lead to if its outcome were unknown. This is needed
-    /// before the history is cut: a call that is answered after the cut has an unknown outcome. A
-    /// second call of this function does nothing.
+    /// before the history is cut: a call that is answered after the cut has an unknown outcome.
+    /// Running this function again does nothing.
     ///
     /// # Errors
     /// Fails when the budget is spent.
@@ -185,8 +185,8 @@ impl<S: Spec> KeyHistory<S> {
         &mut self.calls
     }
 
-    /// Swaps the timestamps of the calls with the refined ones (see [`crate::coarse`]). A second
-    /// call swaps them back.
+    /// Swaps the timestamps of the calls with the refined ones (see [`crate::coarse`]). Running
+    /// this function again swaps them back.
     pub(crate) fn swap_times(&mut self, refined: &mut RefinedTimes) {
         refined.swap_times(&mut self.calls);
         self.has_touching_calls = OnceLock::new();

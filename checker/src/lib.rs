@@ -48,8 +48,10 @@
 //! For an invalid key, the history is cut at the earliest moment at which it is already illegal,
 //! and then shrunk to a few operations that are illegal on their own. An operation is left out only
 //! if this cannot create a violation. The report explains the remaining operations: a longest legal
-//! order, why no operation can follow it, and sentences. For a valid key, [`Options::certify`]
-//! requests a *certificate*: an [`Order`] that anybody can replay on the sequential object.
+//! order, why no operation can follow it, and the same facts in prose.
+//!
+//! For a valid key, [`Options::certify`] requests a *certificate*: an [`Order`] that anybody can
+//! replay on the sequential object.
 //!
 //! [`online::Checker`] checks a history while it is being recorded. It reports a violation as soon
 //! as there is one, and keeps only the operations that may still matter.
@@ -128,7 +130,7 @@
 //! - If the operations of a [`Violation`] are checked again as a history of their own, that history
 //!   is invalid too.
 //! - The same history takes the same steps every time. There is one exception: if several threads
-//!   check an invalid history, it depends on their timing how far the hard keys get.
+//!   check an invalid history, the progress on the hard keys depends on the timing of the threads.
 //!
 //! # What this crate does not do
 //!

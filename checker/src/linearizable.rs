@@ -5,8 +5,8 @@
 //! that remain undecided are searched with the full budget after all others have had their first
 //! attempt. A key that uses up its budget, or whose check panics, is reported as unknown, and the
 //! other keys keep their rulings. A violation in any key is a violation of the history. Once a
-//! violation is proven, the undecided keys get little more time, so that the report need not wait
-//! for them.
+//! violation is proven, the undecided keys get only a little more time, so that the report need not
+//! wait for them.
 
 use crate::budget::{Budget, Limits, MemoryPool, Reservation};
 use crate::hash::Table;

@@ -2,10 +2,11 @@
 //!
 //! A configuration consists of the moment (the position in the history), the open calls that are
 //! linearized, the state, the calls of unknown outcome that are used, and the blind calls that may
-//! be absorbed (see `search`). Of two configurations with the same moment, linearized calls and
-//! state, the one that used fewer calls of unknown outcome and may absorb more calls *dominates*
-//! the other: every legal continuation of the other is also a continuation of the dominating one.
-//! So once the dominating configuration is explored, the other can be skipped.
+//! be absorbed (see `search`).
+//!
+//! Let configurations A and B have the same moment, linearized calls and state. A *dominates* B if
+//! A used fewer calls of unknown outcome and may absorb more calls. Every legal continuation of B
+//! is then also a continuation of A. So once A is explored, B can be skipped.
 //!
 //! Rows are stored in one flat array and chained by (moment, linearized calls, state), so the
 //! memory use is known exactly.

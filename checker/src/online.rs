@@ -34,10 +34,11 @@
 //! While a call is open, its answer and therefore its effect are unknown. The checker does not
 //! guess. It processes each key up to a *watermark*: the start of the earliest call on the key that
 //! is still open, or the present if there is none. Every call that started before the watermark has
-//! an answer, or its outcome stays unknown. The returns at the present time wait too, because a
-//! call that starts at the same time is concurrent with them. So a key without new calls is decided
-//! to its end only when something happens on it again, when it is retired, at the next
-//! [`Notice::Wait`], or at [`Checker::finish`].
+//! an answer, or its outcome stays unknown.
+//!
+//! Returns with the latest timestamp are held back too, because a call that starts at the same time
+//! is concurrent with them. So a key without new calls is decided to its end only at its next
+//! event, when it is retired, at the next [`Notice::Wait`], or at [`Checker::finish`].
 //!
 //! Because of the watermark, a violation is never reported too early. Take a legal order of the
 //! whole history so far, and cut it after the last call that returned before the watermark. The
@@ -47,12 +48,12 @@
 //! # Configurations
 //!
 //! At each moment a key has a set of *configurations* (`frontier`). A configuration is a possible
-//! state, together with the open calls that have taken effect. When a call returns that has not
-//! taken effect in some configuration (`linearize`), open calls are linearized there in every
-//! order, the returning call last. The other open calls are left for later. This loses no order: a
-//! call that comes after the returning one in a legal order is open at that time or starts later,
-//! and can be linearized when a later return needs it. If no configuration is left, no order is
-//! legal, whatever happens later.
+//! state, together with the open calls that have taken effect. When a call returns, it may not have
+//! taken effect yet in some configuration. The checker then extends that configuration by every
+//! sequence of open calls that ends with the returning call (`linearize`). The other open calls are
+//! left for later. This loses no order: a call that comes after the returning one in a legal order
+//! is open at that time or starts later, and can be linearized when a later return needs it. If no
+//! configuration is left, no order is legal, whatever happens later.
 //!
 //! The offline search follows one path at a time and may look at later calls. The online checker
 //! does not know the future, so it can only use the rules that do not look ahead:
@@ -62,17 +63,19 @@
 //! - **Hidden.** When a *blind* call (one that leads to the same state whatever the state was
 //!   before, like a write) takes effect, every other open blind call may have come right before it
 //!   without being observed. One configuration stands for all of these choices. When a hidden call
-//!   returns, both cases are explored: it came unobserved, or it takes effect only now.
+//!   returns, both cases are explored: it already took effect unobserved, or it takes effect only
+//!   now.
 //! - **Nobody looks.** Before the returning call, a blind call or a call of unknown outcome is
-//!   linearized only if some *open* call needs the state that it leads to, needs the present state
-//!   to be gone, or has an unclear shape. Only open calls can come between the linearized call and
-//!   the returning one. If none of them observes the change, the next call that changes the state
-//!   hides the linearized call. If its outcome is unknown, it may as well have had no effect.
+//!   linearized only if some *open* call could observe it. The observer must need the resulting
+//!   state, need any state but the present one, or have an unclear shape. Only open calls can come
+//!   between the linearized call and the returning one. If none of them observes the change, the
+//!   next call that changes the state hides the linearized call. A linearized call of unknown
+//!   outcome may as well have had no effect.
 //! - **Symmetry.** Of several calls of unknown outcome with the same operation, the one that
 //!   started first is used, because two of them can be swapped in any legal order.
-//! - **Covering.** If one configuration covers another, only the covering one is kept. It has
-//!   linearized the same calls and possibly further pure calls, and has used no additional call of
-//!   unknown outcome (`frontier`).
+//! - **Covering.** If one configuration covers another, only the covering one is kept. The covering
+//!   configuration has linearized the same calls and possibly further pure calls, and has used no
+//!   additional call of unknown outcome (`frontier`).
 //!
 //! Calls of one process may touch: one starts at the time at which the other ends. Both are then
 //! open at once, but still ordered, so the second call has to wait for the first. The rules
@@ -85,8 +88,8 @@
 //! configurations.
 //!
 //! [`Notice::Retire`] drops a key. To refuse later calls on it, the checker remembers each retired
-//! key as a number, which consists of a hash of the name without its final digits, and these
-//! digits. It also remembers the processes that may not call again. The numbers are stored as
+//! key as a number. The number combines the trailing digits of the name with a hash of the rest.
+//! The checker also remembers the processes that may not call again. The numbers are stored as
 //! ranges. This takes a few hundred bytes if names and processes are numbered consecutively, and
 //! about forty bytes for each key otherwise. If two hashes are equal, a valid call can be refused;
 //! with a billion different names before the digits, the probability is 3 %. Violated and undecided

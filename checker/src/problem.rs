@@ -9,8 +9,9 @@
 //! size depends on the concurrency, not on the length of the history. An answered call occupies a
 //! *slot* from its invocation to its return, so the set of linearized open calls is a bit mask over
 //! the slots. A call of unknown outcome never returns. Such calls are grouped into *classes* of
-//! equal operations, and each class is used in the order of invocation, so a count says which of
-//! its calls are linearized. These counts are packed into words of their own ([`BitField`]).
+//! equal operations. The calls of a class are linearized in the order of invocation, so one count
+//! for each class says which of them are linearized. These counts are packed into words of their
+//! own ([`BitField`]).
 
 mod shapes;
 mod unknown;

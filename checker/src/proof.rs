@@ -135,7 +135,8 @@ pub(crate) fn from_specialised<S: Spec>(
             }
         }
     }
-    // The conflict is small. It gets a new budget, so that no limit can lose the violation.
+    // The conflict is small. It gets a new budget, so that the violation is reported even if a
+    // limit was reached.
     let mut budget = Budget::new(Limits { steps: u64::MAX, ..options.limits }, &|| false);
     let name = key.clone();
     // A conflict that is too large for a search is checked again by the algorithm that found it.

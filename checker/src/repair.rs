@@ -15,7 +15,7 @@ use crate::{Call, Spec};
 
 /// In each round, this many calls before and after a swapped pair are rearranged with it.
 const MARGINS: [usize; 3] = [0, 4, 16];
-/// The most calls that are rearranged at once.
+/// The maximum number of calls that are rearranged at once.
 const MOST_CALLS: usize = 128;
 /// How many bytes of a state are copied in the time of one step.
 const BYTES_A_STEP: u64 = 16;
@@ -105,8 +105,8 @@ fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usiz
     merged
 }
 
-/// Replaces `window` by an order that leads from state `before` to state `after` and in which the
-/// calls of each process are in order, if there is one.
+/// Reorders `window`, if possible, so that the calls of each process are in order. The new order
+/// must lead from the state `before` to the state `after`.
 fn rearrange<S: Spec>(
     before: S,
     calls: &[Call<S>],

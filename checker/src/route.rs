@@ -236,7 +236,7 @@ fn halted<S: Spec>(
     (unknown, calls)
 }
 
-/// The step limit of a short search, without the steps for each call.
+/// The base step limit of a short search. More steps are added for each call.
 const SHORT_SEARCH_STEPS: u64 = 50_000;
 /// The additional steps of a short search for each call.
 const SHORT_SEARCH_STEPS_PER_CALL: u64 = 20;
@@ -289,10 +289,12 @@ fn search_refined<S: Spec>(
     searched
 }
 
-/// Continues after a short search with the result `first_search`, with longer and longer searches.
-/// Before each search, it checks only the calls around the point where the previous search was
-/// blocked. This is enough for most illegal histories. For example, the last few calls prove that a
-/// read is stale, but the full search would explore everything before the read to find this.
+/// Runs longer and longer searches. `first_search` is the result of the short search.
+///
+/// Before each search, this function checks only the calls around the point where the previous
+/// search was blocked. This is enough for most illegal histories. For example, the last few calls
+/// prove that a read is stale, but the full search would explore everything before the read to find
+/// this.
 fn search_fully<S: Spec>(
     history: &mut KeyHistory<S>,
     mut coarse: Option<&mut CoarseTimes>,

@@ -28,18 +28,18 @@
 //!
 //! - **Absorb.** When a blind call is linearized, every other open blind call could have come right
 //!   before it without being observed. Each of these calls gets a mark. If a marked call is still
-//!   not linearized when it returns, the search may assume that it came at that point, which does
-//!   not change the state. The search also tries to linearize the marked call at its return, where
-//!   it changes the state, but only if this can matter: a later call needs the state that it leads
-//!   to, a later call needs the present state to be gone, or another open blind call has no mark
-//!   yet.
+//!   not linearized when it returns, the search may assume that it was *absorbed*: it came right
+//!   before that blind call, so the state does not change. The search also tries to linearize the
+//!   marked call at its return, where it changes the state, but only if this can matter: a later
+//!   call needs the resulting state, a later call needs any state but the present one, or another
+//!   open blind call has no mark yet.
 //! - **Nobody looks.** An open blind call or call of unknown outcome, other than the blocked one,
-//!   is linearized early only if some open call needs the state that it leads to, or needs the
-//!   present state to be gone. Otherwise no call observes the effect before the next blind call. An
-//!   answered blind call can then be absorbed by that blind call, and a call of unknown outcome can
-//!   be left out.
-//! - **No way back.** The search does not move on from a state that a later answered call needs if
-//!   no remaining call could restore it.
+//!   is linearized early only if some open call needs the resulting state, or needs any state but
+//!   the present one. Otherwise no call observes the effect before the next blind call. An answered
+//!   blind call can then be absorbed by that blind call, and a call of unknown outcome can be left
+//!   out.
+//! - **No way back.** If a later answered call needs the present state, and no remaining call could
+//!   restore that state, the search does not leave it.
 //!
 //! A call can start at the same timestamp at which the previous call of its process ended. The
 //! order of such a pair is fixed, so some of the rules do not apply to its two calls (see

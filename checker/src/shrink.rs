@@ -21,16 +21,16 @@
 //! - A call that needs exactly one state depends on every call that leads to that state. Examples
 //!   are a read of 3 and a compare-and-set from 3. This includes a compare-and-set of unknown
 //!   outcome, which can take effect only in that state.
-//! - A call that needs a state to be gone, such as a failed comparison, depends on every call that
-//!   leads to a different state.
+//! - A call that needs any state except one, such as a failed comparison, depends on every call
+//!   that leads to a different state.
 //! - A call whose need is unclear depends on every call that may change the state.
 //! - A call `o` does not depend on a call `d` from which it is *shielded*: `d` ended before `m`
 //!   started and `m` ended before `o` started, where `m` is kept and certainly set the state.
 //!   Then `d` is not the last mutator before `o` in any order.
 //!
-//! For a call that needs exactly one state, shields are used only if the counterexample is long
-//! without them, because a stale read is easier to understand together with the write that it
-//! observed.
+//! Such a call `m` is a *shield*. For a call that needs exactly one state, shields are used only if
+//! the counterexample would otherwise be long. The reason is that a stale read is easier to
+//! understand together with the write that it observed.
 //!
 //! A kept call of unknown outcome that no longer takes effect is removed from the order as well,
 //! because it is optional.
@@ -41,8 +41,8 @@
 //! # How the shrinker works
 //!
 //! If an algorithm has reported calls in conflict, the shrinker starts with these calls and their
-//! dependencies, which are sound and illegal. Otherwise it knows at which call the search was
-//! blocked at the farthest moment. It tries the last few calls before that point, and then more. A
+//! dependencies, which are sound and illegal. Otherwise the shrinker starts at the farthest point
+//! at which the search was blocked. It tries the last few calls before that point, and then more. A
 //! search that takes long is interrupted to try this ([`guess_counterexample`]), and often need not
 //! be finished.
 //!
@@ -220,9 +220,9 @@ pub(crate) fn search_up_to<S: Spec>(
     search(history, &problem, Rules::ALL, budget).0
 }
 
-/// Looks for a counterexample that ends where a finished search was blocked. It consists of a few
-/// calls before that point if these are already illegal. Otherwise it consists of all calls if
-/// there are few. The history before that point is legal.
+/// Looks for a counterexample that ends where a finished search was blocked. The last few calls
+/// before that point are tried first. If they are legal and the history is short, all calls are
+/// tried. The history before that point is legal.
 fn shrink_end<S: Spec>(
     history: &KeyHistory<S>,
     stuck: u32,
@@ -422,8 +422,9 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         !self.last.is_empty() && self.last.iter().all(goes)
     }
 
-    /// Looks for a smaller illegal set: each call that returns last, first alone and then together
-    /// with each other call of the best set. The calls that they depend on are always added.
+    /// Looks for a smaller illegal set. Tries each call that returns last, first alone and then
+    /// paired with each other call of the best set. Each attempt includes the dependencies of its
+    /// calls.
     fn grow(&mut self) -> Result<(), Halt> {
         let members = self.best.members();
         for stuck in self.dependencies.at_horizon() {
@@ -449,7 +450,7 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
     ///
     /// Every sound subset of the best set is known to be legal. So this helps only if the chosen
     /// calls depend on calls outside the best set. That can happen with shields, because a smaller
-    /// set contains fewer of them.
+    /// set contains fewer shields.
     fn grow_by_pairs(&mut self) -> Result<(), Halt> {
         let members = self.best.members();
         for stuck in self.dependencies.at_horizon() {

@@ -141,7 +141,7 @@ pub struct Shape<S> {
     /// The states in which the operation is possible. If the outcome is unknown: the states in
     /// which the operation would change something.
     pub needs: Needs<S>,
-    /// The state after the operation, where the operation is possible.
+    /// The state after the operation, provided that the operation is possible.
     pub leaves: Leaves<S>,
 }
 

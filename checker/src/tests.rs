@@ -117,7 +117,7 @@ pub(crate) fn is_valid<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     judgement.ruling == Ruling::Valid
 }
 
-/// Creates a call by its own process. The start is also the index of the call.
+/// Creates a call in a process of its own. The start is also the index of the call.
 pub(crate) fn call<V>(start: u64, end: u64, op: Op<V>, ret: Ret<V>) -> Call<Register<V>>
 where
     Register<V>: SequentialSpec<Op = Op<V>, Ret = Ret<V>>,
@@ -126,7 +126,8 @@ where
     Call { index: start, process: start, start, op, answer }
 }
 
-/// Creates a call of unknown outcome by its own process. The start is also the index of the call.
+/// Creates a call of unknown outcome in a process of its own. The start is also the index of the
+/// call.
 pub(crate) fn unknown<V>(start: u64, op: Op<V>) -> Call<Register<V>>
 where
     Register<V>: SequentialSpec<Op = Op<V>, Ret = Ret<V>>,

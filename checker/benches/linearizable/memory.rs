@@ -1,10 +1,10 @@
 //! Compares the memory that a check really uses with the memory that it counts against its limit.
 //! Neither includes the calls of the history.
 //!
-//! A check keeps its memory limit only if it counts at least as much memory as it uses. If it
-//! counts much more, it refuses histories for which there is enough memory. The used memory is the
-//! growth of the process. Each history runs in a new child process, so that no memory is reused.
-//! The counted memory is the smallest limit with which the check decides the history.
+//! A check stays within its memory limit only if it counts at least as much memory as it uses. If
+//! it counts much more, it refuses histories for which there is enough memory. The used memory is
+//! the growth of the process. Each history runs in a new child process, so that no memory is
+//! reused. The counted memory is the smallest limit with which the check decides the history.
 
 use crate::families::InitialState;
 use crate::recipe::{Family, Recipe};

@@ -3,8 +3,8 @@
 //! A row is one history, or several histories of one kind with different seeds. Each history is
 //! checked several times, and its time is the median. The time of the row is that of its slowest
 //! history. The memory of the row is the maximum. Below each row, the other checkers are compared
-//! on histories of the same kind. Some of these have a size that the other checkers can decide, and
-//! some are larger.
+//! on histories of the same kind. Some of these histories are small enough for the other checkers,
+//! and some are larger.
 
 use crate::child::{MeasureError, MeasureLimits, Median, median};
 use crate::recipe::{Family, Recipe};

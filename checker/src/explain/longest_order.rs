@@ -1,9 +1,9 @@
 //! Finds the longest legal order of some operations of a counterexample.
 //!
-//! The length is the number of answered operations. Operations of unknown outcome are in the order
-//! only where they are needed. For a small counterexample all orders are tried. For a larger one,
-//! the search finds an order of everything before the last answer. That order is legal, but may not
-//! be the longest.
+//! The length of an order is its number of answered operations. Operations of unknown outcome are
+//! in the order only where they are needed. For a small counterexample all orders are tried. For a
+//! larger one, the search finds an order of everything before the last answer. That order is legal,
+//! but may not be the longest.
 
 use crate::budget::{Budget, Limits};
 use crate::hash::Table;
@@ -25,7 +25,7 @@ pub(crate) struct LongestOrder<S> {
     pub(crate) others: Vec<(Vec<u32>, S)>,
 }
 
-/// The most operations for which all orders are tried.
+/// The maximum number of operations for which all orders are tried.
 const ALL_ORDERS_UP_TO: usize = 20;
 /// The step limit for the search in a larger counterexample. The result only affects the
 /// explanation.

@@ -14,17 +14,17 @@
 //! do (deletes, or writes of a repeated value), two kinds of writes are excluded:
 //!
 //! - writes that started after the call ended;
-//! - writes that were certainly overwritten before the call: another write started after they
-//!   ended, and itself ended before the call started.
+//! - writes that were certainly overwritten before the call: another write ran entirely between
+//!   their end and the start of the call.
 //!
 //! If two writes remain, this algorithm declines.
 //!
 //! # Unknown outcomes
 //!
-//! A call of unknown outcome that no other call saw is left out. Such a call is optional: in a
-//! legal order that contains it, no call sees it, so the order without it is also legal.
-//! (Mismatches may see it, as described below.) A call of unknown outcome that another call saw did
-//! happen. Its end is infinity, and if it needs a state, it has a source as well.
+//! A call of unknown outcome that no other call saw is left out. No answer depends on such a call,
+//! so a legal order stays legal without it. (Mismatches are an exception, as described below.) A
+//! call of unknown outcome that another call saw did happen. Its end is infinity, and if it needs a
+//! state, it has a source as well.
 //!
 //! # Blocks
 //!
@@ -39,11 +39,11 @@
 //!
 //! # Mismatches
 //!
-//! A mismatch is a cas that found another value: it needs any state except one. `mismatch` decides
-//! it if it is legal in every order of the other calls, or in none. For the remaining mismatches
-//! this algorithm declines or tries the order that it found ([`Effort`]). A mismatch may have seen
-//! a call of unknown outcome that was left out. So the algorithm may decline a history that has a
-//! legal order, but no decision is wrong.
+//! A mismatch is a cas that found another value: it needs any state except one. The module
+//! `mismatch` decides the mismatches that are legal in every order of the other calls, or in none.
+//! For the remaining mismatches this algorithm declines or tries the order that it found
+//! ([`Effort`]). A mismatch may have seen a call of unknown outcome that was left out. So the
+//! algorithm may decline a history that has a legal order, but no decision is wrong.
 //!
 //! # Several sources
 //!

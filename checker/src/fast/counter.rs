@@ -25,24 +25,25 @@
 //!   (its end is infinity) need not have happened.
 //!
 //! The possible steps of an add are consecutive: from the first with U(k) no earlier than the start
-//! of the add, to the last with L(k) no later than its end. So this is about matchings of adds and
-//! steps in a convex bipartite graph. If one matching covers all steps and another covers all adds
-//! that must have a step, then some matching covers both (Mendelsohn and Dulmage). A greedy
-//! algorithm finds it: for each step in order, take the add whose last possible step comes first.
-//! The result is a maximum matching for the steps (Glover). It also covers the adds that must have
-//! a step. Their last steps come before those of all other adds, so no other add takes the place of
-//! one of them, and among themselves they all find a step if that is possible (earliest deadline
+//! of the add, to the last with L(k) no later than its end. So the task is to match adds with steps
+//! in a convex bipartite graph. If one matching covers all steps and another covers all adds that
+//! must have a step, then some matching covers both (Mendelsohn and Dulmage).
+//!
+//! A greedy algorithm finds that matching: for each step in order, take the add whose last possible
+//! step comes first. The result is a maximum matching for the steps (Glover). It also covers the
+//! adds that must have a step. Their last steps come before those of all other adds, so no other
+//! add displaces them. Among themselves, they all get a step if that is possible (earliest deadline
 //! first). `steps` implements this.
 //!
 //! # The proof of an illegal history
 //!
 //! One or two reads are wrong. `steps` says which, and why no more reads are needed.
 //!
-//! - *Too few adds counted*: more adds started and ended between an earlier read (or the beginning)
-//!   and a later read than the difference of their values. The proof contains one such add more
-//!   than the difference; further adds could only make it worse. It also contains all adds that
-//!   started before the earlier read ended, so that the earlier read is legal on its own. If the
-//!   later read has the lower value, no add in between is needed.
+//! - *Too few adds counted*: a later read exceeds an earlier read (or the initial value) by d, but
+//!   more than d adds ran entirely between the two. The proof contains d + 1 of these adds; further
+//!   adds could only increase the contradiction. The proof also contains all adds that started
+//!   before the earlier read ended, so that the earlier read is legal on its own. If the later read
+//!   has the lower value, no add in between is needed.
 //! - *Too many adds counted*: a read counts more adds than had started when it ended. The proof
 //!   contains all of those adds, because the read might count any that were left out.
 //!
@@ -59,8 +60,8 @@
 //!
 //! Histories with sums that may exceed 64 bits are left to the search.
 //!
-//! The algorithm takes O(n log n) time and linear memory. To find the first wrong read takes log n
-//! times that.
+//! The algorithm takes O(n log n) time and linear memory. Finding the first wrong read takes longer
+//! by a factor of log n.
 
 mod excerpt;
 mod reading;

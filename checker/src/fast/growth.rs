@@ -8,8 +8,8 @@
 //!
 //! - Positions are filled in order, each as late as possible: when a read that shows it ends, or
 //!   when an append without a position ends. In the second case, positions are filled until the
-//!   append has one. If every position that a read shows is filled by then, the append comes after
-//!   all of them.
+//!   append has one. If the positions that the reads show run out first, the append comes after all
+//!   those positions.
 //! - Of the equal appends that have started and have no position yet, the one that ends first fills
 //!   the position. Appends of unknown outcome never end, so they are chosen last.
 //!
@@ -91,8 +91,8 @@ enum Event {
 /// Why no legal order was found.
 #[derive(Clone, Copy, Debug, Default)]
 struct Conflict {
-    /// A read and an element that it shows more often than the element had been appended when the
-    /// read ended.
+    /// A read and an element. The read shows the element more often than it had been appended when
+    /// the read ended.
     missing: Option<(u32, u32)>,
     /// The first append that had to come after everything that the reads show.
     unshown: Option<u32>,

@@ -9,8 +9,8 @@
 //! are sorted only by start, so the code that builds the layers must ensure that they are legal in
 //! any order.
 //!
-//! This module checks only real time, not whether the answers are legal. The caller includes a call
-//! of unknown outcome only if the call happened. The end of such a call is infinity.
+//! This module checks only real-time order, not whether the answers are legal. The caller includes
+//! a call of unknown outcome only if the call happened. The end of such a call is infinity.
 
 use crate::budget::{Budget, Halt};
 use crate::{Call, Finding, SequentialSpec};

@@ -17,11 +17,13 @@
 //! There are no other patterns. Say that `x` goes before `y` if the enqueue of `x` ended before the
 //! enqueue of `y` started, or if this holds for their dequeues. Items in any order that respects
 //! this relation can be given moments greedily: each enqueue and each dequeue as early as the
-//! previous ones allow. The relation is the union of two interval orders. Take four spans of one
-//! interval order with a before b and c before d: then a is before d, or c is before b. So a cycle
-//! that alternates between the two interval orders can be shortened until it has two items, and a
-//! cycle of two items is pattern 2. `ordering` adds the dequeues that found nothing and finds such
-//! an order, which is the certificate.
+//! previous ones allow.
+//!
+//! The relation is the union of two interval orders. Take four spans of one interval order with a
+//! before b and c before d: then a is before d, or c is before b. So a cycle that alternates
+//! between the two interval orders can be shortened until it has two items, and a cycle of two
+//! items is pattern 2. `ordering` adds the dequeues that found nothing and finds such an order,
+//! which is the certificate.
 //!
 //! # Calls of unknown outcome
 //!
@@ -33,10 +35,11 @@
 //! dequeues, and there it does not matter which items the other dequeues took.
 //!
 //! So histories with dequeues of unknown outcome are decided exactly if no dequeue returned null.
-//! If one did, dequeues of unknown outcome may have emptied the queue before it. The history is
-//! illegal if the queue was certainly not empty nevertheless, because of items with known dequeues,
-//! or because no dequeue of unknown outcome had started yet. It is legal if the dequeues assigned
-//! by `losses` explain every null. Otherwise the algorithm declines.
+//! If a dequeue did return null, dequeues of unknown outcome may have emptied the queue first. That
+//! is impossible if the queue held items with known dequeues, or if no dequeue of unknown outcome
+//! had started yet. The history is illegal if the queue was certainly not empty for one of these
+//! reasons. The history is legal if the dequeues assigned by `losses` explain every null. Otherwise
+//! the algorithm declines.
 //!
 //! # Equal items, drains, and initial items
 //!
@@ -46,8 +49,8 @@
 //! `matching` looks for a legal order, which is replayed before it is reported. If neither
 //! succeeds, the algorithm declines.
 //!
-//! It takes a few sorts and passes over the calls: O(n log n) time and linear memory. With equal
-//! items, the time of `matching` also depends on how many calls are open at once.
+//! The algorithm takes a few sorts and passes over the calls: O(n log n) time and linear memory.
+//! With equal items, the time of `matching` also depends on how many calls are open at once.
 
 mod counting;
 mod emptiness;
@@ -214,8 +217,8 @@ fn equal_items<T: Value>(
         Ok(Some(order)) if operations.is_legal(&order) => {
             Finding::Legal { by: NAME, order: if certify { order } else { Vec::new() } }
         }
-        // If the whole budget is spent, the general search reports that. This message says what
-        // would have helped.
+        // If the whole budget is spent, the general search reports that. The reason for declining
+        // says what would have helped.
         Ok(_) | Err(Halt::Steps | Halt::Stopped) => Finding::Declined(NO_ORDER_FOUND),
         Err(halt) => return Err(halt),
     })

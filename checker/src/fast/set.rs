@@ -219,7 +219,7 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
     }
 
     /// Puts the calls into layers, for [`arrange`]. The read at position n of the chain goes into
-    /// layer 2n + 1, and the adds of the elements that it is the first to show go into layer 2n.
+    /// layer 2n + 1, and the adds of the elements that first appear in this read go into layer 2n.
     fn layers(&self, chain: &Chain<'a, T>, levels: &[usize]) -> Vec<Placed> {
         let adds = self.adds.spans().zip(levels);
         let happened = adds.filter(|(span, level)| span.answered || **level < chain.len());

@@ -2,23 +2,28 @@
 //!
 //! A *text* is the argument of a write or an append. Assume that no text is a prefix of another.
 //! Then a string can be split into texts in at most one way. So a read shows the last write, if the
-//! string begins with its text, and the appends after it, in order. Assume also that it is known
-//! which append led to which string that a read shows. `told` finds this out, and always succeeds
-//! if no text is appended twice, or both appended and written. Then an append needs one state (the
-//! string before it) and leaves one state, like a compare-and-set. A write or an append that no
-//! read shows leaves a state that no call sees. So the history is that of a register, and
-//! [`blocks`] decides it.
+//! string begins with its text, and the appends after it, in order.
 //!
-//! The string and the register are legal in the same orders. From string to register: in a legal
-//! order, a read shows exactly the last write before it and the appends in between, so each of
-//! these appends finds the state that it needs. From register to string, by induction: wherever the
-//! register holds a state that a read shows, the string equals that state, because a write
-//! determines the whole string, and an append that finds its state adds exactly its text.
+//! Assume also that, for each string that a read shows, the append that produced it is known. The
+//! module `told` finds these appends. It always succeeds unless a text is appended twice, or is
+//! both appended and written. Then an append needs one state (the string before it) and leaves one
+//! state, like a compare-and-set. A write or an append that no read shows leaves a state that no
+//! call sees. So the history is that of a register, and [`blocks`] decides it.
 //!
-//! A proof contains all calls that write or append the texts which its reads show. If it contains
-//! an append that some read of the history shows, it also contains such a read. If several calls
-//! write or append the same text, it contains the calls that determined which of them a read shows.
-//! Other calls can be left out: the remaining reads stay correct without them.
+//! The string and the register are legal in the same orders.
+//!
+//! From string to register: in a legal order, a read shows exactly the last write before it and the
+//! appends in between, so each of these appends finds the state that it needs.
+//!
+//! From register to string, by induction: wherever the register holds a state that a read shows,
+//! the string equals that state. The reason is that a write determines the whole string, and an
+//! append that finds its state adds exactly its text.
+//!
+//! A proof contains all calls that write or append the texts which its reads show. If the proof
+//! contains an append that some read of the history shows, the proof also contains such a read. If
+//! several calls write or append the same text, the proof contains the calls that determined which
+//! of them a read shows. Other calls can be left out: the remaining reads stay correct without
+//! them.
 //!
 //! If nothing is written, the string is a list of texts. Then `appended` decides histories in which
 //! texts are appended more than once, and `split` decides most histories in which one text is a
@@ -84,8 +89,8 @@ pub(crate) fn string(
     budget.with_reserved(BYTES_PER_CALL * calls.len() as u64, |budget| {
         let found = decide(calls, certify, budget)?;
         if !matches!(found, Finding::Declined(_)) || calls.len() <= MOST_CONFIRMED {
-            // If the calls are few, the general search decides the history and finds a smaller
-            // counterexample.
+            // A short history that was declined is left to the general search, which finds a
+            // smaller counterexample.
             return Ok(found);
         }
         match budget.at_most(MOST_STEPS_UNEXPLAINED, |budget| unexplained::find(calls, budget)) {

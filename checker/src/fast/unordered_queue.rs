@@ -21,10 +21,11 @@
 //! taken them. A drain also shows other items and relies on their puts, so these are in the proof
 //! as well.
 //!
-//! The algorithm declines a last drain that was not the last call, because the order of the other
-//! calls then matters to it.
+//! The algorithm declines a last drain that was not the last call, because the answer of the drain
+//! then depends on the order of the other calls.
 //!
-//! It takes two sorts and a few passes over the calls: O(n log n) time and linear memory.
+//! The algorithm takes two sorts and a few passes over the calls: O(n log n) time and linear
+//! memory.
 
 use crate::specs::register::Value;
 use crate::specs::unordered_queue::{Op, Ret, UnorderedQueue};
@@ -101,8 +102,8 @@ pub(crate) fn unordered_queue<T: Value + Ord>(
         Err(reason) => return Ok(Finding::Declined(reason)),
     };
     let (matching, excess) = items.match_takes(budget)?;
-    // If one item was taken too often and another was lost, the first violation is reported,
-    // because it was evident earlier.
+    // An item that was taken too often is reported rather than a lost item, because that violation
+    // was evident earlier.
     let proof = match (excess, items.last) {
         (Some(excess), _) => Some(items.excess_proof(&excess, budget)?),
         (None, Some(last)) => items.loss_proof(&matching, last, budget)?,

@@ -2,12 +2,13 @@
 //! together.
 //!
 //! This follows Gibbons and Korach, "Testing Shared Memories" (1997), who use this method for
-//! registers. A block is a set of calls that is legal on its own, that is contiguous in every legal
-//! order of the whole history, and that is legal after any other block. Real time constrains two
-//! blocks only through the first end and the last start in each: block A must come before block B
-//! if some call of A ended before some call of B started, which holds if and only if `A.first_end <
-//! B.last_start`. If each block must come before the other, the two are in *conflict*, and no order
-//! exists.
+//! registers. A block is a set of calls that is contiguous in every legal order of the whole
+//! history. A block is legal on its own and after any other block.
+//!
+//! Real time constrains two blocks only through the first end and the last start in each: block A
+//! must come before block B if some call of A ended before some call of B started, which holds if
+//! and only if `A.first_end < B.last_start`. If each block must come before the other, the two are
+//! in *conflict*, and no order exists.
 //!
 //! If no two blocks are in conflict, an order exists. Call a block *forward* if its first end is
 //! before its last start: no other block can be placed between these two times. Two forward blocks
@@ -64,8 +65,8 @@ pub(crate) fn arrange(zones: &[Zone]) -> Result<OrderedBlocks<'_>, (u32, u32)> {
     }
     let mut next = 0;
     for &place in &arranged.others {
-        // Forward blocks do not overlap, so only the last one with a first end before this block's
-        // last start can be in conflict with this block.
+        // Forward blocks do not overlap, so only one of them can conflict with this block: the last
+        // one whose first end is before this block's last start.
         let before = arranged.last_forward_before(place, &mut next);
         if let Some(before) = before.filter(|before| zone(*before).conflicts_with(zone(place))) {
             return Err((before, place));

@@ -2,8 +2,8 @@
 //!
 //! A configuration consists of a state, the open calls that are *done* (linearized), the open calls
 //! that are *hidden*, and the calls of unknown outcome that were *used*. A hidden call is a blind
-//! call that may have come unobserved, right before another blind call. So one configuration stands
-//! for many: any subset of its hidden calls may be done.
+//! call that may have taken effect unobserved, right before another blind call. So one
+//! configuration stands for many: any subset of its hidden calls may be done.
 //!
 //! Configuration A *covers* configuration B with the same state if every legal order of the calls
 //! that remain in B is also possible from A. This is the case if all of the following hold:

@@ -1,8 +1,8 @@
 //! Moves the configurations of a key past the return of a call.
 //!
-//! In a configuration in which the returning call is not done, open calls are linearized, the
-//! returning call last. Each way to do so leads to a new configuration. The documentation of
-//! `online` proves that no order is lost.
+//! If the returning call is not done in a configuration, the configuration is extended by a
+//! sequence of open calls that ends with the returning call. Each such sequence leads to a new
+//! configuration. The documentation of `online` proves that no order is lost.
 
 use super::allowance::Allowance;
 use super::frontier::Frontier;
@@ -102,8 +102,8 @@ impl<S: Spec> Linearizer<'_, S> {
                 compared = work.add(state, masks, pure, self.place + 1);
                 return self.charge(compared);
             }
-            // The returning call is hidden: it may have come unobserved, or it takes effect only
-            // now. A configuration is added for each case.
+            // The returning call is hidden: either it already took effect unobserved, or it takes
+            // effect only now. A configuration is added for each case.
             compared += work.add(state.clone(), masks, pure, self.place + 1);
             set(masks, self.bit);
             self.open_calls.settle(&state, &mut masks[..self.words]);

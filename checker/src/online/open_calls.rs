@@ -1,8 +1,9 @@
 //! The open calls of one key, at the point up to which the key is processed.
 //!
 //! An answered call has a *bit* from its invocation to its return. After that, the bit can be used
-//! for another call. Calls of unknown outcome never return. They have bits in a separate set, in
-//! the order of their invocations, until every configuration has used them.
+//! for another call. Calls of unknown outcome never return. Their bits are in a separate set, in
+//! the order of their invocations. Such a call keeps its bit until every configuration has used the
+//! call.
 //!
 //! The states that a call needs and leads to are computed once, when the call is added.
 
@@ -64,7 +65,8 @@ impl<S: Spec> OpenCall<S> {
         self.ret.is_none() && self.shape.leaves == Leaves::Unchanged
     }
 
-    /// Returns whether the call is possible in a state. Returns `None` if the spec does not say so.
+    /// Returns whether the call is possible in a state. Returns `None` if the spec does not state
+    /// what the call needs.
     fn is_possible(&self, state: &S) -> Option<bool> {
         match &self.shape.needs {
             Needs::Nothing => Some(true),

@@ -35,9 +35,9 @@ impl RetiredSet {
     }
 }
 
-/// Returns the number of a key. It consists of a hash of the name without the final digits, and
-/// these digits. So `k7` and `k8` have consecutive numbers. Two keys have the same number only if
-/// the hashes collide.
+/// Returns the number of a key. The number combines the trailing digits of the name with a hash of
+/// the rest. So `k7` and `k8` have consecutive numbers. Two keys have the same number only if the
+/// hashes collide.
 pub(super) fn key_number(key: &str) -> u128 {
     let stem = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
     let digits = &key[stem.len()..];

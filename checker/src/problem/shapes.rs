@@ -12,7 +12,7 @@ use crate::{Leaves, Needs};
 /// With at most this many states, the numbers are stored in an array.
 const FEW_STATES: usize = 8;
 
-/// The number that each shape has got.
+/// The number assigned to each shape.
 #[derive(Debug, Default)]
 pub(super) struct ShapeNumbers {
     states: usize,

@@ -2,20 +2,21 @@
 //!
 //! A call of unknown outcome can be tried at any moment after it started, to the end of the
 //! history, so many of them make a search slow. Most need not stay open that long. The following
-//! rules apply if it is known for every call which states it needs and leads to. `t` is the state
-//! that the call of unknown outcome leads to.
+//! rules apply if it is known for every call which states it needs and leads to. Below, U is a call
+//! of unknown outcome, and `t` is the state that U leads to.
 //!
-//! - **It took effect** if an answered call needs `t`, `t` is not the initial state and no other
-//!   call leads to `t`. It took effect before the answered call did, and so before that call ended.
-//!   It is treated as a call that was answered at that time. If the call itself needs a state, the
-//!   same rule may now apply to the call that leads to that state.
-//! - **It is left out** if it cannot help. Take a legal order with as few calls of unknown outcome
-//!   as possible. Removing one of them makes some later call illegal. That later call needs `t`, or
-//!   it needs the state before `t` to be gone, and nothing in between changes the state. So a call
-//!   helps only in two cases: `t` is needed by an answered call, or by a call of unknown outcome
-//!   that helps; or the call replaces a state that an answered call needs to be gone.
-//! - **It has a deadline** if it helps only by replacing a state, and needs exactly one state, as a
-//!   compare-and-set does. After the last answered call that needs this state to be gone, it no
+//! - **U took effect** if an answered call needs `t`, `t` is not the initial state and no other
+//!   call leads to `t`. U took effect before the answered call did, and so before that call ended.
+//!   U is treated as a call that was answered at that time. If U itself needs a state, the same
+//!   rule may now apply to the call that leads to that state.
+//! - **U is left out** if it cannot *help*, that is, make another call legal. Take a legal order
+//!   with as few calls of unknown outcome as possible. Removing one of them makes some later call
+//!   illegal. That later call needs `t`, or it needs the state before `t` to be gone, and nothing
+//!   in between changes the state. So U helps only in two cases. In the first, `t` is needed by an
+//!   answered call, or by a call of unknown outcome that helps. In the second, U replaces a state
+//!   that an answered call needs to be gone.
+//! - **U has a deadline** if it helps only by replacing a state, and needs exactly one state, as a
+//!   compare-and-set does. After the last answered call that needs this state to be gone, U no
 //!   longer helps.
 
 use super::{NONE, Problem};
@@ -31,7 +32,7 @@ pub(super) struct StateUse {
     last_writer: u32,
     /// The earliest end of the answered calls that need the state, or [`NEVER`].
     needed: u64,
-    /// The latest end of the answered calls that need the state to be gone.
+    /// The latest end of the answered calls that need any state except this one.
     avoided: Option<u64>,
     /// Whether a call of unknown outcome can help by leading to this state.
     helps: bool,

@@ -2,7 +2,7 @@
 //!
 //! Shrinking a counterexample runs many searches of a few calls each, and allocating memory would
 //! take much of the time. So all searches for one key share their allocations. A large search frees
-//! its memory, because it would count against the memory limit of the next.
+//! its memory, which would otherwise count against the memory limit of the next search.
 
 use super::state_uses::StateUses;
 use super::sweeps::Origin;

@@ -11,7 +11,7 @@ use crate::{Leaves, Needs, Spec};
 /// What the open calls need in the present configuration.
 #[derive(Clone, Copy)]
 struct OpenNeeds {
-    /// Whether some open call needs the present state to be gone.
+    /// Whether some open call needs any state except the present one.
     avoid_present: bool,
     /// The entries of `needed_states` and `first_returning` with this stamp belong to the present
     /// configuration.

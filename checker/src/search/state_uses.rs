@@ -6,18 +6,18 @@ use crate::key_history::StateId;
 use crate::problem::{CallRow, Problem};
 use crate::{Leaves, Needs};
 
-/// Counts, for each state, the calls that are not linearized yet and need or lead to it.
+/// For each state, counts the calls that need it or lead to it and are not linearized yet.
 #[derive(Default)]
 pub(super) struct StateUses(Vec<UseCounts>);
 
-/// The number of calls that are not linearized yet and need or lead to one state.
+/// The counts for one state. They include only calls that are not linearized yet.
 #[derive(Clone, Copy, Default)]
 pub(super) struct UseCounts {
     /// Answered calls that need exactly this state.
     pub(super) needed: u32,
     /// Calls of unknown outcome that need exactly this state.
     pub(super) needed_by_unknown: u32,
-    /// Answered calls that need this state to be gone.
+    /// Answered calls that need any state except this one.
     pub(super) avoided: u32,
     /// Calls that lead to this state.
     pub(super) produced: u32,

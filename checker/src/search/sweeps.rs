@@ -11,15 +11,14 @@
 //! - The best configurations are those that used the fewest calls of unknown outcome, because later
 //!   calls may need the unused ones. Of these, the one that was found first is preferred, because
 //!   it has linearized the fewest calls earlier than necessary.
-//! - Each state has its own quota, so that one state cannot crowd out the others. If it is not
-//!   known for every call which states it needs and leads to, nearly every configuration may have a
-//!   state of its own. Then all configurations share one quota, because otherwise a sweep would be
-//!   a breadth-first search.
+//! - Each state has its own quota, so that one state cannot crowd out the others. If the shape of
+//!   some call is unclear, nearly every configuration may have a state of its own. Then all
+//!   configurations share one quota, because otherwise a sweep would be a breadth-first search.
 //!
 //! If a sweep gets farther, the depth-first search continues from there. If not, the next sweep
 //! starts earlier and takes more configurations, until one has started at the beginning. The
-//! remaining configurations are then tried depth first: the farthest configurations first, of these
-//! the ones that used the fewest unknown outcomes, and of these the newest.
+//! remaining configurations are then tried depth first, starting with the farthest. Ties go to the
+//! configuration that used the fewest calls of unknown outcome, and then to the newest.
 //!
 //! The configurations that were set aside are kept sorted. A sweep only looks at one configuration
 //! for each state, and at the configurations that it takes.
@@ -379,8 +378,8 @@ impl<S: Spec> Search<'_, S> {
     }
 
     /// Repeats all moves of the legal order from the beginning, so that `path` is complete. The
-    /// steps do not count against the budget, so that no limit can lose the order. Their number is
-    /// bounded by the number of moments.
+    /// steps do not count against the budget, so that reaching a limit cannot discard an order that
+    /// was found. The number of steps is bounded by the number of moments.
     pub(super) fn retrace(&mut self) -> Result<(), Halt> {
         let limits = Limits { steps: u64::MAX, bytes: u64::MAX };
         let budget = &mut Budget::new(limits, &|| false);

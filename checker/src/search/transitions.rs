@@ -14,7 +14,8 @@ pub(super) struct Transitions<'a, S: Spec> {
     cache: Table<(StateId, u32), NextStates>,
     /// The results of operations that lead to more than one state.
     several: Vec<Vec<StateId>>,
-    /// The steps for copying and comparing large states that are not yet taken from the budget.
+    /// The steps spent on copying and comparing large states. They still have to be charged to the
+    /// budget.
     uncharged: u64,
 }
 

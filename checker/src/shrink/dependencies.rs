@@ -16,7 +16,7 @@ pub(super) struct CallSummary {
     pub(super) end: Option<u64>,
     pub(super) needs: Needs<StateId>,
     pub(super) leaves: Leaves<StateId>,
-    /// This call may depend on calls before the window. This is the latest end of those calls.
+    /// The latest end of the calls before the window on which this call may depend.
     pub(super) before: Option<u64>,
 }
 

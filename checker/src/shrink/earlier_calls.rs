@@ -7,7 +7,7 @@ use crate::Spec;
 use crate::hash::Table;
 use crate::key_history::{KeyHistory, StateId};
 
-/// Summarises the first calls on a key, so that many windows of later calls can use it.
+/// A summary of the first calls on a key, shared by many windows of later calls.
 #[derive(Debug)]
 pub(crate) struct EarlierCalls {
     /// The number of calls in the summary.

@@ -1,5 +1,5 @@
-//! Summarises the calls that are left out, so that it can be checked whether a kept call depends on
-//! one of them.
+//! Summarises the calls that are left out, so that the shrinker can check whether a kept call
+//! depends on one of them.
 //!
 //! Only the latest ends are stored. If a kept call is shielded (see the parent module) from the
 //! call that ended last, it is shielded from all.
@@ -48,8 +48,8 @@ impl EndsByState for Vec<Option<u64>> {
 #[derive(Debug, Default)]
 pub(super) struct LeftOutCalls<E> {
     by_state: E,
-    /// The two entries of `by_state` with the latest ends, each with its state. The second is
-    /// needed for a call that does not depend on the first.
+    /// The two entries of `by_state` with the latest ends, each with its state. The second entry is
+    /// used for a call that does not depend on the calls behind the first entry.
     latest: [Option<(u64, StateId)>; 2],
     /// The latest end of the calls whose effect is unclear.
     unclear: Option<u64>,

@@ -23,7 +23,7 @@ pub(super) struct ResultCache {
 }
 
 impl ResultCache {
-    /// Returns whether a set is illegal, or `None` if this is unknown, and how many words were
+    /// Returns whether a set is illegal (`None` if unknown). Also returns how many words were
     /// compared.
     pub(super) fn is_illegal(&self, kept: &CallSet) -> (Option<bool>, u64) {
         let mut compared = 0;

@@ -10,7 +10,7 @@ const FIRST: usize = 3;
 const LAST: usize = 8;
 
 /// Returns the elements, separated by commas. In a long list, the elements in the middle are
-/// replaced by their number.
+/// replaced by their count.
 pub(super) fn listed<T: Display>(elements: impl ExactSizeIterator<Item = T>) -> String {
     let count = elements.len();
     let left_out = |place: usize| count > MOST && (FIRST..count - LAST).contains(&place);

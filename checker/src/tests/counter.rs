@@ -9,8 +9,8 @@ use super::simulate::{Calls, simulate};
 use crate::specs::counter::{Counter, Op, Ret};
 use crate::{Answer, Call, Finding, SequentialSpec, Spec};
 
-/// Creates a call by its own process. If there is no answer, the outcome is unknown and `end` is
-/// not used.
+/// Creates a call in a process of its own. If there is no answer, the outcome is unknown and `end`
+/// is not used.
 fn call(index: u64, start: u64, end: u64, op: Op, ret: Option<Ret>) -> Call<Counter> {
     Call { index, process: index, start, op, answer: ret.map(|ret| Answer { end, ret }) }
 }

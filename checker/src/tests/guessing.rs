@@ -6,8 +6,8 @@ use crate::specs::register::{Op, Ret};
 use crate::{Call, Judgement, Leaves, Limits, Needs, Options, Ruling, Shape, Spec, linearizable};
 use stateright::semantics::SequentialSpec;
 
-/// A register for which it is unclear what a write of a large value does. Many such writes at once
-/// make a search practically endless.
+/// A register whose spec does not state the effect of writing a large value. Many such writes at
+/// once make a search practically endless.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct UnclearLargeWrites(Plain);
 

@@ -126,7 +126,8 @@ fn violations_among_many_unknown_outcomes_are_decided() {
     assert!(sizes[5] <= 6 && sizes[8] <= 12, "{sizes:?}");
 }
 
-/// More calls are open at once than two words have bits. Each call writes, and reads follow.
+/// So many calls are open at once that their bit mask needs more than two words. Each call writes,
+/// and reads follow.
 #[test]
 fn windows_wider_than_two_words_are_searched() {
     use crate::tests::agree::search_says;

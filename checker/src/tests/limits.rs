@@ -1,5 +1,5 @@
-//! Tests that limits are kept, and that undecided histories are reported as unknown and never as
-//! valid.
+//! Tests that limits are respected, and that undecided histories are reported as unknown and never
+//! as valid.
 
 use super::draw::{Draw, Family, history};
 use super::{EMPTY, Plain, WithoutShapes, options, retype, without_shapes};
@@ -41,7 +41,7 @@ fn steps_are_kept() {
 
 #[test]
 fn bytes_are_kept() {
-    // The step limit only ends the test if the checker does not keep its memory limit.
+    // The step limit is a safeguard: it ends the test if the checker ignores its memory limit.
     let judgement = with(Limits { bytes: 1 << 20, steps: 20_000_000 }, &|| false);
     assert_eq!(judgement.ruling, Ruling::Unknown);
     assert_eq!(judgement.unknown[0].reason, "the check needs more than its 1 MiB of memory");
@@ -116,8 +116,8 @@ fn keyed<S: Spec<Op = Op<u8>, Ret = Ret<u8>>>(key: &str, call: Call<Plain>) -> C
     Call { index, process, start, op: (key.into(), op), answer }
 }
 
-/// A register that says something wrong about its reads: they are possible in every state except
-/// the one that they returned.
+/// A register whose spec wrongly claims that a read is possible in every state except the one that
+/// the read returned.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct WrongShapes(Plain);
 

@@ -17,8 +17,8 @@ type Plain = Queue<u64>;
 
 const EMPTY: Plain = Queue(VecDeque::new());
 
-/// Creates a call by its own process. If there is no answer, the outcome is unknown and `end` is
-/// not used.
+/// Creates a call in a process of its own. If there is no answer, the outcome is unknown and `end`
+/// is not used.
 fn call(index: u64, start: u64, end: u64, op: Op<u64>, ret: Option<Ret<u64>>) -> Call<Plain> {
     Call { index, process: index, start, op, answer: ret.map(|ret| Answer { end, ret }) }
 }

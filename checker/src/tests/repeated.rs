@@ -135,8 +135,8 @@ fn stale_reads_beside_writes_are_proven() {
     }
 }
 
-/// Half of the operations are reads, and the rest are writes and appends of few texts. No order of
-/// them is certain, but one must be found.
+/// Half of the operations are reads, and the rest are writes and appends of few texts. The reads do
+/// not determine an order, but the check must find a legal one.
 #[test]
 fn strings_of_few_texts_beside_writes_are_decided() {
     for (count, end) in [(5, ","), (50, ","), (50, ""), (1_000, "")] {

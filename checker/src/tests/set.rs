@@ -67,7 +67,7 @@ fn proof(calls: &[Call<Small>]) -> Vec<u32> {
 
 #[test]
 fn proofs_keep_what_their_reads_rely_on() {
-    // A read that shows an element without an add is wrong on its own.
+    // A read of an element that no call adds is wrong on its own.
     assert_eq!(proof(&[add(0, 1, 1), read(2, 3, &[1, 9]), add(4, 5, 2)]), [1]);
     // The two reads show different elements. The fourth add is in neither read.
     let halves = [
@@ -224,7 +224,7 @@ fn proofs_of_sets_that_shrink_keep_what_they_rely_on() {
         remove(10, 11, 2),
     ];
     assert_eq!(proof(&stale), [1, 3, 4]);
-    // No call can have removed the element between the two reads, so the reads are enough.
+    // No call can have removed the element, so its add and the last read are enough.
     let vanished = [add(0, 1, 1), remove(2, 3, 2), read(4, 5, &[1]), read(6, 7, &[])];
     assert_eq!(proof(&vanished), [0, 3]);
 }

@@ -112,7 +112,7 @@ fn no_sound_set_accuses_a_legal_history_of_a_spec_without_shapes() {
     sound_sets_of_legal_histories_are_legal(&super::WithoutShapes(EMPTY), budget);
 }
 
-/// A register for which it is unclear what a write does. So it is also unclear which write led to
+/// A register whose spec does not state the effect of a write. So it is unclear which write led to
 /// the state that a read needs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct UnclearWrites(Plain);
@@ -241,9 +241,8 @@ fn no_guess_accuses_a_legal_history() {
     assert!(tried > 1_000 && accused > 20);
 }
 
-/// The shrinker skips some searches because of this property: if one of two sound sets is a subset
-/// of the other and the larger set is legal, the subset is legal too. This holds even if the whole
-/// history is illegal.
+/// The shrinker skips some searches because of this property: if a sound set is legal, all its
+/// sound subsets are legal too. This holds even if the whole history is illegal.
 #[test]
 fn sound_parts_of_legal_sound_sets_are_legal() {
     let budget = &mut Budget::new(Limits::default(), &|| false);

@@ -96,7 +96,7 @@ fn an_append_that_nobody_sees_is_anywhere_else() {
         Finding::Illegal { .. } => false,
         other => panic!("{other:?}"),
     };
-    // The append may come before the write, but not after it if the read shows the write alone.
+    // The read shows only the write, so the append may come before the write, but not after it.
     assert!(legal(&[append(0, 9, "a"), write(1, 2, "w"), read(10, 11, "w")]));
     assert!(!legal(&[write(0, 1, "w"), append(2, 3, "a"), read(4, 5, "w")]));
     assert!(legal(&[append(0, 1, "a"), append(2, 5, "b"), read(3, 4, "a")]));
@@ -175,7 +175,7 @@ fn nested_texts_agree_with_all_orders() {
         let legal = is_legal(&empty(), &calls);
         match find(&empty(), &calls) {
             Finding::Legal { .. } => assert!(legal, "seed {seed}: {calls:#?}"),
-            // With so few calls, every illegal history is recognised.
+            // With so few calls, the algorithm finds an order for every legal history.
             _ => assert!(!legal, "seed {seed}: {calls:#?}"),
         }
     }
@@ -342,7 +342,8 @@ fn a_violation_is_told() {
     assert!(judgement.algorithms.contains_key("string"), "{judgement:?}");
 }
 
-/// The search for an order must find almost every legal order of few texts, and no other order.
+/// With few different texts, the search must find an order for almost every legal history, and for
+/// no illegal one.
 #[test]
 fn orders_of_repeated_texts_are_found() {
     let (mut legal, mut found) = (0, 0);

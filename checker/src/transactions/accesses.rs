@@ -6,11 +6,11 @@ use super::history::{KeyId, NONE};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExternalRead {
     pub(super) key: KeyId,
-    /// The place of the transaction that wrote the value, or `NONE` for the initial value.
+    /// The index of the transaction that wrote the value, or `NONE` for the initial value.
     pub(super) writer: u32,
 }
 
-/// The accesses of some transactions, which are identified by their places in a list.
+/// The accesses of some transactions, which are identified by their indexes in a list.
 #[derive(Default)]
 pub(super) struct Accesses {
     /// For each transaction, where its reads and writes end.
@@ -51,7 +51,8 @@ impl Accesses {
         &self.writes[self.begin(place).1 as usize..self.ends[place as usize].1 as usize]
     }
 
-    /// Returns how many versions all keys have: an initial one each, and one for each write.
+    /// Returns the total number of versions: one initial version for each key, and one for each
+    /// write.
     pub(super) fn versions(&self, keys: usize) -> usize {
         keys + self.writes.len()
     }
@@ -109,8 +110,8 @@ impl Accesses {
 /// The accesses to one key.
 pub(super) struct KeyAccesses {
     pub(super) key: KeyId,
-    /// The place of each transaction, with the place of the writer for a read and `None` for a
-    /// write.
+    /// `(transaction, writer)` for each access, as indexes. `writer` wrote the value that was read,
+    /// and is `None` if the access is a write.
     pub(super) accesses: Vec<(u32, Option<u32>)>,
 }
 

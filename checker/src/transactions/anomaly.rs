@@ -81,7 +81,7 @@ impl AnomalyKind {
 /// An anomaly, with its proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
-    /// The kind, without the suffix for the order that [`name`](Self::name) adds.
+    /// The kind, without the suffix for process order or real time that [`name`](Self::name) adds.
     pub kind: AnomalyKind,
     /// The weakest level that the anomaly violates. Levels that imply this level are violated, too.
     pub rules_out: Level,
@@ -216,7 +216,7 @@ impl History {
         }
     }
 
-    /// Returns why the read at a place in `ops` contradicts earlier operations of its transaction
+    /// Returns why the read at an index in `ops` contradicts earlier operations of its transaction
     /// on the same key.
     pub(super) fn own_conflict(&self, txn: TxnId, place: usize) -> Proof {
         let read = self.ops[place];

@@ -27,7 +27,8 @@ pub(super) fn shortest_cycle(
         .filter(|vertex| core[*vertex as usize] && graph.place(*vertex).is_some())
         .filter(|vertex| graph.leaving(*vertex).any(|(_, edge)| edge.kind == through))
         .collect();
-    // A cycle of two is common and quickly found. After that, there is no need to look further.
+    // A cycle of two transactions is common and quickly found. No cycle is shorter, so the search
+    // ends there.
     budget.at_most(STEPS, |budget| {
         for at_most in [2, u32::MAX] {
             for start in &starts {

@@ -6,7 +6,8 @@
 //! - A *moment* for each transaction, just before the transaction began. A transaction has an edge
 //!   to the first moment after its end. A moment has edges to its transaction and to the next
 //!   moment. So real time needs three edges for each transaction, instead of one for each pair.
-//! - A *tail* for each key, with edges to all transactions whose appends to the key no read shows.
+//! - A *tail* for each key, which stands for the appends to the key that no read shows. The tail
+//!   has edges to the transactions that made these appends.
 
 use super::history::{History, KeyId, NONE, PackedOp, TxnId};
 use super::level::{Isolation, Order};
@@ -32,7 +33,7 @@ pub(super) enum Kind {
 pub(super) struct Successor {
     pub(super) vertex: u32,
     pub(super) kind: Kind,
-    /// The key for the first three kinds.
+    /// The key of a `ww`, `wr` or `rw` edge.
     pub(super) key: KeyId,
 }
 
@@ -47,7 +48,7 @@ pub(super) struct Dependencies<'a> {
 /// An iteration over the successors of a vertex.
 pub(super) struct Frame {
     pub(super) vertex: u32,
-    /// The place of the current operation, or `NONE` after the last.
+    /// The index of the current operation, or `NONE` after the last.
     op: u32,
     /// How many successors of the current operation were returned.
     taken: u32,
@@ -68,7 +69,8 @@ impl Dependencies<'_> {
         vertex < self.transactions()
     }
 
-    /// Returns those of `vertices` that belong to the first transactions, and all tails.
+    /// Filters `vertices`: keeps all tails, and the vertices of the first `transactions`
+    /// transactions among them.
     pub(super) fn first(&self, vertices: &[u32], transactions: usize) -> Vec<u32> {
         let count = self.transactions();
         let last = vertices.get(transactions).copied().unwrap_or(count);
@@ -146,7 +148,7 @@ impl Dependencies<'_> {
         self.by_time(frame)
     }
 
-    /// Returns the successor with this number that an operation causes, or `None` after the last.
+    /// Returns the n-th successor that results from an operation, or `None` if there are no more.
     /// The successor may be `NONE` or the transaction itself, which the caller skips.
     #[inline]
     fn by_operation(
@@ -182,8 +184,8 @@ impl Dependencies<'_> {
         Some(Successor { vertex, kind, key })
     }
 
-    /// Returns the successor with this number in the tail of a key, for a transaction that wrote or
-    /// read the last known version.
+    /// Returns the n-th successor in the tail of a key, for a transaction that wrote or read the
+    /// last known version.
     ///
     /// A transaction that read the last known version may be in the tail itself. It comes before
     /// the other transactions of the tail, but not before itself. If there are several such

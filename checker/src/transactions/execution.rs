@@ -106,7 +106,7 @@ impl<'a> Execution<'a> {
         self.ready.push(Reverse((end, vertex)));
     }
 
-    /// Returns the vertex to try next, and whether to execute it even if it does not fit.
+    /// Returns the vertex to try next, and whether to execute it even if `fits` returns false.
     fn next(&mut self) -> Option<(u32, bool)> {
         let ready = self.ready.pop().map(|Reverse((_, vertex))| (vertex, false));
         ready.or_else(|| self.blocked.pop().map(|Reverse((_, vertex))| (vertex, true)))

@@ -33,7 +33,7 @@ pub(super) struct Link {
     pub(super) key: KeyId,
 }
 
-/// Transactions with their dependencies. A transaction is identified by its place in
+/// Transactions with their dependencies. A transaction is identified by its index in
 /// `transactions`.
 pub(super) struct Graph {
     pub(super) transactions: Vec<TxnId>,
@@ -107,7 +107,7 @@ impl Graph {
         number + self.transactions.len() as u32 * (1 + u32::from(self.is_split))
     }
 
-    /// Returns the place of the transaction that a vertex belongs to, if any.
+    /// Returns the index of the transaction that a vertex belongs to, if any.
     #[inline]
     pub(super) fn place(&self, vertex: u32) -> Option<u32> {
         let count = self.transactions.len() as u32;
@@ -167,7 +167,8 @@ impl Graph {
         edge.kind == Kind::RealTime && self.place(edge.to).is_none()
     }
 
-    /// Returns the edge from the moment before a vertex's transaction began, and that moment.
+    /// Returns the real-time edge that enters a vertex's transaction, and the moment (see
+    /// `dependencies`) that the edge comes from.
     pub(super) fn beginning(&self, vertex: u32) -> Option<(u32, u32)> {
         let mut next = self.first_in[self.start(self.place(vertex)?) as usize];
         while let Some(edge) = self.edges.get(next as usize) {

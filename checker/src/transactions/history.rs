@@ -2,8 +2,7 @@
 //!
 //! Transactions are numbered in the order of their invocations. `next_after` has the number of
 //! transactions that were invoked before each transaction ended. These numbers represent the whole
-//! real-time order: a transaction ended before another began if its `next_after` is at most the
-//! number of the other.
+//! real-time order: transaction `a` ended before transaction `b` began if `next_after[a] <= b`.
 //!
 //! Most reads of a list repeat what earlier reads returned. So the history stores the longest list
 //! that was read of each key, and for each read only the length.
@@ -71,7 +70,7 @@ impl PackedOp {
     }
 }
 
-/// A read of a list that is neither a prefix of the longest list of its key nor continues it.
+/// A read that disagrees with the longest list of its key: neither list is a prefix of the other.
 #[derive(Clone, Debug)]
 pub(super) struct OddRead {
     pub(super) txn: TxnId,
@@ -96,7 +95,7 @@ pub struct History {
     pub(super) next_after: Vec<u32>,
     /// For each committed transaction, the next one of its process, or `NONE`.
     pub(super) next_in_process: Vec<TxnId>,
-    /// For each transaction, the place of its first operation in `ops`, or `NONE`.
+    /// For each transaction, the index of its first operation in `ops`, or `NONE`.
     pub(super) first_op: Vec<u32>,
     pub(super) outcome: Vec<Outcome>,
     pub(super) ops: Vec<PackedOp>,
@@ -186,8 +185,8 @@ impl History {
         Some([writers.next()?, writers.next()?])
     }
 
-    /// Returns the history without the keys of these values. A legal history stays legal without
-    /// some of its keys.
+    /// Returns the history without the keys that occur in `values`. Removing keys from a legal
+    /// history leaves it legal.
     pub(super) fn without_keys_of(&self, values: &[(KeyId, ValueId)]) -> Self {
         let mut rest = Self {
             next_after: self.next_after.clone(),
@@ -212,7 +211,7 @@ impl History {
         rest
     }
 
-    /// Returns the operations of a transaction with their places in `ops`.
+    /// Returns the operations of a transaction with their indexes in `ops`.
     pub(super) fn ops_of(&self, txn: TxnId) -> impl Iterator<Item = (usize, PackedOp)> + '_ {
         let first = self.first_op[txn as usize] as usize;
         let rest = self.ops.get(first..).unwrap_or_default();

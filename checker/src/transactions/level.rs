@@ -1,7 +1,8 @@
 //! Isolation levels, and which of them imply which.
 //!
-//! A level combines an isolation with an order that transactions must keep. Both are linear scales,
-//! so a level implies another level if it is at least as strong on both.
+//! A level has two parts: a degree of isolation, and an order that transactions must keep. Each
+//! part ranges from weak to strong, so a level implies another level if both of its parts are at
+//! least as strong.
 
 use std::fmt;
 
@@ -19,7 +20,7 @@ pub(super) enum Isolation {
 /// Which transactions must take effect in the order of the history, from weak to strong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Order {
-    /// No transactions.
+    /// Transactions may take effect in any order.
     Any,
     /// Transactions of the same process.
     Process,

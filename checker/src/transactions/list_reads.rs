@@ -16,15 +16,16 @@ pub(super) struct ListReads<'a> {
 #[derive(Clone, Copy)]
 struct Seen {
     txn: TxnId,
-    /// The version after its last operation on the key.
+    /// The version after the transaction's last operation on the key.
     version: u32,
-    /// The version after its last read of the key, or after its first operation on it.
+    /// The version after the transaction's last read of the key. Before any read, the version after
+    /// its first operation on the key.
     base: u32,
-    /// The last version that it read, or `NONE`.
+    /// The last version that the transaction read, or `NONE`.
     read: u32,
-    /// The last version that it wrote, or `NONE`.
+    /// The last version that the transaction wrote, or `NONE`.
     written: u32,
-    /// Whether another transaction's append lies between its operations.
+    /// Whether another transaction's append lies between this transaction's operations.
     has_gap: bool,
 }
 
@@ -62,7 +63,7 @@ impl ListReads<'_> {
         self.found.push(Anomaly { kind, rules_out, transactions, proof });
     }
 
-    /// Returns the versions that the first and the last occurrence of a value made.
+    /// Returns the versions at which a value occurs first and last in the longest list of a key.
     fn versions_of(&self, key: KeyId, value: ValueId) -> Option<(u32, u32)> {
         let mut longest = self.history.longest[key as usize].iter();
         let (first, last) = (

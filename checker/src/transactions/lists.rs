@@ -88,8 +88,8 @@ impl<'a> Component<'a> {
     }
 
     /// Returns the strongest of the snapshot isolation levels if the component satisfies it. Weaker
-    /// levels need no check then. Many systems provide snapshots and allow large components of
-    /// write skew.
+    /// levels then need no check. This helps because many systems provide snapshots, and their
+    /// write skew creates large components.
     fn snapshots(&self, levels: &[Level], budget: &mut Budget<'_>) -> Option<Level> {
         let snapshots = levels.iter().filter(|level| level.isolation() == Isolation::Snapshot);
         let level = *snapshots.max_by_key(|level| level.order())?;
@@ -192,8 +192,8 @@ impl<'a> Component<'a> {
         })
     }
 
-    /// Returns whether several transactions of the component appended to the same key without a
-    /// read that shows their appends.
+    /// Returns whether several transactions of the component made appends to the same key that no
+    /// read shows.
     fn has_open_order(&self) -> bool {
         let Dependencies { history, versions, .. } = *self.dependencies;
         let mut appends: Vec<(KeyId, TxnId)> = self
@@ -215,8 +215,8 @@ impl<'a> Component<'a> {
         for txn in transactions {
             accesses.push(history.ops_of(*txn).map(|(place, op)| {
                 let writer = versions.writer[versions.of_op[place] as usize];
-                // A writer outside the component comes before all of its transactions, like the
-                // initial value.
+                // A writer outside the component comes before all transactions of the component,
+                // like the initial value.
                 let writer =
                     transactions.binary_search(&writer).map_or(INITIAL, |place| place as u32);
                 (op.key(), op.is_write(), writer)
@@ -274,7 +274,8 @@ fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option
         let written = accesses(from, true).find(|write| Some(write.0) == read.map(|read| read.0));
         return (Reason::Read { key, value: written.map_or(0, |write| write.1) }, None);
     }
-    // Of the pairs in the right order, the closest pair is the reason.
+    // Among the pairs of operations that are in the right order, the closest pair is reported as
+    // the reason.
     let pairs = accesses(from, kind == Kind::Write)
         .flat_map(|first| accesses(to, true).map(move |second| (first, second)))
         .filter(|(first, second)| first.0 < second.0);

@@ -50,12 +50,13 @@
 //!
 //! # Lists
 //!
-//! The longest list that was read of a key contains its versions in order. So the dependencies are
-//! known, and checking a level means looking for a cycle. `versions` numbers the versions,
-//! `dependencies` computes the edges from these numbers without storing any, and `components` finds
-//! the transactions on cycles in one pass. If there are no cycles, no level needs further checks.
-//! Otherwise `lists` stores the edges between these few transactions in a `graph` and checks the
-//! levels from weak to strong, and `cycle` and `shortcuts` find a short proof.
+//! For each key, the longest list that was read shows the order of the versions. So the
+//! dependencies are known, and checking a level means looking for a cycle. `versions` numbers the
+//! versions, `dependencies` computes the edges from these numbers without storing any, and
+//! `components` finds the transactions on cycles in one pass. If there are no cycles, no level
+//! needs further checks. Otherwise `lists` stores the edges between these few transactions in a
+//! `graph` and checks the levels from weak to strong, and `cycle` and `shortcuts` find a short
+//! proof.
 //!
 //! Appends that no read shows come after all others, in an unknown order. Only snapshot isolation
 //! depends on that order, which `solver` looks for.
@@ -64,7 +65,8 @@
 //!
 //! A read shows which transaction wrote its value, but not which value came before. `solver` looks
 //! for an order of the versions that explains all reads. The search begins with the order that
-//! `execution` guesses, which is mostly right, and makes assumptions only if no dependency follows.
+//! `execution` guesses, which is usually right. The solver makes an assumption only if it cannot
+//! deduce a dependency.
 //!
 //! # Unknown outcomes
 //!
@@ -104,8 +106,8 @@ use report::Findings;
 
 /// Checks which of `levels` a history satisfies. Fewer levels take less time.
 ///
-/// Name the promised level first. If that is strict serializability and registers violate it, the
-/// search for the other levels is limited, and may leave them unknown.
+/// Put the level that the system promises first. If that level is strict serializability and a
+/// history of registers violates it, the other levels get a limited search and may stay unknown.
 ///
 /// The check calls `stop` regularly. Once `stop` returns true, the check ends, and the levels that
 /// are still undecided are reported as unknown.

@@ -1,15 +1,15 @@
-//! Finds the place of a value in the longest list of its key.
+//! Finds the position of a value in the longest list of its key.
 
 use super::history::{KeyId, ValueId};
 use crate::hash::Table;
 
-/// The places of all values in their lists, counted from 1.
+/// The positions of all values in their lists, counted from 1.
 ///
 /// Most clients write increasing numbers, so the values of a key are close together, and a small
 /// array for each key can be indexed by the value. `dense` has all these arrays.
 pub(super) struct Positions {
     /// For each key, where its array begins in `dense`. The array is empty if the values of the key
-    /// are far apart. Their places are in `sparse` then.
+    /// are far apart. Their positions are then in `sparse`.
     from: Vec<u32>,
     /// For each key, the value at the first index of its array.
     lowest: Vec<ValueId>,
@@ -19,7 +19,7 @@ pub(super) struct Positions {
 
 impl Positions {
     /// Numbers the values of each list. If a list contains a value again, `repeated` is called, and
-    /// the first place counts.
+    /// the first position counts.
     pub(super) fn new(lists: &[Vec<ValueId>], mut repeated: impl FnMut(KeyId, ValueId)) -> Self {
         let mut new = Self {
             from: Vec::with_capacity(lists.len() + 1),
@@ -55,7 +55,7 @@ impl Positions {
         new
     }
 
-    /// Returns the place of a value, or `None` if the list does not have it.
+    /// Returns the position of a value, or `None` if the list does not have it.
     #[inline]
     pub(super) fn of(&self, key: KeyId, value: ValueId) -> Option<u32> {
         let part = self.from[key as usize] as usize..self.from[key as usize + 1] as usize;

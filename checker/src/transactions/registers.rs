@@ -16,11 +16,11 @@ use super::report::Findings;
 use super::solver::{Contradiction, Solver, Visibility};
 use crate::{Budget, Halt};
 
-/// The most transactions of a contradiction among which a simpler proof is looked for.
+/// The check looks for a simpler proof only if a contradiction has at most this many transactions.
 const MOST_SATURATED: usize = 200;
 
-/// The least number of steps that each weaker level gets once the first level is violated. Without
-/// real time the search can take very long, and the verdict should not wait for it.
+/// The minimum number of steps that each weaker level gets once the first level is violated.
+/// Without real time the search can take very long, and the verdict should not wait for it.
 const STEPS_AFTER_VERDICT: u64 = 10_000_000;
 
 /// Checks the levels of `findings`.
@@ -41,8 +41,8 @@ pub(super) fn check(
         registers.execute(budget)?;
     }
     let levels = findings.levels_to_check();
-    // Most histories satisfy the strongest level, and then all others. The strongest level is also
-    // the fastest to check, because real time leaves few orders.
+    // Most histories satisfy the strongest level, which implies all others. The strongest level is
+    // also the fastest to check, because real time leaves few orders.
     let is_needed =
         findings.anomalies.is_empty() && findings.strongest().0 > Isolation::ReadCommitted;
     let mut strict =
@@ -191,7 +191,7 @@ impl<'a> Registers<'a> {
         graph
     }
 
-    /// Returns the place of the next transaction of a process.
+    /// Returns the index of the next transaction of a process.
     fn next_in_process(&self, txn: usize) -> Option<u32> {
         let mut next = self.history.next_in_process[txn];
         while next != NONE {
@@ -254,8 +254,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// For each transaction that committed although its outcome is unknown, adds a read that proves
-    /// it.
+    /// For each transaction that committed although its outcome is unknown, adds a transaction
+    /// whose read proves the commit.
     fn with_witnesses(&self, mut transactions: Vec<TxnId>) -> Vec<TxnId> {
         for place in 0..transactions.len() {
             let txn = transactions[place];

@@ -21,7 +21,7 @@ pub struct LevelRuling {
     pub level: Level,
     /// Valid if some choice of the unknown outcomes satisfies the level.
     pub ruling: Ruling,
-    /// For an invalid level, the place in [`Report::anomalies`] of an anomaly that violates it.
+    /// For an invalid level, the index in [`Report::anomalies`] of an anomaly that violates it.
     pub anomaly: Option<usize>,
     /// For an unknown level, the reason.
     pub undecided: Option<Undecided>,

@@ -8,7 +8,7 @@ use super::graph::Link;
 use super::history::{History, TxnId};
 use super::versions::Versions;
 
-/// The most links that one shortcut replaces. The limit keeps the time linear.
+/// The maximum number of links that one shortcut replaces. The limit keeps the time linear.
 const LONGEST: usize = 1_000;
 
 /// Returns the cycle with paths replaced by single dependencies. The result violates the same level:

@@ -6,7 +6,8 @@
 //! holds, and the order is the proof. Otherwise T3 read a value of T1, although T2 wrote the key in
 //! between. So T2 came before T1, or after T3:
 //!
-//! - If one of these possibilities contradicts the known dependencies, the other one is known, too.
+//! - If one of these possibilities contradicts the known dependencies, the other one becomes a
+//!   known dependency.
 //! - If both contradict them, the level is violated.
 //! - If neither does, the solver assumes one. If that leads to a contradiction, the other one
 //!   replaces it.
@@ -50,7 +51,7 @@ pub(super) struct Contradiction {
     pub(super) has_cases: bool,
 }
 
-/// A dependency between two transactions, which are identified by their places in the graph.
+/// A dependency between two transactions, which are identified by their indexes in the graph.
 #[derive(Clone, Copy, Debug)]
 struct Dependency {
     from: u32,
@@ -63,7 +64,7 @@ struct Dependency {
 struct Choice {
     first: Option<Dependency>,
     second: Dependency,
-    /// The place of the transaction that causes the choice, such as the writer of a value that was
+    /// The index of the transaction that causes the choice, such as the writer of a value that was
     /// read.
     because: u32,
 }
@@ -87,8 +88,8 @@ pub(super) struct Solver<'a, 'b> {
 }
 
 impl<'a, 'b> Solver<'a, 'b> {
-    /// Prepares the search. `priority` guesses the rank of the transaction at a place. Returns
-    /// `None` if the known dependencies have a cycle.
+    /// Prepares the search. `priority` guesses the rank of the transaction with a given index.
+    /// Returns `None` if the known dependencies have a cycle.
     pub(super) fn new(
         graph: Graph,
         accesses: &'a Accesses,

@@ -1,4 +1,4 @@
-//! The text of the longest list that was read of a key.
+//! The text of the longest list that a read of a key returned.
 //!
 //! Most bytes of a history are lists that earlier reads returned. Comparing the text of such a list
 //! is many times faster than parsing it again.
@@ -27,7 +27,8 @@ impl ListText {
     /// this whole list.
     pub(super) fn shared_with(&self, text: &[u8]) -> (usize, usize) {
         let is_separator = |byte: &u8| *byte == b',' || byte.is_ascii_whitespace();
-        // Without a separator, the last element goes on: 1, 2 and 1, 23.
+        // Without a separator, the last element differs: `1, 23` begins with the text `1, 2`, but
+        // not with that list.
         match text.strip_prefix(&self.text[..]) {
             Some(rest) if rest.first().is_some_and(is_separator) => {
                 (self.ends.len(), self.text.len())

@@ -1,16 +1,16 @@
 //! Numbers the versions of all lists, and finds the writer and the readers of each version.
 //!
-//! Lists only grow, so the longest list that was read of a key has all earlier versions of the key
-//! as prefixes, in their order. A key whose longest list has `n` elements gets `n + 2` consecutive
-//! numbers: one for the empty list, one for each element, and one for the *tail*. The tail stands
-//! for the appends that no read shows. These appends come after all others, in an unknown order.
+//! Lists only grow, so all earlier versions of a key are prefixes of the longest list that was
+//! read. A key whose longest list has `n` elements gets `n + 2` consecutive numbers: one for the
+//! empty list, one for each element, and one for the *tail*. The tail stands for the appends that
+//! no read shows. These appends come after all others, in an unknown order.
 
 use super::history::{History, KeyId, NONE, Outcome, TxnId, ValueId};
 use super::positions::Positions;
 use crate::hash::Table;
 use std::ops::Range;
 
-/// The transactions that made appends to a key which no read shows.
+/// The transactions whose appends to a key appear in no read.
 #[derive(Default)]
 pub(super) struct Tail {
     /// In ascending order.
@@ -42,7 +42,7 @@ pub(super) struct Versions {
     gaps: Vec<Range<u32>>,
     /// Versions that failed transactions made, with these transactions.
     pub(super) aborted: Vec<(u32, TxnId)>,
-    /// The transaction that appended each value in an odd read, or `NONE`.
+    /// The transaction that appended each value in an `OddRead`, or `NONE`.
     odd_writers: Table<(KeyId, ValueId), TxnId>,
     /// Values that were appended to a key more than once, and read.
     pub(super) ambiguous: Vec<(KeyId, ValueId)>,
@@ -195,18 +195,18 @@ impl Versions {
                 }
             }
         }
-        // Only the first place of a repeated value has a writer.
+        // Only the first occurrence of a repeated value has a writer.
         self.duplicates.sort_unstable();
         let duplicates = &self.duplicates;
         self.unwritten.retain(|value| duplicates.binary_search(value).is_err());
     }
 
-    /// Returns the transaction that appended a value in an odd read.
+    /// Returns the transaction that appended a value in an `OddRead`.
     pub(super) fn odd_writer(&self, key: KeyId, value: ValueId) -> Option<TxnId> {
         self.odd_writers.get(&(key, value)).copied().filter(|writer| *writer != NONE)
     }
 
-    /// Finds the writers of the values that odd reads show.
+    /// Finds the writers of the values that each `OddRead` shows.
     fn match_odd_reads(&mut self, history: &History) {
         let mut is_odd = vec![false; history.longest.len()];
         for read in &history.odd_reads {

@@ -147,7 +147,8 @@ fn levels_have_names() {
     assert!(!Level::SnapshotIsolation.implies(Level::Serializable));
 }
 
-/// The last of 50 appends to a list comes from a transaction that missed an append of the first.
+/// Fifty transactions append to a list. The last of them misses an append that the first made to
+/// another key.
 #[test]
 fn a_cycle_skips_the_appends_in_between() {
     let mut history = History::new(DataType::List);

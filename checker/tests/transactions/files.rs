@@ -56,7 +56,7 @@ fn parse(text: &mut std::iter::Peekable<std::str::Chars<'_>>) -> Vec<Value> {
     values
 }
 
-/// Numbers names from 0.
+/// Assigns a number to each name, starting at 0.
 #[derive(Default)]
 struct Numbers(HashMap<String, u32>);
 

@@ -12,8 +12,8 @@ use std::path::PathBuf;
 /// Anomalies that this checker names differently, because it finds a worse one: the file, the
 /// published name, and the name here.
 const NAMED_DIFFERENTLY: [(&str, &str, &str); 2] = [
-    // Two transactions prove the violation without a search for minutes: one missed a write that
-    // had ended before.
+    // Two transactions prove the violation, so no search of several minutes is needed: one
+    // transaction missed a write that had already ended.
     ("elle/huge-scc.edn", "G2-item-realtime", "G-single-item-realtime"),
     // The two transactions belong to one process.
     ("elle-cli/rw-register-keys-sequential-anomaly.json", "G1c-realtime", "G1c-process"),
@@ -111,9 +111,9 @@ fn compare_notes(row: &[String], report: &Report) {
         assert!(!note.starts_with(violated) || !holds(report, level), "{file}: {note}");
     }
     if file.starts_with("awdit") {
-        // AWDIT's causal level is the same as here. Its other two levels are stronger than here,
-        // because they include the order of each process. So a history that satisfies them
-        // satisfies the levels here, but not the other way round.
+        // AWDIT's causal level is the same as this checker's. AWDIT's other two levels include the
+        // order of each process. So they imply this checker's levels of the same name, but not the
+        // other way round.
         assert_eq!(holds(report, Level::Causal), note.starts_with("RC RA CC hold"), "{file}");
         let is_atomic = note.starts_with("RC RA");
         assert!(

@@ -24,7 +24,7 @@ impl Random {
 struct Store {
     /// A transaction reads from an earlier state.
     stale: usize,
-    /// A single read returns a state of its own.
+    /// A single read returns a random state instead of the snapshot of its transaction.
     torn: usize,
     /// A transaction does not see its own writes.
     blind: usize,

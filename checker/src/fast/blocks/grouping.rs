@@ -1,6 +1,6 @@
-//! Groups calls into blocks, where all calls of a block must follow one another without any other
-//! write in between. Checks that each block is legal on its own, and computes the constraints that
-//! real time puts on it.
+//! Groups calls into blocks. The calls of a block must follow one another without any other write
+//! in between. Checks that each block is legal on its own, and computes the constraints that real
+//! time puts on it.
 
 use super::NoOrder;
 use super::history::{BEFORE, NEVER, RegisterCall, RegisterHistory};

@@ -5,9 +5,10 @@
 //! good enough most of the time.
 //!
 //! Two blocks are in conflict if each must come before the other (see `zones`). Initially each read
-//! joins the block whose calls are then open together for the longest time. Then, while two blocks
-//! are in conflict, one of their reads moves to the block that leaves the fewest conflicts. This is
-//! a local search with the min-conflicts heuristic, and each step looks at only a few blocks.
+//! joins the block in which all calls, including the read, overlap for the longest time. Then,
+//! while two blocks are in conflict, one of their reads moves to the block that leaves the fewest
+//! conflicts. This is a local search with the min-conflicts heuristic, and each step looks at only
+//! a few blocks.
 
 use super::history::{BEFORE, NEVER, RegisterHistory};
 use super::sources::{Candidates, Sources};
@@ -19,9 +20,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of writes considered for one read.
 const MOST_CANDIDATES: usize = 16;
-/// The limit on moving reads between blocks. Each read raises it by one.
+/// The base limit on moves of reads between blocks. The number of reads is added to it.
 const LEAST_MOVES: usize = 1_000;
-/// Gives up after this many conflicts for which no read could be moved.
+/// The search gives up after this many conflicts for which no read could be moved.
 const MOST_FAILURES: usize = 100;
 /// A read that was moved away from a write is not moved back for this many moves.
 const MOVES_BEFORE_RETRY: usize = 10;
@@ -72,13 +73,12 @@ struct Read {
 /// block is identified by the index of one of its writes. The initial state has the index after the
 /// last call.
 struct GuessedBlocks {
-    /// A union-find forest: for each write, another write of its block, or itself if its index
-    /// identifies the block.
+    /// A union-find forest. Each write points to another write of its block. The write that
+    /// identifies the block points to itself.
     parents: Vec<u32>,
-    /// For each block, the time constraints on it without the reads that may have seen several
-    /// writes.
+    /// The time constraints on each block, ignoring the reads that may have seen several writes.
     fixed: Vec<Zone>,
-    /// For each block, the time constraints on it with the reads that are currently assigned to it.
+    /// The time constraints on each block, including the reads that are currently assigned to it.
     zones: Vec<Zone>,
     /// For each write, the end of the cas that replaced its state. Reads that started later cannot
     /// have seen the write.
@@ -193,8 +193,8 @@ impl GuessedBlocks {
         })
     }
 
-    /// Adds a read to the block whose calls are then open together for the longest time. Returns
-    /// false if the read cannot belong to any block.
+    /// Adds a read to the block in which all calls, including the read, overlap for the longest
+    /// time. Returns false if the read cannot belong to any block.
     fn add(
         &mut self,
         place: u32,
@@ -295,8 +295,8 @@ impl GuessedBlocks {
         Ok(true)
     }
 
-    /// Finds a read in one of two blocks whose move to another block leaves the fewest conflicts.
-    /// Returns the read and the index of its new source.
+    /// Among the reads of two blocks, finds the read whose move to another block leaves the fewest
+    /// conflicts. Returns the read and the index of its new source.
     fn best_move(
         &mut self,
         blocks: [u32; 2],

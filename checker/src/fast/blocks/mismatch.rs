@@ -8,8 +8,9 @@
 //!   mismatch is legal if at some moment of the call the register certainly has another state than
 //!   the excluded one.
 //! - If only one write M leaves the excluded state, the register does not have that state before M
-//!   starts, unless it is the initial state. The state is gone for good once any write that started
-//!   after the end of M has ended. A mismatch that is open before or after is legal.
+//!   starts, unless that state is the initial one. The state is gone for good once any write that
+//!   started after the end of M has ended. A mismatch that is open before the state can appear, or
+//!   after it is gone, is legal.
 //! - A mismatch is illegal if the register certainly has the excluded state throughout the call.
 //!
 //! Any other mismatch may be legal in some orders of the other calls and illegal in others. The

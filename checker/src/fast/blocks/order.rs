@@ -4,9 +4,9 @@
 //! The blocks follow one another. Within a block the calls are ordered by layer, and within a layer
 //! by start. Each call takes effect at the latest start among the calls up to and including it in
 //! the order. The call is still open then, because no call ended before an earlier call of the
-//! order started. Mismatches, and calls that are legal in every state, are inserted afterwards:
-//! each at the first of these moments at which the call is open and accepts the state. If a
-//! mismatch has no such moment, the algorithm declines.
+//! order started. Mismatches, and calls that are legal in every state, are inserted afterwards.
+//! Each goes to the first of these moments at which it is open and accepts the state. If a mismatch
+//! has no such moment, the algorithm declines.
 
 use super::NoOrder;
 use super::grouping::Blocks;

@@ -30,8 +30,8 @@ pub(super) struct Sources {
     /// For each call, whether it is known to have happened.
     pub(super) happened: Vec<bool>,
     pub(super) writers: Vec<Writers>,
-    /// For each call that may have seen one of several writes: a write that rules out the earlier
-    /// ones, because it overwrote them before the call started.
+    /// For each call that may have seen one of several writes: a write that overwrote the earlier
+    /// candidates before the call started, and so rules them out.
     overwriting_writes: Table<u32, u32>,
     /// For each call of unknown outcome that happened: a call that saw it.
     observers: Table<u32, u32>,
@@ -201,8 +201,8 @@ impl Candidates {
         Ok(Self { lists, ends })
     }
 
-    /// Returns the last write that certainly took effect before a call: of all that ended before
-    /// the call started, the one with the latest start.
+    /// Returns the last write that certainly took effect before a call. Of all writes that ended
+    /// before the call started, this is the one with the latest start.
     fn overwriting_write(&self, history: &RegisterHistory, place: u32) -> Option<u32> {
         let start = history.calls[place as usize].start;
         let before = self.ends.partition_point(|(end, ..)| *end < start);

@@ -38,8 +38,7 @@ use std::cmp::Reverse;
 /// earlier read is preferred if the proof then has at most this many adds.
 const FEW_ADDS: i128 = 6;
 
-/// An add that the read in question can have counted, because the add started before that read
-/// ended.
+/// An add that the late read can have counted, because the add started before that read ended.
 #[derive(Clone, Copy)]
 struct Add {
     place: u32,
@@ -49,8 +48,8 @@ struct Add {
 }
 
 /// A point at which the value is known: a completed read, which returned the value, or the start of
-/// the read in question. In the second case, `place` is `None`, and the value is the initial value
-/// plus all adds that had ended.
+/// the late read. In the second case, `place` is `None`, and the value is the initial value plus
+/// all adds that had ended.
 #[derive(Clone, Copy)]
 struct Known {
     place: Option<u32>,

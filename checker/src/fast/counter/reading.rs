@@ -8,7 +8,7 @@ use crate::{Budget, Call, Halt};
 /// The end of an add of unknown outcome: later than every other time.
 pub(super) const UNENDED: u64 = u64::MAX;
 
-/// Stands for the number of adds before a read, if no number of adds can produce its value.
+/// Marks a read whose value no number of adds can produce.
 const IMPOSSIBLE: u64 = u64::MAX;
 
 /// An add. Its end is [`UNENDED`] if the outcome is unknown.

@@ -13,10 +13,10 @@
 //!   counts at least k adds.
 //! - At some step, an add that must have a step has been passed over: its last possible step j is
 //!   in the past. Go back from j to the first step i such that steps i to j were all given to adds
-//!   with a last step of j or earlier. At step i - 1 no such add was available, so all of them, and
-//!   the one passed over, start after U(i - 1) and end before L(j + 1). These are j - i + 2 adds
-//!   between the end of a read of i - 1 or more and the start of a read of j or fewer. If i is 1,
-//!   the later read counts too few adds even without an earlier read.
+//!   with a last step of j or earlier. At step i - 1 no such add was available, so the adds of
+//!   steps i to j, and the add that was passed over, start after U(i - 1) and end before L(j + 1).
+//!   These are j - i + 2 adds between the end of a read of i - 1 or more and the start of a read of
+//!   j or fewer. If i is 1, the later read counts too few adds even without an earlier read.
 
 use super::reading::{Add, Read, UNENDED};
 use crate::{Budget, Halt};

@@ -3,17 +3,17 @@
 //! The adds that a read has counted are a solution of a subset-sum problem, so no fast algorithm
 //! decides every such history. Incomplete algorithms decide most histories that occur:
 //!
-//! - `bounds` finds most illegal histories. The adds that a read must have counted and those that
-//!   it may have counted limit its value, and the difference between any two reads. `bounds` treats
-//!   an add as if a part of its amount could be counted. That makes little difference if the
-//!   amounts are small or many adds are open.
+//! - `bounds` finds most illegal histories. It derives limits for the value of each read, and for
+//!   the difference between any two reads, from the adds that must and may have been counted.
+//!   `bounds` treats an add as if a part of its amount could be counted. That makes little
+//!   difference if the amounts are small or many adds are open.
 //! - `order` and `guided` (for a counter that only grows) and `walk` (for other counters) look for
 //!   a legal order, and keep only a few of the possible choices at a time. The order they find is
 //!   replayed before it is reported, so correctness does not depend on how they choose. `order` is
 //!   fast with few clients or small amounts. `guided` first estimates what later reads need, which
 //!   saves time if there are many clients.
 //!
-//! If neither decides, the general search takes over.
+//! If none of these algorithms decides, the general search takes over.
 
 mod beliefs;
 mod bounds;
@@ -35,7 +35,8 @@ use crate::{Budget, Finding, Halt};
 /// The step limit for the search for a legal order: some seconds for thousands of calls. An order
 /// that is not found by then is seldom found later, and the general search needs time, too.
 const STEPS: u64 = 100_000_000;
-/// The step limit for the first attempt of `order`, which mostly takes less than half as many.
+/// The step limit for the first attempt of `order`. That attempt usually needs less than half of
+/// the limit.
 const QUICK_STEPS: u64 = 20_000_000;
 /// `STEPS` and `QUICK_STEPS` are raised by this many steps for each call of the history.
 const STEPS_PER_CALL: u64 = 2_000;

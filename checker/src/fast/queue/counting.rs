@@ -14,9 +14,9 @@
 //!    its ended puts minus the number of its started takes, if that is positive. At each moment of
 //!    the dequeue, the sum of all surpluses exceeded the number of dequeues of unknown outcome.
 //!
-//! If all items are different, these are the patterns of the parent module. With equal items they
-//! do not find every illegal history, but every history they find is illegal. Further calls cannot
-//! undo a violation, except for calls that are counted, and the proof contains all of those.
+//! If all items are different, these are the patterns of the parent module. With equal items, the
+//! counts miss some illegal histories, but never reject a legal one. The proof contains all calls
+//! that are counted, and no other call can undo the violation.
 
 use super::Contradiction;
 use super::timeline::{DrainTiming, NO_CALL, Operations, Step, StepKind, Timeline};
@@ -123,8 +123,8 @@ fn find_too_many_out(
     let mut put_ends = put_ends.into_iter().peekable();
     let mut taken = vec![0; operations.items];
     let mut missing = MissingItems::new(operations);
-    // A position, and an item that was enqueued at this position or later and has been dequeued. So
-    // all items enqueued before this position must have left the queue.
+    // `(position, item)`: the item was enqueued at this position or later, and has been dequeued.
+    // So all items enqueued before this position must have left the queue.
     let mut latest_removed = (0, 0);
     for (now, (step, is_end)) in (0_u32..).zip(&timeline.events) {
         budget.spend(1)?;

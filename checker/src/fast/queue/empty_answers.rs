@@ -11,9 +11,9 @@ pub(super) struct EmptyAnswer {
     pub(super) at: u32,
 }
 
-/// Chooses a time within each dequeue that returned null. It prefers times by which calls of
-/// unknown outcome must have taken the fewest items, and then times by which the fewest open
-/// dequeues must already have taken effect.
+/// Chooses a time within each dequeue that returned null. The best time requires calls of unknown
+/// outcome to have taken the fewest items. In a tie, the best time requires the fewest open
+/// dequeues to have taken effect.
 pub(super) fn guess_empty_times(
     timeline: &Timeline,
     items: usize,

@@ -28,8 +28,9 @@ struct RemovalProof {
     calls: (u32, Option<u32>),
 }
 
-/// For each item that must have left the queue although no known dequeue took it, the dequeue of
-/// unknown outcome that did. Or a proof that there are too few such dequeues.
+/// Pairs each lost item with the dequeue of unknown outcome that took it. An item is lost if it
+/// must have left the queue although no known dequeue took it. The error proves that there are too
+/// few dequeues of unknown outcome.
 type Assignment = Result<Vec<(u32, Span)>, Contradiction>;
 
 /// Assigns a dequeue of unknown outcome to each item that must have left the queue.
@@ -68,8 +69,8 @@ pub(super) fn assign_lost_items(
     Ok(Ok(taken))
 }
 
-/// Returns all dequeues that prove that earlier items had left the queue, sorted by start. Also
-/// returns, for each index, which of the dequeues from this index on ended first.
+/// Returns a `RemovalProof` for each dequeue that provides one, sorted by start. Also returns, for
+/// each index, which of the dequeues from this index on ended first.
 fn removal_proofs(
     history: &QueueHistory,
     budget: &mut Budget<'_>,

@@ -11,10 +11,11 @@
 //! item with the same enqueues before them, it also takes the one that ends first. The other
 //! choices are guesses:
 //!
-//! - If an enqueue that ends earlier has more enqueues before it, the search has to guess which
-//!   enqueue to take. It prefers the one for which the fewest calls of unknown outcome must have
-//!   happened, because later items may need those calls.
-//! - For a dequeue that returned null, it has to guess the moment at which the queue was empty.
+//! - Of two enqueues, one may end earlier while the other has fewer enqueues before it. The search
+//!   then has to guess which to take. It prefers the one for which the fewest calls of unknown
+//!   outcome must have happened, because later items may need those calls.
+//! - For a dequeue that returned null, the search has to guess the moment at which the queue was
+//!   empty.
 //!
 //! A guess may turn out to be wrong some hundred calls later. The search then goes back to a call
 //! that involved the stuck items, and chooses again at random, with a fixed seed. It gives up after
@@ -533,8 +534,8 @@ impl<'a> MatchSearch<'a> {
     /// Returns an order of all calls that happened.
     ///
     /// Removals happened at known positions. Enqueues are in the order in which their items came
-    /// out. Each enqueue is at its start, at the moment of the previous enqueue, or after the queue
-    /// was last empty, whichever is latest.
+    /// out. Each enqueue takes effect at the latest of three moments: its start, the moment of the
+    /// previous enqueue, and the moment after the queue was last empty.
     fn calls(&self, operations: &Operations) -> Vec<u32> {
         let mut order: Vec<((u32, u32, u8), u32)> = Vec::with_capacity(self.steps.len());
         let mut latest = (0, 0);

@@ -10,10 +10,10 @@
 //!
 //! Clipping never creates a pair of items that must each go before the other, so an order exists if
 //! one existed without the instants. Proof: say the enqueue of x ended before that of y started,
-//! and the clipped dequeue of y ends before that of x starts. If that end is y's own, this is
-//! pattern 2 of the parent module. Otherwise it is the end t of y's epoch, and y was enqueued by t.
-//! So the enqueue of x had ended before t, and its dequeue starts after t: x was certainly in the
-//! queue at t, which contradicts the choice of t.
+//! and the clipped dequeue of y ends before that of x starts. If clipping did not change that end,
+//! this is pattern 2 of the parent module. Otherwise it is the end t of y's epoch, and y was
+//! enqueued by t. So the enqueue of x had ended before t, and its dequeue starts after t: x was
+//! certainly in the queue at t, which contradicts the choice of t.
 //!
 //! The items are then taken one by one. The next item is one that no other item must precede: its
 //! enqueue starts before any enqueue of the others has ended, and its dequeue starts before any
@@ -152,8 +152,8 @@ impl StartsAndEnds {
         Ok(Self { starts, ends, released: 0, passed: 0 })
     }
 
-    /// Finds the items that can come next as far as their enqueues (or their dequeues) are
-    /// concerned. Adds an item to `free` once both its enqueue and its dequeue can come next.
+    /// Finds the items whose call in this list (enqueue or dequeue) can come next. Adds an item to
+    /// `free` once both its enqueue and its dequeue can come next.
     fn release(&mut self, gone: &[bool], waits: &mut [u8], free: &mut Vec<u32>) {
         while self.ends.get(self.passed).is_some_and(|(_, item)| gone[*item as usize]) {
             self.passed += 1;

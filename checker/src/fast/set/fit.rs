@@ -48,11 +48,11 @@ const PROOF_ROUND_IF_SMALL: usize = 2;
 /// All weights and prices are reset after this many rounds, because they may have led the search
 /// nowhere.
 const ROUNDS_PER_RESET: usize = 100;
-/// The initial cost of an element that disagrees with a read, when the search chooses the moment of
-/// that read.
+/// The initial weight of an element. When the search chooses the moment of a read, each element
+/// that disagrees with the read costs its weight.
 const ELEMENT_WEIGHT: i64 = 4;
-/// The initial cost of a read that disagrees with an element, when the search chooses when that
-/// element is in the set.
+/// The initial weight of a read. When the search chooses the phases of an element, each read that
+/// disagrees with the element costs its weight.
 const READ_WEIGHT: u64 = 1_000;
 
 /// A read. It is assumed to take effect at the time `at`.
@@ -62,7 +62,7 @@ struct Read {
     at: Time,
     /// The number of elements that differ from what the read shows.
     wrong: u32,
-    /// The cost for an element that disagrees with the read.
+    /// The cost of choosing phases of an element that disagree with this read.
     weight: u64,
 }
 
@@ -74,7 +74,7 @@ struct Element {
     assigned: Option<Vec<u32>>,
     /// The runs of consecutive reads that agree on whether the element is in the set.
     runs: Vec<ReadRun>,
-    /// The cost for a read that disagrees with the element.
+    /// The cost of moving a read to a moment at which it disagrees with this element.
     weight: i64,
 }
 
@@ -232,7 +232,8 @@ impl<'a> Fitting<'a> {
         Ok(())
     }
 
-    /// Chooses when an element is in the set. Returns false if no choice suits the calls about it.
+    /// Chooses when an element is in the set. Returns false if no choice fits the calls on the
+    /// element.
     fn choose_changes(&mut self, element: u32, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         let initial = self.history.initial[element as usize];
         let Element { requirements, changes, assigned, runs, .. } =

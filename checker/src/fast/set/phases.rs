@@ -8,7 +8,7 @@
 //! the read shows, this has a cost.
 //!
 //! A sweep in time keeps, for each of the two states, the cheapest candidates for the current
-//! phase, by their start. When a call ends, the phases that began before the call started and that
+//! phase, sorted by start. When a call ends, the phases that began before the call started and that
 //! have the wrong state are excluded. Of two candidates, the one that began later is excluded
 //! later, so the earlier one is kept only while it costs less.
 //!
@@ -20,8 +20,8 @@ use super::random::Random;
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-/// A time. If a call starts at the n-th distinct time of the history, its start is n. If it ends
-/// there, its end is n + 0.5. So calls that share a time overlap.
+/// A time, as a rank. At the n-th distinct time of the history, a start becomes n and an end
+/// becomes n + 0.5. So calls that share a time overlap.
 pub(super) type Time = f64;
 
 /// A call that requires an element to be in the set, or out of it, at some time.
@@ -126,7 +126,7 @@ struct Sweep<'a> {
 }
 
 /// Finds when an element is added and removed. `initial` says whether it is in the set initially.
-/// If the calls about it are illegal, returns the end of the call that proves it.
+/// If the calls on the element are illegal, returns the end of the call that proves the violation.
 pub(super) fn find_changes(
     initial: bool,
     requirements: &[Requirement],
@@ -268,7 +268,7 @@ impl Sweep<'_> {
 }
 
 /// Assigns each change an add or a remove of its own: the open call that ends first. If there are
-/// too few calls, returns `None` and raises the prices of the calls in demand.
+/// too few calls, returns `None` and raises the prices of the calls for which the changes compete.
 pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Option<Vec<u32>> {
     let mut free: [BinaryHeap<(Reverse<u64>, u32)>; 2] = Default::default();
     let mut open: [Vec<u32>; 2] = Default::default();

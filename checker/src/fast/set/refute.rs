@@ -132,8 +132,8 @@ impl<'a> Refuter<'a> {
     }
 }
 
-/// Returns the adds and removes of an element that a proof must keep, so that answers about it stay
-/// legal if the whole history is legal.
+/// Returns the adds and removes of an element that a proof must keep. With these calls, the answers
+/// about the element stay legal if the whole history is legal.
 ///
 /// - If all answers agree with the initial state, no calls are needed: without adds and removes the
 ///   element stays as it was.
@@ -163,8 +163,8 @@ fn required_changes(
     before.map_or(some, |one| vec![one])
 }
 
-/// Returns the adds and removes that the answers about an element may have seen. They started
-/// before the last answer ended. A change X is excluded if it ended before another change Y
+/// Returns the adds and removes that the answers about an element may have seen. These changes
+/// started before the last answer ended. A change X is excluded if it ended before another change Y
 /// started, and Y ended before all answers started: Y, or a later change, is then the last one
 /// before any answer.
 fn visible_changes(own: &[Requirement], answers: &[Requirement]) -> Vec<Requirement> {

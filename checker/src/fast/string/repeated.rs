@@ -10,11 +10,11 @@
 //! with a write.
 //!
 //! The reads are added to epochs one after another, and after each step no two epochs are in
-//! conflict. Each read takes the best of several explanations (`explain`). If all of them are in
-//! conflict with other epochs or need an append that is used elsewhere, some reads have to leave
+//! conflict. Each read takes the best of several explanations (`explain`). If all explanations are
+//! in conflict with other epochs or need an append that is used elsewhere, some reads have to leave
 //! their epochs, and wait to be explained again. Each read has a weight, which grows whenever it
-//! displaces others, and the explanation with the least weight of displaced reads is taken. So
-//! reads with few explanations prevail over those with many.
+//! displaces other reads. The best explanation displaces the least total weight. So reads with few
+//! explanations prevail over those with many.
 //!
 //! An order that is found is replayed before it is reported. If none is found, the history may
 //! still be legal.
@@ -37,13 +37,12 @@ const BYTES_PER_CALL: u64 = 400;
 /// The search may take this many steps for each call of the history. Most orders are found in a
 /// tenth of that.
 const STEPS_PER_CALL: u64 = 4_000;
-/// An explanation of a read is a write and appends that make up its string. Each of these attempts
-/// to find one compares this many explanations for each prefix of the string. A later attempt is
-/// made only if the earlier ones found nothing.
+/// For each attempt to explain a read, how many explanations are compared for each prefix of its
+/// string. An explanation is a write and appends that make up the string. A later attempt is made
+/// only if the earlier ones found nothing.
 const WIDTHS: [usize; 3] = [8, 64, 512];
-/// The weight of a read grows each time it displaces other reads. If it exceeds the first of these
-/// numbers, the first attempt to explain the read is skipped. If it exceeds both, the first two
-/// attempts are skipped.
+/// The weights above which a read skips the first and the second attempt in `WIDTHS`. The weight of
+/// a read grows each time it displaces other reads.
 const WEIGHTS: [u64; 2] = [4, 30];
 
 /// Returns a legal order of the calls, if one is found. The string must be empty initially.

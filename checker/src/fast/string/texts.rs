@@ -154,8 +154,8 @@ impl<'a> Texts<'a> {
     /// Returns the number of the text that a string begins with. This requires that no text is a
     /// prefix of another.
     pub(super) fn first(&self, string: &str) -> Option<u32> {
-        // If the string begins with a text, no other text sorts between that text and the string,
-        // because that text would be a prefix of it.
+        // If the string begins with a text T, no other text sorts between T and the string, because
+        // T would be a prefix of that other text.
         let after = self.groups.partition_point(|group| group.text <= string);
         let number = after.checked_sub(1)?;
         string.starts_with(self.groups[number].text).then_some(number as u32)

@@ -14,11 +14,12 @@
 //! - The append needs the empty string, but another write or append had ended before it started,
 //!   and no write makes the string empty.
 //!
-//! If one append remains for a state, and no write can have made the state, that append made it. An
-//! append makes only one state, so it is excluded for all other states. That may leave one append
-//! for another state, and so on. If some state is left with several possible appends, the algorithm
-//! declines: if the state occurs twice, two of them may have made it. If a proof has a read that
-//! shows a text, it also contains the calls that excluded appends of that text.
+//! If one append remains for a state, and no write can have made the state, the state comes from
+//! that append. An append makes only one state, so it is excluded for all other states. That may
+//! leave one append for another state, and so on. If some state is left with several possible
+//! appends, the algorithm declines: if the state occurs twice, two different appends may have made
+//! it. If a proof has a read that shows a text, it also contains the calls that excluded appends of
+//! that text.
 
 use super::texts::Texts;
 use super::{EMPTY, State};
@@ -59,7 +60,7 @@ pub(super) enum Reads {
     Matched,
     /// These calls contradict each other.
     Conflict(Vec<u32>),
-    /// A text was added to more different strings than there are calls with that text.
+    /// The reads show a text after more different prefixes than there are calls with that text.
     TooMany,
 }
 

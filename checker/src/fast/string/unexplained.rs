@@ -11,12 +11,12 @@
 //! - An append can be in between if it had not ended when the write started, and started before the
 //!   read ended.
 //!
-//! The *rest* is what the read shows after the text of the write. It must contain the text of each
-//! append that must be in between, and at least as many of each letter as these texts together. It
-//! must not contain more of any letter than the texts of all appends that can be in between. And it
-//! must be possible to put it together from those texts, in an order that respects real time. If no
-//! write satisfies this, the read is wrong. The initial state counts as a write that ended before
-//! everything else.
+//! The *rest* is what the read shows after the text of the write. The rest must contain the text of
+//! each append that must be in between, and each letter at least as often as these texts together.
+//! The rest must not contain more of any letter than the texts of all appends that can be in
+//! between. Finally, the rest must be a concatenation of such texts, in an order that respects real
+//! time. If no write satisfies this, the read is wrong. The initial state counts as a write that
+//! ended before everything else.
 //!
 //! Let M be the write with the latest start among those that ended before the read started. M hides
 //! everything that ended before M started. So the proof consists of the read, M, and all writes and
@@ -132,7 +132,7 @@ fn is_composed(
 ) -> Result<bool, Halt> {
     // For each prefix of `rest` that appends can make up, the latest start among these calls. If
     // there are several choices of calls, the earliest such time counts. The next append must not
-    // have ended before it.
+    // have ended before this time.
     let mut latest: Vec<Option<u64>> = vec![None; rest.len() + 1];
     latest[0] = Some(write.map_or(0, |write| write.start));
     for length in 0..rest.len() {

@@ -1,7 +1,7 @@
 //! Generates every history of a few operations. Histories that only differ in names are left out.
 //!
-//! The checkers under test only use time to see which call came before which. So for each such
-//! order, one example with times is enough. Two histories are also equivalent if they only differ
+//! The checkers under test only use time to see which call came before which. So one set of
+//! timestamps is enough for each such order. Two histories are also equivalent if they only differ
 //! in the numbers of their calls, or in the names of the two values. Of several equivalent
 //! histories only the first is kept.
 //!

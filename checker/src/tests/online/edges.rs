@@ -90,7 +90,7 @@ fn what_cannot_be_is_refused_and_leaves_no_trace() {
         assert!(!refusal.to_string().is_empty());
         assert_eq!(it.held(), before, "{refusal}");
     }
-    // This event would be refused if a refused event had changed the time.
+    // The refused events must not have advanced the time, or this event would be refused too.
     push_all(&mut it, [start(2, 5, "b", Op::Read), Notice::Unknown { process: 1 }]);
     assert_eq!(it.push(start(1, 7, "b", Op::Read)), Err(Refusal::Gone { process: 1 }));
     assert_eq!(it.finish().ruling, Ruling::Valid);

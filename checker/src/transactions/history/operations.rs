@@ -3,8 +3,8 @@
 use super::{History, KeyId, NONE, OddRead, Outcome, PackedOp, TxnId, ValueId};
 use crate::transactions::text::ListText;
 
-/// The text of a list is freed after this many newer keys, because most tests retire old keys. If
-/// the key is read again, its list is parsed once more.
+/// The text of a list is freed once this many newer keys have appeared, because most tests retire
+/// old keys. If the key is read again, its list is parsed once more.
 const RECENT_KEYS: usize = 4_096;
 
 /// Adds the operations of a transaction that has ended.

@@ -13,7 +13,7 @@ use std::ops::RangeInclusive;
 /// A graph with a topological order of its vertices.
 pub(super) struct OrderedGraph {
     pub(super) graph: Graph,
-    /// For each vertex, its place in the order.
+    /// For each vertex, its position in the order.
     pub(super) position: Vec<u32>,
     /// The vertices that moved since the caller last emptied this list.
     pub(super) moved: Vec<u32>,

@@ -10,7 +10,7 @@ pub(super) struct Reason {
     /// The edges of the paths that excluded all alternatives.
     pub(super) path: Vec<u32>,
     pub(super) transactions: Vec<TxnId>,
-    /// The assumptions, by their places in the solver's list.
+    /// The assumptions, by their indexes in the solver's list.
     pub(super) assumptions: Vec<usize>,
 }
 

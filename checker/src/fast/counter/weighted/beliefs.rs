@@ -22,7 +22,7 @@ const NEVER: f32 = 4.0;
 const UNLIKELY: f32 = 1e-5;
 /// Probabilities below this are set to zero, because denormal numbers are slow.
 const ZERO: f32 = 1e-18;
-/// A history with a larger difference between two successive values is not estimated.
+/// No estimates are made if two successive values differ by more than this.
 const MOST_SUM: i64 = 1 << 15;
 const BYTES_PER_LINK: usize = 24;
 
@@ -31,8 +31,8 @@ const BYTES_PER_LINK: usize = 24;
 struct Link {
     /// How likely it is that this gap counts the add, judged by their times only.
     weight: f32,
-    /// How much more likely the difference in value over the gap is if the gap counts the add than
-    /// if it does not (a likelihood ratio).
+    /// A likelihood ratio: the probability of the gap's sum if the gap counts the add, divided by
+    /// that probability if it does not.
     evidence: f32,
 }
 

@@ -1,4 +1,4 @@
-//! Finds reads that no choice of adds explains, even if amounts could be divided.
+//! Finds reads that no choice of adds explains, even if a read could count a part of an add.
 //!
 //! Let one read end before another starts. In every order, the adds that started after the first
 //! read ended and ended before the second read started are between the two reads: they *must* be
@@ -64,8 +64,8 @@ fn sorted(places: impl Iterator<Item = u32>) -> Vec<u32> {
     places
 }
 
-/// Returns the first read, by end, whose value is not a multiple of a common divisor of all adds
-/// that it can count.
+/// Returns the first read, by end, whose value is not divisible by a number that divides all adds
+/// that the read can count.
 fn not_divisible(history: &History, budget: &mut Budget<'_>) -> Result<Option<Read>, Halt> {
     let mut reads = history.reads.clone();
     reads.sort_unstable_by_key(|read| read.end);

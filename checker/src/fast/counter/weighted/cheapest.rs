@@ -13,8 +13,8 @@ pub(super) struct Item {
     pub(super) cost: f32,
 }
 
-/// A decision for each of the first items (chosen or not), and the cost of the cheapest subset that
-/// agrees with these decisions.
+/// A partial subset: which of the first items are chosen, and the cost of the cheapest way to
+/// complete it.
 struct Beginning {
     cost: f32,
     items: usize,
@@ -24,7 +24,7 @@ struct Beginning {
 }
 
 impl Ord for Beginning {
-    /// The cheapest is the greatest, because a heap returns the greatest first.
+    /// Reverses the order of costs, so that a max-heap returns the cheapest first.
     fn cmp(&self, other: &Self) -> Ordering {
         other.cost.total_cmp(&self.cost)
     }
@@ -60,7 +60,7 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
         && let Some(mut best) = beginnings.pop().filter(|best| best.cost < IMPOSSIBLE / 2.0)
     {
         // Decide each remaining item so that the total cost is least. The opposite decision is kept
-        // as another beginning.
+        // as another partial subset.
         for (place, item) in items.iter().enumerate().skip(best.items) {
             let without = least(place + 1, best.sum);
             let with = least(place + 1, best.sum + item.amount) + item.cost;

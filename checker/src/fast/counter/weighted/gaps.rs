@@ -27,8 +27,8 @@ pub(super) struct Gap {
     /// The earliest end of a read of this or a higher value. Adds that started after that time are
     /// counted in later gaps, or in none.
     pub(super) until: u32,
-    /// The value minus the sum of all adds that ended before `from`. All other adds that the reads
-    /// count cannot sum to more than this.
+    /// The value minus the sum of all adds that ended before `from`. This is an upper bound for the
+    /// sum of the other adds that the reads count.
     pub(super) slack: i64,
 }
 

@@ -1,10 +1,10 @@
 //! Finds a legal order for a counter that only grows, with many open adds at a time.
 //!
 //! Like `order`, this search fills the gaps between successive values one after another and keeps
-//! the cheapest partial solutions. But the cost of an add comes from `beliefs`, which estimate in
-//! which gap each add is counted. An add that a later gap probably needs is expensive in earlier
-//! gaps. The cost of a partial solution is the negative logarithm of its probability, if the adds
-//! were independent.
+//! the cheapest partial solutions. But the cost of an add comes from the module `beliefs`, which
+//! estimates in which gap each add is counted. An add that a later gap probably needs is expensive
+//! in earlier gaps. The cost of a partial solution is the negative logarithm of its probability,
+//! assuming that the adds are independent.
 
 use super::beliefs::Beliefs;
 use super::cheapest::{Item, cheapest};

@@ -5,8 +5,9 @@
 //! gap the algorithm tries several sets of adds, and it keeps several ways to fill all gaps so far,
 //! cheapest first:
 //!
-//! - An add costs more the longer it could still wait. So adds that end soon are counted soon,
-//!   which leaves choices for later. Adds of unknown outcome can wait forever and cost the most.
+//! - The later an add ends, the more it costs to count the add now. So adds that end soon are
+//!   counted soon, which leaves choices for later. Adds of unknown outcome can wait forever and
+//!   cost the most.
 //! - An add that ended before a read of the gap starts has to be counted now.
 //! - A choice is dropped if some later read would then have to count more than it shows.
 //!
@@ -259,8 +260,8 @@ impl Filling<'_> {
     }
 }
 
-/// Returns the cost of counting an add now if it could still wait for `left` events: 16 times the
-/// binary logarithm of `left`.
+/// Returns the cost of counting an add now, although it stays open for `left` more events. The cost
+/// is 16 times the binary logarithm of `left`.
 pub(super) fn cost(left: u32) -> i64 {
     // A difference of a few events should not matter.
     let left = u64::from(left) + 8;

@@ -6,11 +6,11 @@
 //! ends or when a read needs it (see `due`). With few clients, every open add is tried. Among adds
 //! of the same amount, the one that ends first comes first.
 //!
-//! A *way* is a legal order of some of the calls. The algorithm compares the ways that wait for the
-//! same call to end, and continues with the most promising ones. A way is promising if it explains
-//! many reads, if its open adds can still wait long, and if its sum is near the values of the reads
-//! that have to be explained soon. If no way is left, the algorithm tries an earlier part again
-//! with more ways.
+//! A *way*, or partial solution, is a legal order of some of the calls. The algorithm compares the
+//! ways that wait for the same call to end, and continues with the most promising ones. A way is
+//! promising if it explains many reads, if its open adds end late, and if its sum is near the
+//! values of the reads that have to be explained soon. If no way is left, the algorithm tries an
+//! earlier part again with more ways.
 
 mod due;
 
@@ -29,17 +29,17 @@ const ENDS: usize = 128;
 const PLACES: usize = 12;
 /// The maximum number of adds of unknown outcome that are considered. These are the latest ones.
 const MOST_UNKNOWN: usize = 64;
-/// How much more promising a partial solution is for each read that it explains. The unit is
-/// arbitrary: doubling the time that an add can still wait is worth 16. These weights were tuned on
-/// randomly generated histories.
+/// The score that a partial solution gains for each read that it explains. The unit is arbitrary:
+/// doubling the time that an add can still wait is worth 16. These weights were tuned on randomly
+/// generated histories.
 const EXPLAINED: i64 = 77;
-/// How much less promising a partial solution is for each add of unknown outcome that it uses.
+/// The score that a partial solution loses for each add of unknown outcome that it uses.
 const UNKNOWN: i64 = 231;
-/// How much the difference between the current sum and the value of an open read counts against a
-/// partial solution.
+/// The weight of the penalty for the distance between the current sum and the value of an open
+/// read.
 const DISTANCE: i64 = 62;
-/// How much the difference between the current sum and the value of an open read counts against a
-/// partial solution, as a share of the largest change that the available adds allow.
+/// The weight of a second penalty for that distance. This penalty measures the distance as a share
+/// of the largest change that the available adds allow.
 const SHARE: i64 = 77;
 const BYTES_PER_STEP: usize = 48;
 const BYTES_PER_WAY: usize = 1_024;

@@ -85,9 +85,8 @@ impl<'a> Changes<'a> {
         self.span(call).first_end < u64::MAX
     }
 
-    /// Returns a time such that the read cannot show a call that ended earlier: the start of the
-    /// last write that certainly replaced the string before the read. Returns 0 if there is no such
-    /// write.
+    /// Returns the start of the last write that certainly replaced the string before the read, or 0
+    /// if there is no such write. The read cannot show a call that ended before this time.
     pub(super) fn visible_from(&self, read: u32) -> u64 {
         let start = self.span(read).last_start;
         let before = self.ended.partition_point(|(end, _)| *end < start);

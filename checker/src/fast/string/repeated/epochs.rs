@@ -126,8 +126,8 @@ impl<'a> Epochs<'a> {
         self.steps[epoch as usize].iter().any(|step| !step.readers.is_empty())
     }
 
-    /// Puts an epoch on the timeline again after it changed. If no read shows the epoch and it is
-    /// in conflict with another, it is placed later instead.
+    /// Puts an epoch on the timeline again after it changed. An epoch that no read shows and that
+    /// conflicts with another epoch goes to `waiting` instead.
     pub(super) fn update(&mut self, epoch: u32) {
         self.timeline.remove(epoch);
         let is_shown = self.is_shown(epoch);

@@ -7,12 +7,12 @@ use crate::fast::zones::Zone;
 use crate::hash::hash;
 use std::collections::BTreeMap;
 
-/// How good an explanation is. The least is the best.
+/// How good an explanation is. Lower is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     /// The total weight of the reads that this explanation forces to leave their epochs.
     pub(super) displaced: u64,
-    /// For how long the epoch lasts at least.
+    /// The minimum duration of the epoch.
     length: u64,
     /// The number of appends that are added to the epoch, plus one for its write. A call of unknown
     /// outcome counts as several, because it could also be used at any later time.
@@ -34,8 +34,8 @@ pub(super) struct Explanation {
     /// The step of the epoch that the read joins.
     pub(super) at: usize,
     pub(super) rank: Rank,
-    /// The total weight of the reads that this explanation displaces, because it changes the write or
-    /// the appends that they were explained by. Conflicts between epochs are not counted here.
+    /// The total weight of the reads that this explanation displaces by changing their write or
+    /// their appends. Conflicts between epochs are not counted here.
     taken: u64,
     /// The time constraints on the epoch so far.
     zone: Zone,
@@ -226,8 +226,8 @@ impl Epochs<'_> {
     }
 }
 
-/// Keeps the best `width` entries: half of them by rank, and the rest by the weight of the reads
-/// that they displace and then by start, because more appends fit after an early start.
+/// Keeps the best `width` entries. Half of them are chosen by rank. The rest are chosen by the
+/// weight of the displaced reads and then by start, because more appends fit after an early start.
 fn narrow<T>(all: &mut Vec<T>, width: usize, key: impl Fn(&T) -> (Rank, (u64, u64))) {
     all.sort_by_key(|one| key(one).0);
     if all.len() > width {

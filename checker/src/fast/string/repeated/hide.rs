@@ -47,9 +47,9 @@ impl Epochs<'_> {
         self.update(other);
     }
 
-    /// Returns a write or an append that `change` could replace in its epoch, if the reads that
-    /// would have to leave their epochs have a total weight below `weight`. Prefers the call with
-    /// the lowest such weight.
+    /// Returns a write or an append that `change` could replace in its epoch. The reads that the
+    /// replacement displaces must weigh less than `weight` in total. Prefers the call that
+    /// displaces the least weight.
     fn replaceable(&self, change: u32, weight: u64) -> Option<u32> {
         let Zone { first_end, last_start } = self.changes.span(change);
         let mut best: Option<(u64, u32)> = None;

@@ -11,7 +11,7 @@ pub(super) fn join(a: Zone, b: Zone) -> Zone {
     Zone { first_end: a.first_end.min(b.first_end), last_start: a.last_start.max(b.last_start) }
 }
 
-/// Returns for how long an epoch lasts at least.
+/// Returns the minimum duration of an epoch.
 pub(super) fn length(zone: Zone) -> u64 {
     zone.last_start.saturating_sub(zone.first_end)
 }

@@ -44,9 +44,9 @@ fn with_appends(appends: &[Append], reads: &[Read<'_>]) -> Vec<Span> {
     shown.chain(reads.iter().map(|read| read.span)).collect()
 }
 
-/// Finds a read with an impossible length. Its string is shorter than the total length of the
-/// appends that had ended when the read started, or longer than the total length of the appends
-/// that had started when the read ended. Returns the read with those appends.
+/// Finds a read with an impossible length, and returns it with the appends that prove this. The
+/// string must be at least as long as all appends that had ended when the read started. It must be
+/// no longer than all appends that had started when the read ended.
 fn wrong_length(
     texts: &Texts<'_>,
     appends: &[Append],

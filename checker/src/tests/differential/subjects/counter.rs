@@ -9,7 +9,7 @@ use crate::specs::counter::{Counter, Op, Ret};
 pub(crate) struct Counters {
     initial: i64,
     amount: i64,
-    /// Whether twice the amount is added as well.
+    /// Whether some adds use twice the amount.
     mixed: bool,
     /// Whether the amount is also subtracted.
     signed: bool,

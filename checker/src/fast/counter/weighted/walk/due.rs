@@ -11,7 +11,7 @@ use super::super::order::cost;
 use super::{Step, UNKNOWN, Walk, Way, Ways};
 use crate::{Budget, Halt};
 
-/// How many sets of adds are tried that lead to the value of a read.
+/// How many sets of adds are tried to reach the value of a read.
 const CHOICES: usize = 8;
 /// The maximum sum for which sets of open adds are looked for.
 const MOST_SUM: usize = 1 << 14;
