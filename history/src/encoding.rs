@@ -139,7 +139,7 @@ fn blank(lines: &mut [u8]) {
 
 /// Returns whether the lines of the text end in a carriage return without a newline. The last line
 /// may end in a newline. A single carriage return before that newline does not count: it may belong
-/// to an error text that was printed over, such as the progress of a download.
+/// to an error text that overwrites its own line, such as a progress bar.
 fn has_returns_alone(text: &[u8]) -> bool {
     let lines = text.trim_ascii_end();
     let fewest = if text.ends_with(b"\n") { 2 } else { 1 };

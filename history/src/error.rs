@@ -1,4 +1,4 @@
-//! The errors for invalid histories. Each one names the place, and what was expected there.
+//! The errors for invalid histories. Each one names the location, and what was expected there.
 
 use std::io;
 

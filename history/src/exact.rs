@@ -171,9 +171,9 @@ impl Decimal {
     }
 }
 
-/// Replaces each number that serde may round or refuse by an object. Returns `None` if there is no
-/// such number. [`unwrap_numbers`] converts the objects back into numbers. Invalid JSON stays as it
-/// is, so that serde refuses it.
+/// Wraps a number in an object wherever serde may round or refuse the number. Returns `None` if
+/// there is no such number. [`unwrap_numbers`] converts the objects back into numbers. Invalid JSON
+/// stays as it is, so that serde refuses it.
 pub(crate) fn wrap_inexact_numbers(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let mut found = String::new();

@@ -41,8 +41,7 @@ impl Name {
 const WORD_BYTES: usize = size_of::<u64>();
 
 /// Returns the last eight bytes, because keys usually differ there. Returns all bytes of a shorter
-/// text. Two different texts of the same length have different results if they have at most eight
-/// bytes.
+/// text. So for texts of up to eight bytes, the length and this result identify the text.
 #[inline]
 fn last_bytes(text: &[u8]) -> u64 {
     if let Some(last) = text.last_chunk() {

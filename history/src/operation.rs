@@ -38,7 +38,7 @@ pub struct Operation {
 
 /// Data of the events that has no field in [`Operation`]. It does not affect the verdict.
 ///
-/// Most operations do not need this. Both of their events have the node [`Operation::node`], a fail
+/// Most operations do not need this. Usually both events have the node [`Operation::node`], a fail
 /// or info repeats the argument, and only a fail or info has an error.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Unusual {

@@ -253,8 +253,8 @@ fn record_completion(operation: &mut Operation, line: BorrowedEvent<'_>, names: 
             repeated(line.value);
             Outcome::Fail { index, time, error }
         }
-        // The value of an info is no answer. Like that of a fail, it usually repeats the argument,
-        // and is stored only if it differs.
+        // The value of an info is not an answer. As in a fail, the value usually repeats the
+        // argument, and is stored only if it differs.
         Kind::Info | Kind::Invoke => {
             repeated(line.value);
             Outcome::Info { index: Some(index), time: Some(time), error }

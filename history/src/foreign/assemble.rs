@@ -116,10 +116,10 @@ fn mark_final(events: &mut [Event], positions: &[usize]) {
     }
 }
 
-/// Treats reads that answered null as reads without an answer, if keys never hold null. This is the
-/// case if the initial value is not null and no operation writes null or deletes a key. Then a read
-/// that answered null did not see the value. Some histories of Knossos contain such reads, and
-/// Knossos treats their answers as unknown too. The history gets a warning.
+/// Treats reads that answered null as reads without an answer, provided that keys never hold null.
+/// Keys never hold null if the initial value is not null and no operation writes null or deletes a
+/// key. Then a read that answered null did not see the value. Some histories of Knossos contain
+/// such reads, and Knossos treats their answers as unknown too. The history gets a warning.
 fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
     let prints_them = matches!(options.format, Format::Edn | Format::Txt | Format::Elle);
     let empties = |operation: &Operation| match operation.f.as_str() {
@@ -304,8 +304,9 @@ impl<'a> ClientProcesses<'a> {
     }
 }
 
-/// Adds a colon to the error `mismatch` of other tools. In our own histories, this word means that
-/// a compare-and-set found another value. In other histories it may mean anything.
+/// Renames the error `mismatch` of other tools to `:mismatch`. In histories of this project,
+/// `mismatch` means that a compare-and-set found another value. In other histories it may mean
+/// anything.
 fn error_code(error: String, format: Format) -> String {
     match format {
         Format::Log => error,
@@ -346,7 +347,7 @@ fn nest_cas_values(value: Value, is_cas: bool) -> Value {
 }
 
 /// Splits a value into a key and the actual value. A fail or info often contains an error instead
-/// of the pair, so it gets the key of its invocation.
+/// of the pair, so such an event gets the key of its invocation.
 fn split_key(
     kind: Kind,
     key: Option<String>,

@@ -174,8 +174,8 @@ impl<'a> Reader<'a> {
             Value::Array(_) | Value::Object(_) => {}
         }
         self.collections_as_keys += 1;
-        // A collection that is a key becomes text. If it has collections as keys itself, the
-        // escaped quotes would double at each level, so the original text is used.
+        // A collection that is a key becomes text. If such keys are nested, the escapes of the
+        // quotes would double at each level. So the original text is used in that case.
         let is_flat = self.collections_as_keys == nested + 1;
         Ok(if is_flat { value_text(&key) } else { self.text[at..self.at].to_owned() })
     }

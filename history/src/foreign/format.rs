@@ -26,7 +26,8 @@ pub enum Format {
     Porcupine,
     /// The JSON of elle-cli: Jepsen's maps as objects, in an array or one per line.
     Elle,
-    /// The text of AWDIT: one access a line, with lines between transactions and sessions.
+    /// The text of AWDIT: one access per line, with separator lines between transactions and
+    /// sessions.
     Awdit,
     /// The text of IsoVista and PolySI: `r(key,value,session,transaction)`.
     IsoVista,
@@ -119,7 +120,8 @@ fn edn(text: &str) -> Option<Format> {
 }
 
 /// Returns whether a map has a `:key` and a function that only Porcupine's logs use. Operations of
-/// other formats may have a `:key` too, but their keys do not start with the empty string.
+/// other formats may have a `:key` too, but the initial value of their keys is not the empty
+/// string.
 fn is_porcupine(map: &Map<String, Value>) -> bool {
     let f = map.get("f").and_then(Value::as_str);
     map.contains_key("key") && matches!(f, Some("get" | "put" | "append"))

@@ -58,8 +58,8 @@ pub(super) fn looks_like(line: &str) -> bool {
     second.and_then(|word| word.strip_prefix(':')).is_some_and(|name| kind(name).is_ok())
 }
 
-/// Returns the part of this line that describes an operation, or `None` if there is none. It starts
-/// with a process. After that comes a keyword or the end of the line.
+/// Returns the part of this line that describes an operation, or `None` if there is none. That part
+/// starts with a process, followed by a keyword or the end of the line.
 fn operation(line: &str) -> Option<&str> {
     let all = std::iter::once(FIRST_LOGGER).chain(LOGGERS);
     let (_, operation_text) = all.filter_map(|logger| line.split_once(logger)).next()?;

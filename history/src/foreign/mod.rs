@@ -50,13 +50,13 @@ const MISMATCH: &str = "mismatch";
 pub struct ForeignOptions {
     /// The format of the history. [`Format::detect`] can find it.
     pub format: Format,
-    /// The workload of the history. If `None`, the workload is deduced from the functions, if they
-    /// allow only one.
+    /// The workload of the history. If `None`, it is deduced from the functions, provided that only
+    /// one workload fits them.
     pub workload: Option<String>,
     /// Whether each value is a pair of a key and a value, as Jepsen's independent tests print it.
     pub independent: bool,
-    /// The initial value of every key. If `None`, it is null, or the initial value that the format
-    /// defines.
+    /// The initial value of every key. The default is the initial value that the format defines, or
+    /// else null.
     pub initial: Option<Value>,
 }
 

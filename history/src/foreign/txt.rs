@@ -5,16 +5,16 @@
 //! 0    :invoke    :read    nil
 //! ```
 //!
-//! Text that was copied from a terminal has blanks instead of tabs. Then the value ends where its
-//! notation says, and the text after it is the error.
+//! Text that was copied from a terminal has blanks instead of tabs. The end of the value is then
+//! found by parsing it, and the text after it is the error.
 //!
 //! The text of an error may continue over several lines, for example with a stack trace. These
 //! lines belong to the operation above them. However, a line that begins like an operation is never
 //! part of an error. If it is not a valid operation, it is damaged and is refused.
 //!
 //! A number at the end of the file may be cut off: `12` may be the start of `123`. So a last line
-//! without a newline is left out, and the history reports this, unless the earlier lines show that
-//! the line is complete.
+//! without a newline is left out, unless the earlier lines show that it is complete. The history
+//! records that a line was left out.
 
 use super::edn::Reader;
 use super::raw::{self, RawEvent, RecordedEvents, RecordedProcess, kind};
@@ -74,8 +74,8 @@ fn is_type(word: &str) -> bool {
     word.strip_prefix(':').is_some_and(|name| kind(name).is_ok())
 }
 
-/// Returns whether this operation is not cut off. `operation_text` is the text of the operation,
-/// which ends with its value.
+/// Returns whether this operation is complete rather than cut off. `operation_text` is the text of
+/// the operation, which ends with its value.
 pub(super) fn is_whole(event: &RawEvent, operation_text: &str, earlier: &[RawEvent]) -> bool {
     let last = operation_text.split_whitespace().next_back().unwrap_or_default();
     event.error.is_some()
@@ -84,8 +84,9 @@ pub(super) fn is_whole(event: &RawEvent, operation_text: &str, earlier: &[RawEve
         || has_whole_number(event, earlier)
 }
 
-/// Returns whether the value is a number, and no correct system could have answered with a longer
-/// number that has the same first digits. Accepting such a number cannot cause a false alarm.
+/// Returns whether the value is a number that can be treated as complete. This requires that no
+/// correct system could have answered with a longer number that has the same first digits.
+/// Accepting such a number cannot cause a false alarm.
 fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
     let Some(number) = event.value.as_i64() else { return false };
     let invocation = earlier.iter().rfind(|other| other.process == event.process);

@@ -23,7 +23,7 @@ pub struct Unrecognised {
     pub advice: String,
 }
 
-/// The first bytes of binary formats. Each one comes with a problem and an advice.
+/// The first bytes of binary formats. Each entry also has the problem and the advice to show.
 const BINARY: [(&[u8], &str, &str); 6] = [
     (
         b"PK\x03\x04",

@@ -1,4 +1,4 @@
-//! Deduces the workload of a history, if its functions allow only one.
+//! Deduces the workload of a history, if only one workload fits its functions.
 //!
 //! With the wrong workload, the verdict would be meaningless. So if no workload fits, or more than
 //! one, the caller must name the workload.
@@ -38,14 +38,15 @@ const WORKLOADS: [(&str, &[&str]); 15] = [
 ];
 
 /// Deduces the workload from the functions and the answers. `has_final_reads` says whether some
-/// reads are marked as final. Then the workload promises nothing about the other reads.
+/// reads are marked as final. If so, the workload promises nothing about the other reads.
 pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, UnclearWorkload> {
     let clients = || events.iter().filter(|event| event.process != Process::Nemesis);
     let invoked: BTreeSet<&str> =
         clients().filter(|event| event.kind == Kind::Invoke).map(|event| &*event.f).collect();
     let reads = || clients().filter(|event| event.f == "read");
     let answers = || reads().filter(|event| event.kind == Kind::Ok).map(|event| &event.value);
-    // The majority decides, because an answer of the wrong kind is a violation and must be judged.
+    // The most common type of answer decides. An answer of another type is a violation, which the
+    // checker must get to see.
     let lists = answers().filter(|value| value.is_array()).count();
     let numbers = answers().filter(|value| is_number(value)).count();
     // If every read failed, the verdict is unknown for sets and counters alike.

@@ -61,8 +61,8 @@ pub(super) fn read_in_blocks(
     into_history(shared, header)
 }
 
-/// What the threads share: the input that is not read yet, and the channel that delivers the state
-/// after the last block that a thread took.
+/// What the threads share: the unread input, and a channel. The channel delivers the pairing state
+/// after the block that was handed out last.
 struct SharedInput<R> {
     blocks: Blocks<R>,
     previous: Receiver<Box<PairingState>>,

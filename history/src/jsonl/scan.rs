@@ -1,10 +1,10 @@
 //! A fast parser for lines in the form that recorders write.
 //!
-//! It reads a history of a million operations in a tenth of the time that a general parser needs.
-//! It supports the nine fields in any order, natural numbers and small negative integers, text
-//! without escapes, and lists of these. **It returns `None` for everything else**, and the caller
-//! then uses serde. So only serde defines the format and produces errors. Every event that this
-//! module returns is the same as the one that serde would return. A test compares the two on
+//! This parser reads a history of a million operations in a tenth of the time that a general parser
+//! needs. It supports the nine fields in any order, natural numbers and small negative integers,
+//! text without escapes, and lists of these. **It returns `None` for everything else**, and the
+//! caller then uses serde. So only serde defines the format and produces errors. Every event that
+//! this module returns is the same as the one that serde would return. A test compares the two on
 //! mutated lines. Texts and numbers are examined eight bytes at a time (`swar`).
 
 mod swar;
@@ -317,7 +317,7 @@ impl<'a> Cursor<'a> {
             b'"' => self.text().map(|text| Value::String(text.to_owned())),
             b'-' => {
                 self.at += 1;
-                // serde reads minus zero as a fraction.
+                // serde reads minus zero as a floating-point number.
                 let size = i64::try_from(self.natural()?).ok().filter(|size| *size > 0)?;
                 Some(Value::Number(Number::from(-size)))
             }

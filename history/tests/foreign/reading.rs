@@ -278,8 +278,8 @@ fn elle_keeps_numbers_beyond_64_bits() {
     }
 }
 
-/// If the times go back, the file may be one of this project that lost its header. In these files
-/// the times decide the order.
+/// If the times decrease somewhere, the file may be a history of this project that lost its header.
+/// In such files the times decide the order.
 #[test]
 fn elle_goes_by_times_where_they_go_back() {
     let text = |times: [u64; 4]| {

@@ -8,7 +8,8 @@ const HEADER: &str = r#"{"history":1,"workload":"kv"}"#;
 const EVENT: &str =
     r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"read","key":"a","value":null}"#;
 
-/// Asserts that each file is explained by a problem and an advice that contain these words.
+/// Asserts that the explanation of each file has exactly this problem, and advice that contains
+/// these words.
 #[track_caller]
 fn explained(files: &[(&str, &str, &str)]) {
     for (text, problem, advice) in files {

@@ -19,8 +19,8 @@ const HIGHEST: u64 = 0x80 * EACH;
 pub(super) const POWERS: [u64; BYTES + 1] =
     [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
 
-/// Returns how many of the first eight bytes are plain text before the first other byte. Plain text
-/// is printable ASCII except quotes and backslashes.
+/// Returns the number of leading bytes that are plain text, at most eight. Plain text is printable
+/// ASCII except quotes and backslashes.
 #[inline]
 pub(super) fn plain(bytes: &[u8]) -> usize {
     let word = word(bytes);
