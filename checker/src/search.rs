@@ -47,6 +47,7 @@
 
 mod buffers;
 mod moves;
+mod slots;
 mod state_uses;
 mod sweeps;
 mod transitions;
@@ -58,6 +59,7 @@ use crate::problem::{CallRow, Event, NONE, Problem};
 use crate::{Leaves, Needs, Spec};
 pub(crate) use buffers::SearchBuffers;
 use buffers::{emptied, filled};
+use slots::{Slots, slots_in};
 use state_uses::StateUses;
 use sweeps::{Origin, Sweeps};
 use transitions::Transitions;
@@ -182,8 +184,7 @@ pub(crate) struct Search<'a, S: Spec> {
     moment: usize,
     state: StateId,
     masks: Vec<u64>,
-    /// For each slot, the row that uses it at this moment.
-    occupant: Vec<u32>,
+    slots: Slots,
     path: Vec<(u32, bool)>,
     frames: Vec<Frame>,
     /// The move that led to each configuration in the memo.
@@ -204,6 +205,8 @@ pub(crate) struct Search<'a, S: Spec> {
     /// Counts the configurations whose moves were listed, so that old entries of the buffers above
     /// are recognised.
     stamp: u64,
+    /// A buffer: the open calls that are not linearized yet, while moves are listed.
+    candidates: Vec<u32>,
     farthest: usize,
     transitions: Transitions<'a, S>,
 }
@@ -228,7 +231,7 @@ impl<'a, S: Spec> Search<'a, S> {
             moment: 0,
             state: problem.initial,
             masks: filled(buffers.masks, width, 0),
-            occupant: filled(buffers.occupant, problem.slots, NONE),
+            slots: buffers.slots.renew(problem.slots),
             path: emptied(buffers.path, problem.rows.len()),
             frames: emptied(buffers.frames, DEPTH),
             origins: emptied(buffers.origins, DEPTH),
@@ -241,6 +244,7 @@ impl<'a, S: Spec> Search<'a, S> {
             first_returning: filled(buffers.first_returning, problem.classes, (0, NONE)),
             unused: buffers.unused,
             stamp: 0,
+            candidates: buffers.candidates,
             farthest: 0,
             transitions: Transitions::new(history, problem),
         }
@@ -312,9 +316,8 @@ impl<'a, S: Spec> Search<'a, S> {
                 Event::Invoke(place) => {
                     let row = self.row(place);
                     if row.answered {
-                        let (bit, pure) = (row.bit, row.is_pure());
-                        self.occupant[bit as usize] = place;
-                        let settle = pure && self.rules.settle;
+                        self.slots.occupy(place, row);
+                        let settle = row.is_pure() && self.rules.settle;
                         if settle && self.may_follow(place) && self.is_possible(place) {
                             self.linearize_pure(place);
                         }
@@ -326,7 +329,7 @@ impl<'a, S: Spec> Search<'a, S> {
                         break;
                     }
                     self.clear(bit);
-                    self.occupant[bit as usize] = NONE;
+                    self.slots.free(bit);
                 }
             }
             self.moment += 1;
@@ -342,12 +345,13 @@ impl<'a, S: Spec> Search<'a, S> {
         let mut again = self.rules.settle;
         while again {
             again = false;
-            for slot in 0..self.occupant.len() {
-                let Some(place) = self.waiting(slot) else { continue };
-                let row = self.row(place);
-                if row.is_pure() && self.may_follow(place) && self.is_possible(place) {
-                    again |= row.followed;
-                    self.linearize_pure(place);
+            for word in 0..self.slot_words {
+                for slot in slots_in(word, self.slots.masks[word].pure & !self.masks[word]) {
+                    let place = self.slots.rows[slot];
+                    if self.is_possible(place) && self.may_follow(place) {
+                        again |= self.row(place).followed;
+                        self.linearize_pure(place);
+                    }
                 }
             }
         }
@@ -380,15 +384,18 @@ impl<'a, S: Spec> Search<'a, S> {
     /// Marks every open blind call as one that may have come right before the blind call that was
     /// just linearized.
     fn mark_absorbable(&mut self) {
-        for slot in 0..self.occupant.len() {
-            if let Some(place) = self.waiting(slot)
-                && self.row(place).is_blind()
+        for word in 0..self.slot_words {
+            let skipped = self.slots.masks[word].pure | self.masks[self.slot_words + word];
+            for slot in slots_in(word, self.waiting(word) & !skipped) {
+                let place = self.slots.rows[slot];
                 // The previous call of the same process must be linearized before the blind call,
                 // and must not be the blind call itself.
-                && self.may_follow(place)
-                && self.path.last().is_none_or(|(last, _)| self.row(place).previous != *last)
-            {
-                self.masks[self.slot_words + slot / 64] |= 1 << (slot % 64);
+                if self.row(place).is_blind()
+                    && self.may_follow(place)
+                    && self.path.last().is_none_or(|(last, _)| self.row(place).previous != *last)
+                {
+                    self.masks[self.slot_words + word] |= 1 << (slot % 64);
+                }
             }
         }
     }
@@ -470,13 +477,10 @@ impl<'a, S: Spec> Search<'a, S> {
             Event::Invoke(place) => {
                 let row = self.row(place);
                 if row.answered {
-                    self.occupant[row.bit as usize] = NONE;
+                    self.slots.free(row.bit);
                 }
             }
-            Event::Return(place) => {
-                let bit = self.row(place).bit;
-                self.occupant[bit as usize] = place;
-            }
+            Event::Return(place) => self.slots.occupy(place, self.row(place)),
         }
     }
 
@@ -497,10 +501,9 @@ impl<'a, S: Spec> Search<'a, S> {
             || self.masks[row.bit as usize / 64] >> (row.bit % 64) & 1 == 1
     }
 
-    /// Returns the open call in a slot, unless it is already linearized.
-    fn waiting(&self, slot: usize) -> Option<u32> {
-        let done = self.masks[slot / 64] >> (slot % 64) & 1 == 1;
-        (!done).then_some(self.occupant[slot]).filter(|place| *place != NONE)
+    /// Returns one word of the bit mask of the open calls that are not linearized yet.
+    fn waiting(&self, word: usize) -> u64 {
+        self.slots.masks[word].occupied & !self.masks[word]
     }
 
     /// Returns whether the call may be linearized now. It may not if it has to wait for the

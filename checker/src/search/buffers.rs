@@ -4,6 +4,7 @@
 //! take much of the time. So all searches for one key share their allocations. A large search frees
 //! its memory, which would otherwise count against the memory limit of the next search.
 
+use super::slots::Slots;
 use super::state_uses::StateUses;
 use super::sweeps::Origin;
 use super::{Frame, Move, Search};
@@ -15,7 +16,8 @@ use crate::memo::Memo;
 pub(crate) struct SearchBuffers {
     pub(super) memo: Memo<'static>,
     pub(super) masks: Vec<u64>,
-    pub(super) occupant: Vec<u32>,
+    pub(super) slots: Slots,
+    pub(super) candidates: Vec<u32>,
     pub(super) path: Vec<(u32, bool)>,
     pub(super) frames: Vec<Frame>,
     pub(super) origins: Vec<Origin>,
@@ -54,7 +56,8 @@ impl<S: Spec> Search<'_, S> {
         SearchBuffers {
             memo: self.memo.renew(0, 0, None),
             masks: self.masks,
-            occupant: self.occupant,
+            slots: self.slots,
+            candidates: self.candidates,
             path: self.path,
             frames: self.frames,
             origins: self.origins,

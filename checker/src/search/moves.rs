@@ -3,6 +3,7 @@
 //! The order is: the blocked call itself, open calls that lead to the state that the blocked call
 //! needs, the other open calls, and finally calls of unknown outcome.
 
+use super::slots::slots_in;
 use super::{Move, Search};
 use crate::key_history::StateId;
 use crate::problem::{CallRow, Event};
@@ -24,19 +25,20 @@ impl<S: Spec> Search<'_, S> {
         let Some(Event::Return(blocked)) = self.problem.events.get(self.moment).copied() else {
             return;
         };
-        let start = self.moves.len();
+        self.candidates.clear();
+        for word in 0..self.slot_words {
+            let slots = slots_in(word, self.waiting(word));
+            self.candidates.extend(slots.map(|slot| self.slots.rows[slot]));
+        }
         if !self.problem.shaped {
             return self.list_unshaped(blocked);
         }
         let open_needs = self.collect_needs();
         self.list_blocked(blocked);
         let others = self.moves.len();
-        for slot in 0..self.occupant.len() {
-            if let Some(place) = self.waiting(slot)
-                && place != blocked
-                && !self.row(place).optional
-                && self.may_follow(place)
-            {
+        for number in 0..self.candidates.len() {
+            let place = self.candidates[number];
+            if place != blocked && !self.row(place).optional && self.may_follow(place) {
                 self.list_answered(place, open_needs);
                 self.list_unsettled(place);
             }
@@ -45,7 +47,6 @@ impl<S: Spec> Search<'_, S> {
         if let Needs::Exactly(needed) = self.row(blocked).needs {
             self.moves[others..].sort_by_key(|chosen| chosen.state != needed);
         }
-        debug_assert!(start <= others);
         for place in 0..self.unused.len() {
             self.list_unknown(self.unused[place], open_needs);
         }
@@ -58,8 +59,8 @@ impl<S: Spec> Search<'_, S> {
         let stamp = self.stamp;
         let mut avoid_present = false;
         self.unused.clear();
-        for slot in 0..self.occupant.len() {
-            let Some(place) = self.waiting(slot) else { continue };
+        for number in 0..self.candidates.len() {
+            let place = self.candidates[number];
             let row = self.row(place);
             match row.needs {
                 Needs::Exactly(state) => self.needed_states[state as usize] = stamp,
@@ -123,7 +124,7 @@ impl<S: Spec> Search<'_, S> {
     /// Returns whether linearizing the blind call `hider` would allow another open blind call to be
     /// absorbed (see the rule *absorb*).
     fn hides_another(&self, hider: u32) -> bool {
-        (0..self.occupant.len()).filter_map(|slot| self.waiting(slot)).any(|place| {
+        self.candidates.iter().any(|&place| {
             let row = self.row(place);
             place != hider && self.may_follow(place) && row.is_blind() && !self.is_absorbable(row)
         })
@@ -177,13 +178,11 @@ impl<S: Spec> Search<'_, S> {
             true => self.list_unsettled(blocked),
             false => self.list_steps(blocked),
         }
-        for slot in 0..self.occupant.len() {
+        for number in 0..self.candidates.len() {
+            let place = self.candidates[number];
             // A pure call that is still open here is not possible in the present state, unless the
             // rule *settle* is off.
-            if let Some(place) = self.waiting(slot)
-                && place != blocked
-                && self.may_follow(place)
-            {
+            if place != blocked && self.may_follow(place) {
                 if self.row(place).is_pure() {
                     self.list_unsettled(place);
                 } else {

@@ -27,6 +27,7 @@
 //! are tried. A configuration stays set aside until it is tried, every configuration is opened once
 //! (`memo`), and the search reports "illegal" only if no configuration remains.
 
+use super::slots::slots_in;
 use super::{Frame, Move, Search};
 use crate::Spec;
 use crate::budget::{Budget, Halt, Limits};
@@ -229,7 +230,7 @@ impl<S: Spec> Search<'_, S> {
 
     /// Returns how many steps it takes to copy a configuration.
     fn copy_steps(&self) -> u64 {
-        1 + (self.occupant.len() + self.problem.fields.len()) as u64 / 8
+        1 + (self.problem.slots + self.problem.fields.len()) as u64 / 8
     }
 
     /// Runs sweeps until one gets farther or the last one has ended. Then the best of the farthest
@@ -331,10 +332,9 @@ impl<S: Spec> Search<'_, S> {
         if !self.problem.shaped {
             return;
         }
-        for slot in 0..self.occupant.len() {
-            let place = self.occupant[slot];
-            if place != NONE && self.is_done(place) {
-                self.state_uses.count(self.row(place), change, 1);
+        for word in 0..self.slot_words {
+            for slot in slots_in(word, self.slots.masks[word].occupied & self.masks[word]) {
+                self.state_uses.count(self.row(self.slots.rows[slot]), change, 1);
             }
         }
         for (class, places) in self.problem.unknown.iter().enumerate() {
@@ -362,12 +362,12 @@ impl<S: Spec> Search<'_, S> {
                 Event::Invoke(place) => {
                     let row = self.row(place);
                     if row.answered {
-                        self.occupant[row.bit as usize] = place;
+                        self.slots.occupy(place, row);
                     }
                 }
                 Event::Return(place) => {
                     let row = self.row(place);
-                    self.occupant[row.bit as usize] = NONE;
+                    self.slots.free(row.bit);
                     if self.problem.shaped {
                         self.state_uses.count(row, u32::wrapping_sub, 1);
                     }
