@@ -139,6 +139,24 @@ fn the_first_value_of_registers_may_be_open() {
     assert_eq!(place.harness("check h.edn --initial null").code, 1);
 }
 
+#[test]
+fn each_register_may_have_had_its_own_first_value() {
+    let place = Place::new();
+    let read = |x: u64| {
+        format!(
+            "{{:process 0, :type :invoke, :f :txn, :value [[:r :x nil] [:r :y nil] [:w :z {x}]]}}
+{{:process 0, :type :ok, :f :txn, :value [[:r :x {x}] [:r :y 20] [:w :z {x}]]}}
+"
+        )
+    };
+    place.file("h.edn", read(10));
+    let left = place.harness("check h.edn");
+    assert_eq!(left.code, 2, "{left:?}");
+    assert!(left.stdout.contains(r#""initial_values":{"x":10,"y":20}"#), "{left:?}");
+    place.file("h.edn", read(10) + &read(11));
+    assert_eq!(place.harness("check h.edn").code, 1, "a key has only one first value");
+}
+
 /// Splits a line of a CSV file. Quotes are not nested.
 fn fields(row: &str) -> Vec<String> {
     let mut fields = vec![String::new()];

@@ -8,7 +8,7 @@ use crate::decode::{counter::number, counter::sum, elements};
 use crate::eventual_counter::{PossibleSums, visible_adds};
 use crate::judge::{self, select};
 use crate::promise::{answer_and_end, failed, may_have_happened};
-use crate::transactions::unwritten_value;
+use crate::transactions::unwritten_values;
 use crate::{Datum, MISMATCH};
 use checker::{Judgement, Ruling};
 use history::{History, Name, Operation, Outcome};
@@ -42,9 +42,7 @@ type ExplainingValues = Vec<(Value, bool)>;
 /// Finds initial values that explain every violation. Returns `None` if a violation has no such explanation.
 pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<InitialValues> {
     if case.workload.check() == "isolation" {
-        let value = unwritten_value(&case.history.operations)?;
-        let decided = is_valid_from(case, case.history, &value)?;
-        return Some(InitialValues { values: KeyValues::Same(value), decided });
+        return of_transactions(case);
     }
     let stated = &case.history.header.initial_values;
     let mut explained: BTreeMap<Option<&Name>, (History, ExplainingValues)> = BTreeMap::new();
@@ -92,6 +90,23 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<I
         decided &= sure;
     }
     Some(InitialValues { values: KeyValues::ByKey(values), decided })
+}
+
+/// Finds initial values for transactions. Their keys cannot be judged separately.
+fn of_transactions(case: &InvalidHistory<'_>) -> Option<InitialValues> {
+    let mut values = unwritten_values(&case.history.operations)?;
+    values.retain(|key, _| !case.history.header.initial_values.contains_key(key));
+    let first = values.values().next()?;
+    if values.values().all(|value| value == first)
+        && let Some(decided) = is_valid_from(case, case.history, first)
+    {
+        return Some(InitialValues { values: KeyValues::Same(first.clone()), decided });
+    }
+    let mut history = case.history.clone();
+    history.header.initial_values.extend(values.clone());
+    let ruling = case.judge(&history)?.ruling;
+    let (values, decided) = (KeyValues::ByKey(values), ruling == Ruling::Valid);
+    (ruling != Ruling::Invalid).then_some(InitialValues { values, decided })
 }
 
 /// Returns the initial values that the first answers of a key show. A weaker promise is only tried together with these

@@ -1,4 +1,4 @@
-//! Finds the initial value that all registers may have had, if the history does not state it.
+//! Finds the initial values that registers may have had, if the history does not state them.
 
 use super::decode::{self, Access};
 use crate::Datum;
@@ -6,12 +6,11 @@ use crate::promise::precedes;
 use checker::transactions::DataType;
 use history::Operation;
 use serde_json::Value;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
-/// Returns the value that was read from a key to which no transaction wrote it. Returns `None` if there is no such
-/// value or more than one, because most systems give all keys the same initial value. The most common initial value,
-/// 0, also counts if it was only written after it had been read.
-pub(crate) fn unwritten_value(operations: &[Operation]) -> Option<Value> {
+/// Returns, for each key, the value that was read although no transaction wrote it. Returns `None` if a key has several
+/// such values. The most common initial value, 0, also counts if it was only written after it had been read.
+pub(crate) fn unwritten_values(operations: &[Operation]) -> Option<BTreeMap<String, Value>> {
     let (mut first_writes, mut reads) = (HashMap::new(), Vec::new());
     for operation in operations {
         let transaction = decode::transaction(DataType::Register, operation).ok()?;
@@ -30,7 +29,12 @@ pub(crate) fn unwritten_value(operations: &[Operation]) -> Option<Value> {
         let writer = first_writes.get(read);
         writer.is_none_or(|writer| read.1 == Datum::Integer(0) && precedes(reader, writer))
     });
-    let values: HashSet<&Datum> = reads.iter().map(|((_, value), _)| value).collect();
-    let [value] = values.into_iter().collect::<Vec<_>>()[..] else { return None };
-    serde_json::from_str(&value.to_string()).ok()
+    let mut values = BTreeMap::new();
+    for (((_, key), value), _) in reads {
+        let value: Value = serde_json::from_str(&value.to_string()).ok()?;
+        if *values.entry(key).or_insert_with(|| value.clone()) != value {
+            return None;
+        }
+    }
+    Some(values)
 }

@@ -33,7 +33,7 @@ mod promise;
 mod stream;
 
 pub use explain::{Dependency, TransactionProof};
-pub(crate) use initial::unwritten_value;
+pub(crate) use initial::unwritten_values;
 pub use judge::{IsolationJudgement, LevelFinding};
 pub use stream::StreamedTransactions;
 
