@@ -1,8 +1,8 @@
 //! Measures the cost of a large state in a cluster of three node processes on a real disk.
 //!
 //! `cargo bench -p cluster --bench state -- snapshot` loads 1 GiB (or the number of MiB given as
-//! the next argument). It compares the latency of writes while all nodes write a snapshot with the
-//! latency at other times, with the same processes, state and writers. Snapshots are taken after
+//! the next argument). It measures write latency while all nodes write a snapshot, and at other
+//! times. Both measurements use the same processes, state and writers. Snapshots are taken after
 //! four times the default number of bytes, because a snapshot of such a large state would otherwise
 //! always be in progress.
 //!

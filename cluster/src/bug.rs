@@ -7,8 +7,8 @@
 //! Each bug changes one decision in one file, and its doc comment names that file. The bugs of the
 //! Raft core are all in `bug/raft.rs`. The changed code emits *marks*: [`Mark::Reached`] when the
 //! decision is taken, and [`Mark::Triggered`] when a correct node would have decided differently.
-//! The marks are counted in a separate file that no verdict uses. If a bug is not found, they show
-//! whether the checker missed it or the bug had no effect.
+//! The marks are counted in a separate file that does not affect the verdict. If a bug is not
+//! found, the marks show whether the checker missed it or the bug had no effect.
 //!
 //! A node with a bug never panics. The violation must show up as a history that no correct system
 //! could produce, not as a crash.
@@ -266,8 +266,8 @@ bugs! {
         "any node answers ranges from what it has applied: a node that lags returns stale values";
 }
 
-/// Settings that a bug needs in order to have an effect. They must be set whenever the bug is
-/// enabled.
+/// Settings that a bug needs in order to have an effect. These settings must be applied whenever
+/// the bug is enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
     /// The maximum number of entries in an append.
@@ -307,7 +307,7 @@ impl fmt::Display for Bug {
     }
 }
 
-/// The error for a name that is not a bug.
+/// The error for an unknown bug name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnknownBug {
     /// The unknown name.

@@ -2,8 +2,8 @@
 //!
 //! If a bug was not found, it may never have had an effect. The node therefore counts how often
 //! each bug was reached and triggered. The counters are in a memory-mapped page, so they survive a
-//! SIGKILL and cost no system call. They are meant for developers and for the statistics of
-//! detected bugs; no verdict uses them.
+//! SIGKILL and cost no system call. The counters are for developers and for bug detection
+//! statistics. They do not affect the verdict.
 //!
 //! Layout, little-endian: `"MARKS\0\0\1"`, then from byte 64 on, for each bug of [`Bug::ALL`] in
 //! order, `reached:u64 triggered:u64`. A restarted node continues to count.

@@ -16,9 +16,9 @@ pub struct Config {
     pub configuration: Configuration,
     /// Limits on messages and memory.
     pub limits: Limits,
-    /// The number of heartbeats in the shortest election timeout. A leader steps down if writes
-    /// make no progress for more heartbeats than this, on its own disk or on the disks of too many
-    /// followers.
+    /// The number of heartbeats in the shortest election timeout. A leader steps down if its own
+    /// disk, or the disks of too many followers, make no progress on writes for more than this many
+    /// heartbeats.
     pub election_beats: u8,
     /// The clock guarantees for lease reads, if they are enabled (see `raft::lease`). Must be the
     /// same on all nodes.
@@ -66,11 +66,11 @@ pub struct Limits {
     /// The maximum number of entries passed to the state machine at once, so that applying a long
     /// log does not block the node.
     pub apply_entries: usize,
-    /// The maximum number of entries that stay in the log although a snapshot covers them, so that
-    /// a follower that is slightly behind needs no snapshot. May be 0.
+    /// The maximum number of entries kept in the log after a snapshot covers them. These entries
+    /// let a follower that is slightly behind catch up without a snapshot. May be 0.
     pub tail_entries: u64,
-    /// The maximum number of bytes of commands in the entries that stay in the log although a
-    /// snapshot covers them.
+    /// The maximum total size, in bytes, of the commands kept in the log after a snapshot covers
+    /// them.
     pub tail_bytes: usize,
     /// The maximum number of reads that wait for confirmation.
     pub reads_waiting: usize,

@@ -2,9 +2,9 @@
 //!
 //! Two writers for each surviving node retry continuously, with a deadline of 100 ms. The
 //! unavailability ends with the first acknowledged write that *started* after the kill. Most of
-//! this time is the election timeout, which is the same for this cluster and for etcd. The time
-//! that follows the first election timeout of a surviving node is therefore also reported
-//! separately.
+//! this time is the election timeout, which is the same for this cluster and for etcd. The
+//! benchmark therefore also reports the time from a surviving node's first election timeout to the
+//! recovery.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,8 +1,8 @@
 //! Starts and stops clusters of three processes, for this cluster and for etcd.
 //!
-//! Every child process starts this program again. It either runs a node, or executes etcd after
-//! asking the kernel to kill it together with its parent. No process thus survives the benchmark,
-//! however it ends.
+//! Every child process is another instance of this program. A child either runs a node or executes
+//! etcd. Before it executes etcd, the child asks the kernel to kill it when the parent dies. No
+//! process thus survives the benchmark, however it ends.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};

@@ -16,9 +16,9 @@
 //! Numbers are little-endian. Commands stay in the log on disk, so the meaning of a kind must never
 //! change.
 //!
-//! Commands of the kinds 1 to 6 set the revision of a key to 0, not to the index of the entry. All
-//! nodes must have the same state, and some nodes may have restored the effect of these commands
-//! from a snapshot of an older version, which contains no revisions.
+//! Commands of the kinds 1 to 6 set the revision of a key to 0, not to the index of the entry. This
+//! keeps all nodes in the same state: some nodes may have restored these keys from an older
+//! version's snapshot, which contains no revisions.
 
 use std::sync::Arc;
 
@@ -30,7 +30,7 @@ use super::encoding::{
 use super::transaction::Transaction;
 use crate::raft::Index;
 
-/// The first kind of command that keeps revisions.
+/// The lowest command kind that assigns revisions to keys.
 const FIRST_WITH_REVISION: u8 = 7;
 
 /// A command for the state machine.

@@ -17,8 +17,8 @@ use super::{Answer, Store, VALUE_MAX};
 use crate::bug::Bug;
 use crate::raft::Index;
 
-/// The maximum size in bytes of a transaction's results, plus the values that it has appended to.
-/// The session table keeps the results for retries.
+/// The size limit of a transaction's results, in bytes. Each value that the transaction appends to
+/// also counts towards the limit. The session table keeps the results for retries.
 pub const RESULT_BYTES_MAX: usize = 3 << 20;
 
 impl Keys {

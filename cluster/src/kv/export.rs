@@ -40,7 +40,7 @@ use super::transaction::{OperationResult, TransactionResult};
 use super::{Answer, Store};
 use crate::bug::{Bug, Bugs};
 
-/// Once a block has this size in bytes, it gets no further records.
+/// The size in bytes at which a block stops accepting records.
 pub(super) const BLOCK: usize = 64 << 10;
 /// The maximum size of a block: almost 64 KiB, plus the largest record.
 pub const BLOCK_MAX: usize = BLOCK + (6 << 20);

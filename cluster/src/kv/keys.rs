@@ -23,7 +23,7 @@ pub struct StoredValue {
     pub created: Index,
     /// The revision at which the value was last written.
     pub revision: Index,
-    /// The lease with which the key is deleted; 0 if the key has no lease.
+    /// The lease that the key is attached to, or 0. The key is deleted when the lease ends.
     pub lease: u64,
 }
 

@@ -1,9 +1,9 @@
 //! The leader's clock for leases.
 //!
 //! A leader measures how long ago it applied the last renewal of each lease. A new leader does not
-//! know when its predecessor applied the renewals, so it counts the full time to live of each lease
-//! again. A lease may thus last longer after a change of leader, but it never ends before its time
-//! to live has passed since the last renewal.
+//! know when its predecessor applied the renewals, so it restarts each lease's timer with the full
+//! time to live. A lease may thus last longer after a change of leader, but it never ends before
+//! its time to live has passed since the last renewal.
 
 use std::collections::BTreeMap;
 

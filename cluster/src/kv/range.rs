@@ -9,7 +9,7 @@ use super::keys::{Keys, StoredValue};
 
 /// The maximum number of keys in the result of a range.
 pub const RANGE_KEYS_MAX: usize = 4096;
-/// Once a result has this size in bytes, it gets no further keys.
+/// The size in bytes at which a result stops accepting keys.
 const RANGE_BYTES: usize = 1 << 20;
 
 /// The keys from `start` up to, but not including, `end`.

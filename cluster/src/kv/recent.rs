@@ -5,10 +5,10 @@
 //! the state machine and of its snapshots: a node that restarts from a snapshot, or receives one,
 //! can still resume earlier watches.
 //!
-//! Most changes are never read, so adding and dropping them must be cheap. They are therefore
-//! encoded, in blocks that are dropped as a whole once the total size reaches a limit. All changes
-//! of a revision are in the same block, so no change from the [oldest](RecentChanges::oldest)
-//! revision on is missing.
+//! Most changes are never read, so adding and dropping them must be cheap. Changes are therefore
+//! stored encoded, in blocks. Whole blocks are dropped once the total size reaches a limit. All
+//! changes of a revision are in the same block, so no change from the
+//! [oldest](RecentChanges::oldest) revision on is missing.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use crate::raft::Index;
 /// The maximum size of all blocks in bytes, unless the last one alone is larger. Each snapshot
 /// contains the blocks.
 const BYTES_MAX: usize = 4 << 20;
-/// Once a block has this size in bytes, it gets no further revisions.
+/// The size in bytes at which a block stops accepting revisions.
 const BLOCK_BYTES: usize = 16 << 10;
-/// Once a batch has this number of changes, it gets no further revisions.
+/// The number of changes at which a batch stops accepting revisions.
 const BATCH_CHANGES: usize = 1024;
-/// Once a batch has this size in bytes, it gets no further revisions.
+/// The size in bytes at which a batch stops accepting revisions.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// The state of a key after a revision that changed it.

@@ -13,11 +13,12 @@
 //! * With more than [`ANSWERS_MAX`] answers in a session, the one with the lowest sequence number
 //!   is dropped, and its command is answered with "stale" if it is retried.
 //!
-//! The answers to transactions contain values. Their total size is therefore limited too: for each
-//! session ([`SESSION_BYTES_MAX`]) by dropping answers, and for all sessions ([`TOTAL_BYTES_MAX`])
-//! by evicting sessions.
+//! The answers to transactions contain values. Their total size is therefore limited too. A session
+//! that exceeds [`SESSION_BYTES_MAX`] drops answers. If all sessions together exceed
+//! [`TOTAL_BYTES_MAX`], sessions are evicted.
 //!
-//! In all cases, a retried command is rejected, because it may already have been applied.
+//! Once its answer or session is gone, a retried command is rejected, because it may already have
+//! been applied.
 
 use std::collections::BTreeMap;
 
@@ -135,7 +136,7 @@ impl Sessions {
         if let Some(replaced) = session.answers.insert(sequence, answer) {
             session.bytes -= value_bytes(&replaced);
         }
-        // A client cannot have the answer to the command that it is just sending.
+        // A client cannot acknowledge the command that it is sending, because it has no answer yet.
         let acknowledged = acknowledged.min(sequence.saturating_sub(1));
         if acknowledged > session.floor {
             let kept = session.answers.split_off(&(acknowledged + 1));

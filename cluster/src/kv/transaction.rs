@@ -63,7 +63,7 @@ pub enum Operation {
         key: Bytes,
         /// The new value.
         value: Bytes,
-        /// The lease with which the key is deleted; 0 if the key has no lease.
+        /// The lease to attach the key to, or 0. The key is deleted when the lease ends.
         lease: u64,
     },
     /// Adds bytes to the end of a value. Creates the key if it does not exist.

@@ -1,10 +1,11 @@
 //! The addresses of the other nodes.
 //!
-//! An address can come from three sources. In order of priority: the node's own settings, because
-//! they may name a proxy on purpose; the configuration in the log; and what the other node said
-//! when it connected to this one. A node that lags needs the last source: it must answer a leader
-//! that is not in its configuration yet, and would otherwise never learn of that leader. An address
-//! does not make a node a member.
+//! An address can come from three sources. The node's own settings take priority, because they may
+//! name a proxy on purpose. Next is the configuration in the log. Last is the address that the
+//! other node reported when it connected.
+//!
+//! A lagging node needs the reported address to answer a leader that is not in its configuration
+//! yet. Otherwise it would never learn of that leader. An address does not make a node a member.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

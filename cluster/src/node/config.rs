@@ -20,8 +20,8 @@ pub const DEADLINE_MAX: Duration = Duration::from_secs(10);
 
 /// The default and the upper limit of [`Config::message_size`].
 const MESSAGE_MAX: usize = 1 << 20;
-/// The clock drift in parts per million that is assumed if an enabled bug needs leases and the
-/// settings contain no drift.
+/// The default clock drift, in parts per million. Used if an enabled bug needs leases and the
+/// settings specify no drift.
 const DRIFT_OF_BUGS: u32 = 50_000;
 
 /// The settings of a node. All fields are plain values, so that a command line or a test can set

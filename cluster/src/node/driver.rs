@@ -1,8 +1,8 @@
 //! The event loop around the Raft core.
 //!
 //! A single task owns the core, the state machine, the timers and the waiting requests, so no locks
-//! are needed. It waits for the next input, passes everything that has accumulated to the core in
-//! as few steps as possible (which is how batches form), and carries out the effects in order. It
+//! are needed. The task waits for input, and passes all accumulated input to the core in as few
+//! steps as possible. This is how batches form. The task then carries out the effects in order. It
 //! never waits between an event and its effects, because a later effect could then overtake an
 //! earlier one.
 //!
@@ -91,8 +91,7 @@ pub(super) struct Driver {
     pub(super) identities: Identities,
     pub(super) snapshots: Snapshots,
     pub(super) marks: Option<Marks>,
-    /// The current term, shared with the services, which report it in answers that do not need the
-    /// driver.
+    /// The current term. The services read it when they answer a request without the driver.
     pub(super) term: Arc<AtomicU64>,
     pub(super) role: Role,
     /// The number of the newest batch that was reported to the Raft core as durable.

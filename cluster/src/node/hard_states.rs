@@ -7,7 +7,7 @@ use crate::raft::{Batch, HardState};
 /// The durable term and vote, and the later ones that are being written.
 pub(super) struct HardStates {
     pub(super) durable: HardState,
-    /// Each with the ticket of its batch, oldest first.
+    /// The hard states being written, each with the ticket of its batch, oldest first.
     pending: VecDeque<(u64, HardState)>,
 }
 

@@ -3,17 +3,19 @@
 //! Such a node has forgotten its votes and acknowledgements, while the other nodes still rely on
 //! them. Two leaders could then be elected in one term. Therefore each data directory has an
 //! *identity*, a random number chosen when the directory was created, and every message between
-//! nodes carries it. Each member durably remembers the identity under which it first heard from
-//! each other member (every new connection starts with a greeting), and drops messages with another
-//! identity. The sender is notified, and stops if its own leader says so (`notices`).
+//! nodes carries it.
+//!
+//! Every new connection starts with a greeting. A member durably stores the first identity that it
+//! sees for each other member. It drops messages with a different identity and notifies their
+//! sender. The sender stops if the notice comes from its own leader (`notices`).
 //!
 //! When an id leaves the configuration, its identity is forgotten, also in the file. The protection
 //! has three limits:
 //!
 //! * A member that never heard from the old node accepts the new one.
-//! * A member can miss that an id was removed and added again, because it received a snapshot of
-//!   the later state, or because it stopped before it updated the file. It then continues to reject
-//!   the new node. Ids should therefore not be reused.
+//! * A member can miss that an id was removed and added again. This happens if the member received
+//!   a snapshot of the later state, or stopped before it updated the file. The member then
+//!   continues to reject the new node. Ids should therefore not be reused.
 //! * Changes that cannot be written because the disk is full are lost at the next restart.
 //!
 //! ```text

@@ -125,10 +125,12 @@ pub enum NodeError {
 }
 
 impl NodeError {
-    /// Returns the exit code of the process. It is 1 for errors that the user can correct, and
-    /// otherwise a code from `sysexits.h`: 65 (EX_DATAERR) if the log is damaged or this node ID is
-    /// registered with a different data directory, 74 (EX_IOERR) if the log can no longer be
-    /// written, and 78 (EX_CONFIG) if the node is not a member.
+    /// Returns the exit code of the process.
+    ///
+    /// The code is 1 for errors that the user can correct. The other codes come from `sysexits.h`.
+    /// 65 (EX_DATAERR) means that the log is damaged, or that this node ID is registered with a
+    /// different data directory. 74 (EX_IOERR) means that the log can no longer be written. 78
+    /// (EX_CONFIG) means that the node is not a member.
     pub fn exit_code(&self) -> u8 {
         match self {
             NodeError::Wal(WalError::Damaged { .. } | WalError::WrongNode { .. })

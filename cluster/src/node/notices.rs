@@ -1,15 +1,15 @@
 //! Notices between nodes that explain why messages are ignored.
 //!
-//! Raft does not need them: a node whose messages are ignored does no harm. But neither the node
+//! Raft does not need notices: a node whose messages are ignored does no harm. But neither the node
 //! nor its operator would learn the reason. There are two cases:
 //!
 //! * The node's ID is registered with a different data directory (`identity`). The node stops if
-//!   the leader that it follows says so, because a leader has every membership change in its log
-//!   and cannot be outdated.
+//!   the notice comes from its leader, because a leader has every membership change in its log and
+//!   cannot be outdated.
 //! * A node requests votes although it was removed from the cluster while it was away. The receiver
-//!   of the request answers with a log index: the configuration as of this applied entry does not
-//!   contain the sender. The sender then stops, unless it hears from a leader or its own
-//!   configuration is at least as recent as that entry.
+//!   of the request answers with the index of an applied entry at which the sender is not a member.
+//!   The sender then stops, unless it hears from a leader or its own configuration is at least as
+//!   recent as that entry.
 //!
 //! A node whose log contains its own removal gets no notice. It keeps running and does not
 //! campaign.

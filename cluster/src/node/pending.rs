@@ -1,8 +1,9 @@
 //! The requests that wait for their outcome.
 //!
-//! Each request has a tag, which Raft returns, and a deadline. A proposal that was appended also
-//! has a position in the log, and the entry applied at that index decides its outcome. The table
-//! holds at most [`PENDING_MAX`] requests. When it is full, the node answers "overloaded".
+//! Each request has a tag, which identifies it in Raft's effects, and a deadline. A proposal that
+//! was appended also has a position in the log, and the entry applied at that index decides its
+//! outcome. The table holds at most [`PENDING_MAX`] requests. When it is full, the node answers
+//! "overloaded".
 //!
 //! Every client request passes through this table, so it has to be fast. The tag contains the slot
 //! of its request. Proposals are stored in log order, which is almost always the order in which

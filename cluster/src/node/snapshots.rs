@@ -38,7 +38,8 @@ const ENTRIES_FREED_AT_ONCE: usize = 1024;
 /// The minimum pause after a snapshot could not be written. If the attempt took longer, the pause
 /// is as long as the attempt.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The time limit for a transfer is four times its duration at the configured rate, plus this time.
+/// The fixed part of a transfer's time limit. The full limit adds four times the transfer's
+/// duration at the configured rate.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of writing, receiving or sending a snapshot.
@@ -158,8 +159,8 @@ impl Snapshots {
         });
     }
 
-    /// Starts to send the newest snapshot, which covers at least `least`. The result arrives as
-    /// [`SnapshotEvent::Sent`].
+    /// Starts to send the newest snapshot, which covers the log at least up to `least`. The result
+    /// arrives as [`SnapshotEvent::Sent`].
     pub(super) fn send(&mut self, to: NodeId, term: Term, least: &Snapshot) {
         self.forget_ended();
         let index = least.last.index;

@@ -3,8 +3,9 @@
 //! The driver only copies the state, which is cheap. The digests are computed on another thread, so
 //! that the node continues to work.
 //!
-//! Two running nodes have seldom applied the same number of entries. To compare them, a client asks
-//! both nodes for the state right after the same entry, which neither node has applied yet.
+//! Two running nodes have seldom applied the same number of entries. To compare them, a client
+//! picks an entry that neither node has applied yet, and asks both nodes for the state right after
+//! that entry.
 
 use std::sync::Arc;
 

@@ -40,7 +40,7 @@ const TOO_SLOW: &str = "the connection took too long";
 /// The first and the longest pause before reconnecting.
 const RECONNECT_PAUSE: (Duration, Duration) =
     (Duration::from_millis(20), Duration::from_millis(500));
-/// The silence after which a peer gets a ping, and the time that it has to answer.
+/// How long a peer may be silent before it is pinged, and how long it then has to answer.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// How long to stay connected to a non-member after the last message to it.
 const LINGER: Duration = Duration::from_secs(5);

@@ -44,7 +44,8 @@ impl Watches {
         self.waiting.iter().map(|request| request.due).min()
     }
 
-    /// Answers a request, or returns it if nothing has changed yet.
+    /// Answers a request. If nothing has changed yet and the request must keep waiting, returns the
+    /// request.
     fn answer(mut request: NextChanges, store: &mut Store, now: Instant) -> Option<NextChanges> {
         let applied = store.applied();
         if request.reply.is_closed() {

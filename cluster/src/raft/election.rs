@@ -6,17 +6,17 @@
 //!
 //! A node ignores vote requests and refuses pre-votes while it leads or hears from a leader. Only
 //! messages from the leader count as contact; an answer to a pre-vote does not
-//! (hashicorp/raft#609). A request from the supposed leader itself is never ignored, because the
-//! request shows that it no longer leads (hashicorp/raft#606).
+//! (hashicorp/raft#609). A request from the node believed to be the leader is never ignored,
+//! because the request shows that its sender no longer leads (hashicorp/raft#606).
 //!
 //! On a leader, the election timer implements *check-quorum*: a leader that has received no answer
 //! from a quorum since the timer last fired steps down, so that clients look for another leader.
 //!
-//! A leader also steps down if new entries are not stored. At every heartbeat it counts for how
-//! long its own disk (etcd#13527) and its followers' disks have made no progress on outstanding
-//! writes. A disk is stalled if this lasts longer than the shortest election timeout. If the
-//! leader's own disk is stalled, or the disks of so many followers that no quorum remains, the
-//! leader would only block the cluster. A node with a stalled disk does not campaign either.
+//! A leader also steps down if new entries are not reaching the disks. At every heartbeat it counts
+//! for how long its own disk (etcd#13527) and its followers' disks have made no progress on
+//! outstanding writes. A disk is stalled if this lasts longer than the shortest election timeout.
+//! The leader would only block the cluster if its own disk is stalled, or if too few working disks
+//! remain for a quorum. A node with a stalled disk does not campaign either.
 
 use super::event::{Effect, HardState, Timer};
 use super::gate::DeferredAction;
@@ -203,8 +203,8 @@ impl Raft {
         leadership.followers.values_mut().for_each(|follower| follower.answered = false);
     }
 
-    /// Checks whether writes have been outstanding for an election timeout without progress, either
-    /// on this leader's disk or on the disks of so many followers that no quorum remains. Called at
+    /// Checks whether writes have stalled on this leader, or on so many followers that no quorum
+    /// remains. Writes have stalled if they make no progress for an election timeout. Called at
     /// each heartbeat.
     pub(super) fn has_stalled_writes(&mut self) -> bool {
         let (durable, beats) = (self.gate.durable_if_outstanding(), self.config.election_beats);

@@ -39,7 +39,7 @@ pub struct ClockReading {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Proposal {
     /// A number that the driver chooses to identify the proposal. Effects that concern the proposal
-    /// repeat it.
+    /// carry the same tag.
     pub tag: u64,
     /// A command for the state machine.
     pub command: Arc<[u8]>,
@@ -71,15 +71,15 @@ pub enum Event {
     /// An operator requests a membership change.
     Change {
         /// A number that the driver chooses to identify the request. [`Effect::ChangeDone`] or
-        /// [`Effect::Rejected`] repeats it.
+        /// [`Effect::Rejected`] carries the same tag.
         tag: u64,
         /// The requested change.
         change: Change,
     },
     /// An operator requests a transfer of leadership.
     Transfer {
-        /// A number that the driver chooses to identify the request. [`Effect::TransferEnded`]
-        /// repeats it, or [`Effect::Rejected`] if no transfer was started.
+        /// A number that the driver chooses to identify the request. The tag is returned in
+        /// [`Effect::TransferEnded`], or in [`Effect::Rejected`] if no transfer was started.
         tag: u64,
         /// The next leader; `None` for the follower with the most complete log.
         to: Option<NodeId>,
@@ -295,6 +295,6 @@ pub enum Effect {
         /// The leader of that term, if known.
         leader: Option<NodeId>,
     },
-    /// Reports that a replaced rule was asked, or answered differently than the paper.
+    /// Reports that a replaced rule was used, or that it decided differently from the paper's rule.
     Mark(Bug, Mark),
 }

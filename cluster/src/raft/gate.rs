@@ -2,11 +2,10 @@
 //!
 //! A vote says "I will vote for no other candidate in this term", and an acknowledgement says "I
 //! have these entries". Raft is unsafe if a node forgets either after a crash. Therefore all
-//! changes of a step go into one [`Batch`] with a numbered ticket, and every vote and
-//! acknowledgement of that step or a later one waits until this ticket is durable. Batches become
-//! durable in the order of their tickets, so it suffices to wait for the newest one. This also
-//! covers an empty append: it writes nothing itself, but may acknowledge entries that are still
-//! being written.
+//! changes of a step go into one [`Batch`] with a numbered ticket. Every vote and acknowledgement
+//! of that step or a later one waits until this ticket is durable. Batches become durable in the
+//! order of their tickets, so it suffices to wait for the newest one. This also covers an empty
+//! append: it writes nothing itself, but may acknowledge entries that are still being written.
 //!
 //! Vote requests are held back too. A request states how long the candidate's log is. If the
 //! candidate lost entries after the votes were cast, the voters would elect a leader with a shorter
@@ -57,8 +56,7 @@ impl DurabilityGate {
         self.durable
     }
 
-    /// Returns the ticket of the last durable batch if later batches are not durable yet, or `None`
-    /// if all are.
+    /// Returns the ticket of the last durable batch, or `None` if no batch is outstanding.
     pub(super) fn durable_if_outstanding(&self) -> Option<u64> {
         (self.durable_ticket < self.last_ticket).then_some(self.durable_ticket)
     }

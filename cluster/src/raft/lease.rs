@@ -20,18 +20,18 @@
 //!   fast one on a follower.
 //! * A restarted node does not know whether it had heard from a leader. For one election timeout
 //!   after its start, it therefore does not vote ([`Raft::start`]).
-//! * For one election timeout after it has heard from its leader, a node does not vote, even if its
-//!   term increases in the meantime, for example through an answer from a former candidate. A lease
-//!   is a promise about time, so it also binds the node in the new term.
+//! * For one election timeout after it has heard from its leader, a node does not vote. This holds
+//!   even if its term increases in the meantime, for example through an answer from a former
+//!   candidate. A lease is a promise about time, so it also binds the node in the new term.
 //! * A leadership transfer asks the followers to vote in spite of a lease. That request can be
 //!   delayed, so once it was sent, the leader has no lease for the rest of its term, even if the
 //!   transfer is abandoned.
 //! * A change of voters does not end a lease. A round is confirmed by the majorities in effect at
-//!   that time, and every leader elected under the same configuration needs a vote from one of the
+//!   that time. Every leader elected under the same configuration needs a vote from one of the
 //!   nodes that confirmed the round. If this leader adds voters later, a candidate can win with
-//!   their votes only if its log contains the new configuration. It received that configuration
-//!   from this leader after the round was sent, so it does not campaign for an election timeout
-//!   either.
+//!   their votes only if its log contains the new configuration. Such a candidate received that
+//!   configuration from this leader after the round was sent, so it does not campaign for an
+//!   election timeout either.
 //!
 //! All nodes need the same lease settings and the same election timeout. A node without leases may
 //! vote too early.
@@ -39,9 +39,9 @@
 //! # How the time is measured
 //!
 //! With leases enabled, every heartbeat starts a round (see `reads`), so an idle leader keeps its
-//! lease. One round is timed at a time. When that round or a later one is confirmed, the lease
-//! starts at the time when the timed round was sent, and the next round is timed. The leader
-//! therefore remembers a single time, however many rounds are lost.
+//! lease. The leader records the send time of only one round, the *timed* round. When that round or
+//! a later one is confirmed, the lease runs from the recorded time, and the next round becomes the
+//! timed round. The leader therefore remembers a single time, however many rounds are lost.
 //!
 //! The driver provides the time ([`Raft::set_clock`]). The clock must not go back, and must not
 //! stop while the machine sleeps. Wall clocks can do both.

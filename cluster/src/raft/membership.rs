@@ -11,7 +11,7 @@
 //! * Only one change is in progress at a time, and it starts only after the leader has committed an
 //!   entry of its own term. Otherwise a change by an earlier leader, which this leader has never
 //!   seen, could reappear. Ongaro reported this mistake on raft-dev in 2015 for changes without a
-//!   joint phase. The rule costs little, so it also applies here.
+//!   joint phase. The rule costs little, so this implementation applies it to joint changes too.
 //!
 //! A new node starts as a *learner*: it receives the log but does not count towards any majority,
 //! so the cluster never waits for a node with an empty log. It can be promoted once its log has
@@ -22,10 +22,10 @@
 //! follower.
 //!
 //! A leader continues to send to a removed node until the final configuration is committed, so a
-//! running node learns of its removal. A node that missed it keeps starting pre-votes. Other nodes
-//! refuse them while they hear from a leader, so this does not disturb the cluster. The node must
-//! not stop campaigning by itself, because until the final configuration is committed, the cluster
-//! may need its log.
+//! running node learns of its removal. A node that missed its removal keeps starting pre-votes.
+//! Other nodes refuse the pre-votes while they hear from a leader, so this does not disturb the
+//! cluster. The node must not stop campaigning by itself, because until the final configuration is
+//! committed, the cluster may need its log.
 
 use super::event::{Effect, Rejection, Snapshot};
 use super::message::{Body, Entry, Index, NodeId, Payload};
@@ -98,8 +98,8 @@ impl Membership {
     /// Checks whether this node may campaign. A voter in the current configuration may campaign. A
     /// voter in an earlier configuration may campaign too, until the current one is known to be
     /// committed. For example, a leader that removed itself may be the only node whose log has the
-    /// current configuration, and the other nodes then cannot elect a leader without this node
-    /// (thesis §4.2.2). Its own vote does not count even then.
+    /// current configuration. The other nodes then cannot elect a leader without it (thesis
+    /// §4.2.2). The removed node's own vote still does not count.
     pub(super) fn may_campaign(&self, id: NodeId) -> bool {
         self.configurations.iter().any(|(_, configuration)| configuration.is_voter(id))
     }

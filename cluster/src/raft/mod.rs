@@ -25,8 +25,8 @@
 //!
 //! A node is a plain value (`Clone`, `Eq`, `Hash`), so the same code runs in three places: in a
 //! real process, where a driver owns the sockets, the disk and the timers; in golden scripts, which
-//! fix its behaviour message by message; and in a seeded simulator, which searches for violations
-//! of its invariants.
+//! record its expected behaviour message by message; and in a seeded simulator, which searches for
+//! violations of its invariants.
 //!
 //! # The algorithm in one page
 //!
@@ -41,10 +41,10 @@
 //! have that position rejects the append, and the leader retries from an earlier position until the
 //! two logs agree. The follower then deletes its conflicting entries and appends the leader's.
 //!
-//! *Commitment.* An entry of the leader's own term is committed once a majority has it on disk, and
-//! with it all preceding entries. Every later leader needs a vote from that majority, so it has the
-//! entry too. Committed entries are therefore never lost, and every node applies them in the same
-//! order.
+//! *Commitment.* An entry of the leader's own term is committed once a majority has it on disk.
+//! This also commits all preceding entries. Every later leader needs a vote from that majority, so
+//! it has the entry too. Committed entries are therefore never lost, and every node applies them in
+//! the same order.
 //!
 //! *Log compaction.* A node writes its state machine to a file, a *snapshot*, and discards the log
 //! entries that the snapshot covers. If the leader has discarded entries that a follower still

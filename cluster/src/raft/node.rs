@@ -35,8 +35,8 @@ pub struct Raft {
     /// The leader of the current term, if known.
     pub(super) leader: Option<NodeId>,
     /// Whether this node has heard from the leader within a minimum election timeout. With leases,
-    /// this stays true when the term changes, and is true after a restart, because the node may
-    /// have confirmed a lease that is still valid.
+    /// the flag stays set when the term changes, and is set after a restart. In both cases, the
+    /// node may have confirmed a lease that is still valid.
     pub(super) has_contact: bool,
     /// The current time, set by the driver. Stays 0 without leases.
     pub(super) now: ClockReading,
@@ -219,9 +219,9 @@ impl Raft {
 
     fn receive(&mut self, message: Message, effects: &mut Effects<'_>) {
         let Message { from, to, term, body } = message;
-        // Messages are accepted from any sender, because a node may not have received the
-        // configuration yet that made the sender a leader or candidate (§6). The configuration only
-        // determines whose votes count and which nodes campaign.
+        // Messages are accepted from any sender. The sender may be a leader or candidate under a
+        // configuration that this node has not received yet (§6). The configuration only determines
+        // whose votes count and which nodes campaign.
         if to != self.config.id || from == to {
             return;
         }

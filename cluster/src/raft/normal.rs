@@ -1,6 +1,6 @@
 //! Normalizes nodes that behave the same, so that a model checker can treat them as one state.
 //!
-//! Two nodes can differ in values that do not affect which behaviour is possible:
+//! Two nodes can differ in values that do not affect what they can do next:
 //!
 //! * Ticket numbers are only names. No event reveals their absolute values.
 //! * Some counters affect only *when* a node does something, for example how many heartbeats a

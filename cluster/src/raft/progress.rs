@@ -14,8 +14,8 @@ use crate::config::Limits;
 use std::collections::{BTreeMap, VecDeque};
 
 /// How many heartbeat timeouts an append may stay unanswered before it counts as lost, provided
-/// that the follower answers heartbeats. Not 1, because the first timeout may follow immediately
-/// after the append was sent.
+/// that the follower answers heartbeats. One timeout is not enough, because the first timeout may
+/// follow immediately after the append was sent.
 const LOST_AFTER_HEARTBEATS: u8 = 2;
 
 /// The state that only a leader has.
@@ -54,8 +54,8 @@ pub(super) struct FollowerProgress {
     /// The number of heartbeat timeouts since the last answer to an append. They are counted only
     /// while an append is unanswered.
     unanswered_heartbeats: u8,
-    /// The number of heartbeat timeouts for which the follower has answered no append, even if the
-    /// leader has sent the append again. A high value means that the follower stores nothing.
+    /// The number of heartbeat timeouts for which the follower has answered no append. Resending an
+    /// append does not reset this count. A high value means that the follower stores nothing.
     stalled_heartbeats: u8,
 }
 
@@ -153,8 +153,8 @@ impl FollowerProgress {
     }
 
     /// Checks whether a rejection of `base` responds to the latest append, and is not out of date.
-    /// Also returns false if the follower rejects an entry that it had acknowledged: it has lost
-    /// data, and retrying at once would loop forever.
+    /// Also returns false if the follower rejects an entry that it had acknowledged: such a
+    /// follower has lost data, and retrying at once would loop forever.
     pub(super) fn is_current_rejection(&self, base: Index) -> bool {
         match self.mode {
             SendMode::Probe { .. } => base > self.matched && base + 1 == self.next,

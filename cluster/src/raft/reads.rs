@@ -11,7 +11,7 @@
 //!
 //! A read that arrives while round 7 is in progress waits for round 8, which starts when round 7 is
 //! confirmed. An answer to round 7 may have been sent before the read arrived, and would prove
-//! nothing for it (etcd#20418).
+//! nothing about that read (etcd#20418).
 //!
 //! A new leader does not know which entries of earlier terms are committed, only that its own no-op
 //! entry follows them (§5.4.2). A read therefore waits at least until the no-op is applied.

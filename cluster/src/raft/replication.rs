@@ -6,9 +6,8 @@
 //! position has the same log up to it.
 //!
 //! Heartbeats are separate messages without entries. Their commit index is limited to the last
-//! index at which the follower's log is known to match. A follower cannot tell from an empty
-//! message whether the entries at the end of its log are also in the leader's log, and could
-//! otherwise commit the wrong ones.
+//! index at which the follower's log is known to match. Without this limit, a follower could commit
+//! the wrong entries: a heartbeat does not tell it whether the end of its log matches the leader's.
 
 use super::event::{Effect, Proposal, Rejection, Timer};
 use super::gate::DeferredAction;

@@ -52,8 +52,8 @@ pub(crate) struct PaperRules;
 
 impl Rules for PaperRules {}
 
-/// The decisions of the algorithm. The default bodies are the correct rules. Parameters that they
-/// ignore are there for callers that replace a rule.
+/// The decisions of the algorithm. The default bodies are the correct rules. Parameters that a
+/// default body ignores exist for callers that replace a rule.
 pub(crate) trait Rules {
     // Leader election
 
@@ -65,7 +65,7 @@ pub(crate) trait Rules {
     /// The election restriction (§5.4.1): a node votes only for a candidate whose log is at least
     /// as up-to-date as its own. The log with the later last term is more up-to-date; if the terms
     /// are equal, the longer log is. Positions compare in that order. Because a committed entry is
-    /// on a majority of the nodes, every candidate that wins a majority has it.
+    /// on a majority of the nodes, every candidate that wins a majority has that entry.
     fn is_up_to_date(&mut self, candidate: Position, voter: Position) -> bool {
         candidate >= voter
     }
@@ -178,7 +178,7 @@ pub(crate) trait Rules {
     // Reads
 
     /// A leader answers a read only after a quorum has confirmed that it still leads (§8).
-    /// `may_be_stale` says whether the node itself has a reason to doubt that.
+    /// `may_be_stale` says whether the node itself has a reason to doubt that its state is current.
     fn answers_reads_unconfirmed(
         &mut self,
         reads: usize,

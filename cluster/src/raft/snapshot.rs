@@ -25,8 +25,8 @@
 //! case.
 //!
 //! A snapshot includes the cluster configuration, because the entries with that configuration may
-//! have been discarded. A node that restores a snapshot uses its configuration until the log
-//! contains a later one.
+//! have been discarded. A node that restores a snapshot uses the snapshot's configuration until the
+//! log contains a later one.
 //!
 //! [`SnapshotTaken`]: super::Event::SnapshotTaken
 
@@ -110,8 +110,8 @@ impl Raft {
             return;
         }
         if arrived {
-            // The follower's acknowledgement may be lost. An append after the snapshot makes it
-            // answer again.
+            // The follower's acknowledgement may be lost. An append after the snapshot makes the
+            // follower answer again.
             follower.probe_after(index.min(last));
             self.replicate(to, effects);
         } else if effects.rules.retries_snapshot() {

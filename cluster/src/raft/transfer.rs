@@ -11,8 +11,8 @@
 //! timer next fires, it abandons the transfer and accepts proposals again. If the target campaigns
 //! even later, its higher term deposes the leader as in any election.
 //!
-//! A transfer is complete when this node hears from another leader. `handed_over` contains the tag
-//! of the transfer after a higher term has deposed this node, until the transfer is complete.
+//! A transfer is complete when this node hears from another leader. If a higher term deposes this
+//! node first, `handed_over` keeps the transfer's tag until the transfer is complete.
 
 use super::event::{Effect, Rejection, Timer};
 use super::message::{Body, NodeId};

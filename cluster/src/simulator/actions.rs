@@ -163,7 +163,7 @@ pub enum Action {
         /// How long the disk stalls.
         time: Time,
     },
-    /// The wall clock of a node is set.
+    /// The wall clock of a node jumps forward or back.
     SetWall {
         /// The node.
         victim: Target,
@@ -200,11 +200,15 @@ pub(super) fn draw(plan: &Plan, settings: &RandomSettings, end: Time) -> Vec<Tim
     actions
 }
 
-/// With leases, adds periods with a single fault: the leader is paused or cut off until the other
-/// nodes have elected a new one. Such a change of leader rarely happens by chance. A busy leader
-/// that is cut off steps down at its fourth heartbeat with unanswered appends, and a paused leader
-/// is deposed only if no other fault prevents an election. The wall clock of the affected leader
-/// may be set at the same time, and other wall clocks at any time.
+/// Adds periods in which the leader is deposed, to test leases. Each period has a single fault: the
+/// leader is paused or cut off until the other nodes have elected a new one.
+///
+/// Such a change of leader rarely happens by chance. A busy leader that is cut off steps down at
+/// its fourth heartbeat with unanswered appends, and a paused leader is deposed only if no other
+/// fault prevents an election.
+///
+/// The leader's wall clock may be stepped when a period begins. A random node's wall clock is
+/// stepped when the period ends.
 fn depose_leaders(plan: &Plan, end: Time, actions: &mut Vec<Timed>) {
     let random = &mut Random::new(plan.seed, plan.episode, Purpose::Depositions);
     let mut time = random.between(500 * MS, 3000 * MS);

@@ -48,7 +48,8 @@ impl Disk {
     }
 
     /// Makes the oldest pending batch durable. Returns `None` if no batch up to `ticket` is
-    /// pending. Otherwise, returns the index from which the batch truncated the log, if it did.
+    /// pending. Otherwise, returns `Some` with the index at which the batch truncated the log, or
+    /// `Some(None)` if there was no truncation.
     pub(super) fn sync_one(&mut self, ticket: u64) -> Option<Option<Index>> {
         if self.pending.front()?.ticket > ticket {
             return None;

@@ -11,14 +11,14 @@ use super::world::World;
 use super::{Direction, MS, SECOND, Time, place};
 use crate::raft::{Body, Message, NodeId, Timer};
 
-/// A fault delays the answers that are sent within this time after it was set. Later answers are
-/// delivered normally.
+/// How long a fault keeps delaying answers after it is armed. Answers sent later are delivered
+/// normally.
 const DELAY_MAX: Time = 5 * SECOND;
 /// The time after a leader's last message at which the contact timers of all nodes have expired,
 /// even with the slowest clock. From then on, the nodes vote for other candidates.
 const CAMPAIGN_AFTER: Time = 330 * MS;
 
-/// The event faults that are set. Each is removed when it takes effect.
+/// The armed event faults. Each fault is removed when it takes effect.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventFaults {
     /// If set, the next node that becomes leader crashes and is down for this long.
@@ -78,7 +78,7 @@ impl World {
         self.event_faults.delayed = Some(DelayedMessages { to, from, until, messages: Vec::new() });
     }
 
-    /// Stores a message that is to be delayed, and returns any other message.
+    /// Holds the message back if a fault delays it. Otherwise returns the message.
     pub(super) fn delay_if_selected(&mut self, message: Message) -> Option<Message> {
         let Some(delayed) = &mut self.event_faults.delayed else { return Some(message) };
         let kind = match (&message.body, delayed.from) {

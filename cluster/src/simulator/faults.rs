@@ -111,8 +111,8 @@ impl World {
         let (unsynced, newest) =
             (node.disk.unsynced() as u64, node.disk.newest_ticket().unwrap_or(0));
         let kept = self.disks.below(unsynced + 1);
-        // Batches are numbered consecutively, so the number of the last surviving batch follows
-        // from the number of the newest one.
+        // Tickets are consecutive, so the ticket of the last surviving batch can be computed from
+        // the newest ticket.
         self.sync_up_to(id, (newest + kept).saturating_sub(unsynced));
         self.nodes[place(id)].stop();
         self.oracle.crashed(id);

@@ -1,6 +1,6 @@
 //! The liveness phase: what the healthy nodes must achieve when no further faults occur.
 //!
-//! Some nodes stay broken, but only so many that the others are a quorum of every configuration in
+//! Some nodes stay broken, but the remaining nodes always form a quorum of every configuration in
 //! effect on any node. The healthy nodes must then acknowledge writes continuously under one
 //! leader, complete a pending membership change, and have all committed entries in the end. Removed
 //! nodes keep running and must not disturb the others.
@@ -8,8 +8,8 @@
 //! A slow cluster is not a stuck one. Two other events therefore count as progress too: healthy
 //! nodes learn of committed entries, or they receive the entries that the leader had when it was
 //! elected. (None of these inherited entries can be committed before a majority has the first entry
-//! of the leader's term.) Both events can only continue for a limited time, because entries
-//! appended later do not count. Once no node learns anything new, writes must be acknowledged.
+//! of the leader's term.) Neither kind of progress can continue forever, because entries appended
+//! later do not count. Once no node learns anything new, writes must be acknowledged.
 
 use super::event_queue::SimulationEvent;
 use super::quorums::quorum;

@@ -80,8 +80,8 @@ impl Locks {
         }
     }
 
-    /// Records the effect of a command. Returns false if a lock was granted twice or with a token
-    /// that is not greater than the earlier ones, or released with a wrong token.
+    /// Records the effect of a command. Returns false if a lock was granted twice, granted with a
+    /// token that did not increase, or released with a wrong token.
     fn apply(&mut self, index: Index, now: Time, action: Action, answer: &Answer) -> bool {
         match (action, answer) {
             (_, Answer::Leased { lease, ttl_ms }) => {

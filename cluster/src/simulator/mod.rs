@@ -14,17 +14,18 @@
 //! Some faults are triggered by the state of the cluster instead of the time. For example, a node
 //! crashes immediately after it has won an election or sent a vote (`event_faults`). With leases
 //! enabled ([`Plan::leases`]), some clients use lease reads. The clocks then stay within the
-//! declared drift, and the wall clocks are set at arbitrary times.
+//! declared drift, and the wall clocks jump at arbitrary times.
 //!
 //! A run consists of *episodes*. Each episode starts a new cluster and chooses anew which kinds of
 //! faults occur, how often, and how large appends may be (swarm testing). A long run thus covers
 //! many different configurations, and a failing episode is short. An episode has two phases:
 //!
 //! * In the *safety phase*, all chosen faults occur.
-//! * In the *liveness phase*, the network recovers, but some nodes stay broken, as many as the
-//!   configuration tolerates: crashed, partitioned, unable to receive, or with a stalled disk. The
-//!   other nodes must then make progress under one leader, complete any membership change, and end
-//!   up with equal logs. An algorithm that is safe only because it does nothing thus fails.
+//! * In the *liveness phase*, the network recovers, but some nodes stay broken: crashed,
+//!   partitioned, unable to receive, or with a stalled disk. Their number is limited to what the
+//!   configuration tolerates. The other nodes must then make progress under one leader, complete
+//!   any membership change, and end up with equal logs. An algorithm that is safe only because it
+//!   does nothing thus fails.
 //!
 //! # Invariants
 //!
@@ -107,10 +108,11 @@ pub struct Plan {
     pub length: Time,
     /// The bugs enabled on all nodes.
     pub bugs: Bugs,
-    /// Whether leases are enabled and clients use them. Bugs that need leases enable them too.
+    /// Whether leases are enabled and clients use them. Leases are also used if an enabled bug
+    /// needs them.
     pub leases: bool,
-    /// Whether additional clients use leases, locks and transactions. Bugs that need them enable
-    /// them too.
+    /// Whether additional clients use leases, locks and transactions. These clients also run if an
+    /// enabled bug needs them.
     pub locks: bool,
     /// The faults and other actions in order of time, or `None` to choose them at random.
     pub actions: Option<Vec<Timed>>,

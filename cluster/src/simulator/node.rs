@@ -51,7 +51,8 @@ pub(super) struct Node {
     pub(super) broken: bool,
 }
 
-/// A timer. At most one event is scheduled for it, which may be earlier than the deadline.
+/// A timer. At most one event is scheduled for each timer. The event may come before the timer's
+/// deadline.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct SimulatedTimer {
     pub(super) deadline: Option<Time>,

@@ -25,8 +25,8 @@ pub(super) fn quorum(configuration: &Configuration, yes: impl Fn(NodeId) -> bool
     majority(voters, &yes) && (outgoing.is_empty() || majority(outgoing, &yes))
 }
 
-/// Returns the hash of the state after `entry` was applied with this result, given the hash
-/// `state_hash` of the state before.
+/// Returns the state hash after `entry` is applied with this result. `state_hash` is the previous
+/// hash.
 pub(super) fn next_state_hash(state_hash: u64, entry: &Entry, outcome: Option<&Applied>) -> u64 {
     let outcome = outcome.map_or(0, |outcome| 1 + u64::from(outcome.replayed));
     [entry.term, entry.index, outcome].into_iter().fold(state_hash, |state_hash, number| {

@@ -62,7 +62,8 @@ impl Server {
         decided.into_iter().filter_map(reply).collect()
     }
 
-    /// Removes and returns all proposals, because other nodes now decide their outcome.
+    /// Removes and returns all proposals, because this node no longer leads and cannot decide their
+    /// outcome.
     pub(super) fn lose_leadership(&mut self) -> Vec<Request> {
         self.by_index.clear();
         let (lost, kept) = std::mem::take(&mut self.waiting)

@@ -77,7 +77,7 @@ pub struct SnapshotFiles {
 }
 
 impl SnapshotFiles {
-    /// Creates the access to the snapshot files on `disk`, for a node of `cluster`.
+    /// Creates a handle to the snapshot files on `disk`, for a node of `cluster`.
     pub fn new(disk: Arc<dyn Disk>, cluster: u64, bugs: Bugs) -> SnapshotFiles {
         SnapshotFiles { disk, cluster, bugs, install: Arc::default() }
     }

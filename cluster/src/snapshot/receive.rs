@@ -6,11 +6,12 @@
 //! If a transfer is interrupted, the received part remains in a file whose name identifies the
 //! snapshot, including its checksum. When the same snapshot is offered again, the transfer
 //! continues from there, even after a restart. If a power failure has damaged the part, the
-//! verification at the end detects it, and the transfer starts over. After a disk error, the part
-//! is removed, because its space may be needed. If the process ends before the removal, the part
-//! can still be read from the kernel's cache although it is not on the disk, and a later sync would
-//! not write it. Each part is therefore written again after a restart. Only one partial snapshot is
-//! kept at a time.
+//! verification at the end detects it, and the transfer starts over.
+//!
+//! After a disk error, the partial file is removed, because its space may be needed. If the process
+//! ends before the removal, the file may exist only in the kernel's cache, and a later sync would
+//! not write it to disk. Partial files are therefore rewritten after a restart. Only one partial
+//! snapshot is kept at a time.
 
 use std::io;
 
@@ -22,7 +23,7 @@ use super::{SnapshotError, SnapshotFiles, file};
 use crate::kv::Store;
 use crate::raft::{Position, Snapshot};
 
-/// How much of a received part is written again at a time, in bytes.
+/// How many bytes of a partially received snapshot are rewritten at a time.
 const RENEW_BYTES: usize = 1 << 18;
 
 /// The description of a snapshot that a sender offers.
@@ -54,8 +55,8 @@ impl SnapshotFiles {
         look().map_err(|e| self.failed("look at", &wanted, e))
     }
 
-    /// Writes the received parts of snapshots again, so that the next sync makes them durable. A
-    /// part that cannot be written is removed.
+    /// Rewrites partially received snapshots, so that the next sync makes them durable. A file that
+    /// cannot be rewritten is removed.
     pub(super) fn renew_parts(&self) -> Result<(), SnapshotError> {
         let names = self.disk.names().map_err(|e| self.failed("list", "the data directory", e))?;
         for name in names.iter().filter(|name| file::incoming_position(name).is_some()) {

@@ -31,7 +31,8 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Sleeps until writing `bytes` bytes since `start` does not exceed the maximum rate.
+    /// Sleeps until enough time has passed since `start` to write `bytes` bytes at the maximum
+    /// rate.
     ///
     /// # Errors
     /// Returns `Interrupted` if the operation was canceled.

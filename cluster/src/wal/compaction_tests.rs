@@ -1,7 +1,7 @@
 //! Tests of compaction on the simulated disk.
 //!
-//! Whatever is lost or damaged, the recovered log is a state that was written before. Only entries
-//! that the last durable compaction covers may be missing. The hard state is always complete.
+//! Whatever is lost or damaged, the recovered log is a state that was written before. Entries may
+//! be missing only if the last durable compaction covers them. The hard state is always complete.
 
 use super::tests::{append, batch, entry, open};
 use super::*;

@@ -3,7 +3,7 @@
 //! A [`Disk`] contains named files without subdirectories: log segments of fixed size, and
 //! snapshots that grow. Written data may be lost until `sync` of that file has returned. Created or
 //! renamed files may be lost until [`Disk::sync`] has returned. The log relies on nothing else, and
-//! the tests use a simulated disk that guarantees nothing else. This interface does not know about
+//! the simulated disk in the tests gives no further guarantees. This interface does not know about
 //! records.
 
 use std::fs::{self, File, OpenOptions};

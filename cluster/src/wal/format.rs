@@ -32,9 +32,9 @@ use crate::members;
 use crate::raft::{Batch, Entry, HardState, Payload, Position};
 
 /// The version of this format. The items are those of version 2, but the entries may contain
-/// commands that earlier programs would skip.
+/// commands that earlier versions of the node would skip.
 pub const FORMAT: u32 = 3;
-/// The oldest version that can still be read. It lacks the items 6 to 8.
+/// The oldest version that can still be read. It lacks item kinds 6 to 8.
 const OLDEST_FORMAT: u32 = 1;
 /// The size of a segment header in bytes.
 pub const SEGMENT_HEADER_SIZE: usize = 64;

@@ -23,7 +23,7 @@ fn until(wal: &Wal, holds: impl Fn(&Progress) -> bool) -> Progress {
     panic!("it never came to that: {:?}", wal.progress().borrow());
 }
 
-/// Waits for some time. If the log could still make progress, it would do so in this time.
+/// Waits long enough for the log to make any progress that is still possible.
 fn wait_for_nothing() {
     sleep(Duration::from_millis(20));
 }

@@ -4,8 +4,8 @@
 //!   undoes created and renamed files if the directory was not synced.
 //! * With [`MemoryDisk::ignore_syncs`], `sync` does nothing. This shows that the tests would notice
 //!   a missing `fdatasync`.
-//! * [`MemoryDisk::fail_after`] lets every change from the n-th on fail, to stop a writer at any
-//!   point.
+//! * [`MemoryDisk::fail_after`] makes the n-th change and all later ones fail, to stop a writer at
+//!   any point.
 //! * [`MemoryDisk::fill`] leaves no space for new data.
 //! * [`MemoryDisk::fail_sync`] lets one sync fail. As on Linux, the data of this sync is then
 //!   treated as written, and is lost at the next [`MemoryDisk::crash`] or [`MemoryDisk::evict`]

@@ -17,8 +17,8 @@
 //!   ([`WalError`]). It never returns a log with a gap (`recovery`).
 //! * After a failed write or sync, nothing is written again. The kernel may have dropped the data,
 //!   and a later successful sync would prove nothing (`policy`).
-//! * Recovery writes the end of the log again before anything relies on it. What it read may be in
-//!   the kernel's cache but not on the disk (`segments`).
+//! * Recovery writes the end of the log again before anything relies on it. The data that recovery
+//!   read may be in the kernel's cache but not on the disk (`segments`).
 //! * A full disk is not an error. Batches that do not fit wait without being acknowledged, and are
 //!   written once there is space (`next_segment`, [`Progress::full`]).
 //! * A segment is deleted only after the record that makes it obsolete is durable (`segments`).

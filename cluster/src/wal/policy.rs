@@ -9,9 +9,11 @@
 //! *Writing a record* overwrites existing zeros, so it needs no additional space, and every error
 //! means that the disk is broken. After a failed sync, it is unknown which pages are on the disk.
 //! Linux marks them as clean anyway, so the next sync succeeds without having written them
-//! (PostgreSQL's "fsyncgate", 2018). Therefore a node never syncs again after an error. It stops.
-//! After a restart it continues with what it can read, which may be in the kernel's cache and not
-//! on the disk. So it first writes the end of the log again (`open_last_segment` in `segments`).
+//! (PostgreSQL's "fsyncgate", 2018).
+//!
+//! A node therefore stops after an error instead of syncing again. After a restart, the data that
+//! the node reads may exist only in the kernel's cache. The node therefore first rewrites the end
+//! of the log (`open_last_segment` in `segments`).
 //!
 //! `commit`, `segments` and `next_segment` carry out the decisions.
 

@@ -1,14 +1,14 @@
 //! Reads the log back, and distinguishes a torn record from damage.
 //!
-//! A crash can leave an unfinished record at the end of the last segment. It was never
-//! acknowledged, so it is removed. Everything else that does not fit is damage: a bad record before
-//! a valid one, a file with the wrong size, a missing segment, or contradicting records. In that
-//! case, records that were on stable storage are lost, and the node could break its promises if it
+//! A crash can leave an unfinished record at the end of the last segment. That record was never
+//! acknowledged, so it is removed. Any other inconsistency is damage: a bad record before a valid
+//! one, a file with the wrong size, a missing segment, or contradicting records. In that case,
+//! records that were on stable storage are lost, and the node could break its promises if it
 //! continued. [`scan`] therefore returns an error that says where the damage is and what to do.
 //!
-//! Segments may be missing at the beginning, as far as the last compaction allows. A crash while
-//! they are deleted can leave any subset of them. Segments before a gap are no longer part of the
-//! log, and are deleted again.
+//! Leading segments may be missing if the last compaction covers them. A crash during their
+//! deletion can leave any subset of them. Segments before a gap are no longer part of the log, so
+//! recovery deletes them.
 //!
 //! Limitation: damage to the very last record cannot be distinguished from a torn record.
 

@@ -313,9 +313,9 @@ impl Segments {
         RECORD_HEADER_SIZE + payload + COMPACTION_SIZE + SEAL_SIZE <= self.free_bytes()
     }
 
-    /// Returns whether the item needs a segment in the present format. Programs that expect an earlier
-    /// format would skip commands that they do not know. Votes are the same in all formats, so a node
-    /// whose disk is full can still take part in elections after an upgrade.
+    /// Returns whether the item needs a segment in the present format. Node versions that expect an
+    /// earlier format would skip commands that they do not know. Votes are the same in all formats,
+    /// so a node whose disk is full can still take part in elections after an upgrade.
     fn refuses(&self, item: &Item) -> bool {
         self.header.format != FORMAT && !matches!(item, Item::HardState(_))
     }
@@ -377,8 +377,8 @@ impl Segments {
     }
 }
 
-/// Opens the last segment for writing, and makes durable what recovery has read, because Raft
-/// relies on it from now on.
+/// Opens the last segment for writing. Also makes the recovered data durable, because Raft relies
+/// on that data from now on.
 ///
 /// If the process was killed, records and seals may be only in the kernel's cache. A sync writes
 /// them. After a failed sync, that is not enough: the kernel counts the pages as clean although the
@@ -386,8 +386,8 @@ impl Segments {
 /// again makes the pages dirty again. This is needed in two places:
 ///
 /// * The last record of the log. All earlier records were synced before the next one was written.
-/// * The zeros after that record. An earlier recovery may have failed to write them over a torn
-///   record, which then is still on the disk although it can no longer be read.
+/// * The zeros after that record. An earlier recovery may have failed to write zeros over a torn
+///   record. The torn record is then still on the disk, although reads return zeros.
 fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn DiskFile>> {
     if let Some(leftover) = &tail.leftover {
         disk.remove(leftover)?;

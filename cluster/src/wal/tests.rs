@@ -417,7 +417,7 @@ fn a_log_in_an_earlier_format_goes_on_in_a_new_segment() {
     }
 }
 
-/// Without its votes, a node could not take part in elections until its disk has space.
+/// If votes could not be written, a node could not take part in elections until its disk has space.
 #[test]
 fn on_a_full_disk_a_vote_goes_into_a_segment_in_an_earlier_format() {
     let disk = MemoryDisk::new();

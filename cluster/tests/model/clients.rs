@@ -8,8 +8,8 @@ use cluster::raft::{Entry, Index, NodeId, Payload, Position, Term};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 
-/// The number of the thread that writes. Each read uses its tag as the number of its thread. All
-/// tags are higher than this number.
+/// The tester's thread id for the write. Each read uses its tag as its thread id. All tags are
+/// higher than this id.
 const WRITER: u64 = 1;
 
 /// The operations of all clients so far.

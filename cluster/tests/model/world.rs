@@ -9,16 +9,16 @@
 //! * *Obsolete messages.* An answer that can no longer change its receiver is removed immediately.
 //!   Delivering it would be possible at any time and would have no effect.
 //! * *Fast disks.* While a node can still crash, its writes become durable at an arbitrary later
-//!   time. If it can no longer crash, they become durable at once, because a promise that waits for
-//!   the disk then looks the same as a slow message.
+//!   time. If it can no longer crash, they become durable at once, because a vote or
+//!   acknowledgement that waits for the disk then looks the same as a slow message.
 //! * *One node crashes.* It does not matter which one, because the numbers of the nodes only affect
 //!   the order in which a step lists its messages, and the network is a set
 //!   (`it_does_not_matter_who_crashes`).
 //! * *No effect.* A step that changes nothing is ignored.
 //!
 //! A step that would exceed the limit on messages in flight is not taken. With `loss`, any message
-//! can be lost at any time, which allows new ones. Without it, a message that is never delivered
-//! represents a lost one.
+//! can be lost at any time, which makes room for new messages. Without `loss`, a message that is
+//! never delivered represents a lost one.
 
 use crate::clients::Clients;
 use crate::machine::Machine;
@@ -46,7 +46,7 @@ pub(crate) struct ClusterModel {
     pub(crate) crashes: u8,
     /// The node that crashes.
     pub(crate) crasher: NodeId,
-    /// Whether messages can be lost, which allows new ones to be sent.
+    /// Whether messages can be lost. A lost message makes room for a new one.
     pub(crate) loss: bool,
     pub(crate) bugs: Bugs,
     /// How many steps have truncated a log. They are counted outside the states, because a state
@@ -265,9 +265,9 @@ impl World {
         }
     }
 
-    /// Checks whether an answer to a request can no longer have an effect. This is the case if its
-    /// receiver's disk is in a later term, or if the receiver is not the candidate or leader that
-    /// waits for the answer. A node takes on each of these roles at most once in a term.
+    /// Checks whether an answer to a request can no longer have an effect. This is the case if the
+    /// receiver has a later term on its disk, or if the receiver is not the candidate or leader
+    /// that waits for the answer. A node takes on each of these roles at most once in a term.
     fn is_obsolete(&self, message: &Message) -> bool {
         let receiver = self.at(message.to);
         let (core, durable) = (receiver.core(), receiver.disk.hard_state.term);

@@ -104,7 +104,7 @@ const FIGURE_8: &[Row] = &[Row(Bug::Fig8, 5, 60_000, MISSING_ENTRIES)];
 const LATE_RESPONSES: &[Row] =
     &[Row(Bug::StaleAeReply, 5, 60_000, &[LeaderCompleteness, DurableQuorum, StateMachineSafety])];
 
-/// The bugs that the simulated core does not show, or very rarely, and the tests that find them.
+/// The bugs that the simulator rarely or never finds, each with the test that does find it.
 const FOUND_ELSEWHERE: [(Bug, &str); 14] = [
     (
         Bug::TransferKeepsLease,

@@ -61,7 +61,8 @@ impl Machine {
         self.raft = None;
     }
 
-    /// Passes an event to the core, and carries out the writes and applied entries.
+    /// Passes an event to the core, then performs the resulting writes and applies the committed
+    /// entries.
     pub(crate) fn step(&mut self, event: Event) -> Vec<Effect> {
         self.step_with(event, None)
     }

@@ -160,9 +160,9 @@ fn thesis_3_10_what_was_proposed_before_a_transfer_is_committed_by_either_leader
 }
 
 /// Ongaro's scenario from 2015. n1 adds n5, and only n5 learns of it. n2 becomes leader and removes
-/// n1 before it has committed an entry of its term. n2 and n3 commit this as two of three voters.
-/// Then n1 leads again, because n1, n4 and n5 are three of five voters in its configuration, and
-/// overwrites the entry.
+/// n1 before it has committed an entry of its term. n2 and n3 commit the removal as two of three
+/// voters. Then n1 leads again, because n1, n4 and n5 are three of five voters in its
+/// configuration, and overwrites the entry.
 #[test]
 fn raft_dev_2015_single_server_changes() {
     for bugs in [Bugs::NONE, Bug::SingleChangeNoCommit.into()] {

@@ -230,8 +230,8 @@ fn figure_8_c() -> Network {
         }
     }
     assert_eq!((network.role(1), network.machines[&1].core().term()), (Role::Leader, 4));
-    // S4 receives nothing for now. S2 has the entry that precedes the no-op, and accepts it. S3
-    // rejects it and then gets only 2@2.
+    // S4 receives nothing for now. S2 has the entry that precedes the no-op, so S2 accepts the
+    // no-op. S3 rejects the no-op and then gets only 2@2.
     network.in_flight.retain(|message| message.to != 4);
     network.deliver_if(|_| true);
     network.sync(2);

@@ -128,8 +128,8 @@ fn transfer_stuck_rejects_writes_although_the_successor_never_came() {
     });
 }
 
-/// Three voters become five while n3 is cut off. It learns of the change from a snapshot only. With
-/// the bug, it then needs one vote besides its own instead of two.
+/// Three voters become five while n3 is cut off. n3 learns of the change only from a snapshot. With
+/// the bug, n3 then needs votes from only one other node instead of two.
 #[test]
 fn snapshot_keeps_config_leads_with_two_votes_of_five() {
     assert_only_with(Bug::SnapshotKeepsConfig, |bugs| {

@@ -84,8 +84,8 @@ fn what_is_slow_is_not_taken_for_stuck() {
     }
 }
 
-/// Enables leases. The clocks use up the declared drift, the wall clocks are set, and leaders are
-/// paused.
+/// Enables leases. The clocks drift by up to the declared limit, the wall clocks jump, and leaders
+/// are paused.
 #[test]
 fn with_leases_every_promise_is_kept() {
     let mut sum = Facts::default();
@@ -181,7 +181,7 @@ fn a_failing_seed_shrinks_to_the_actions_it_needs() {
 
 /// In these two episodes, a healthy follower with a slow disk receives one entry at a time, long
 /// after everything else is done. A membership change cannot complete until the follower has caught
-/// up, and the follower that lags most is not always the one that makes progress.
+/// up. The follower that lags most is not always the one that makes progress.
 #[test]
 fn who_is_slow_is_not_stuck() {
     for (seed, seconds, episode) in [(1, 60_000, 218), (2, 500_000, 199)] {

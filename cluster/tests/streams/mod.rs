@@ -140,8 +140,9 @@ async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
     for id in 0..CALLS {
         sender.try_send(request(id)).unwrap();
     }
-    // 3,000 calls would write 1,500 keys. At most half of the outstanding calls are writes, plus a
-    // few whose answers fit into the flow control windows of the connection.
+    // Without flow control, the 3,000 calls would write 1,500 keys. With flow control, the node
+    // writes at most half as many keys as there can be outstanding calls. It writes a few more
+    // because some answers fit into the connection's flow control windows.
     let comes_to_rest = async {
         let (mut keys, mut unchanged) = (0, 0);
         while keys < 500 || unchanged < 20 {

@@ -3,8 +3,8 @@
 //! The HTTP/2 implementation (`h2`) writes messages of 256 bytes or more directly from their
 //! buffers, before it looks at the next frame. A single answer of this size then takes two system
 //! calls and two packets. If a connection reports that it does not support vectored writes, `h2`
-//! instead copies frames of up to 1 KiB together. It then writes larger frames in several parts,
-//! which are combined here until the next flush.
+//! instead copies frames of up to 1 KiB together. `h2` then splits larger frames into several
+//! writes, which this module buffers until the next flush.
 //!
 //! The buffer is emptied at every flush and never exceeds [`BUFFER_SIZE`].
 

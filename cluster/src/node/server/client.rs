@@ -76,8 +76,8 @@ impl Kv for ClientService {
         };
         let answer = match (error.and_then(other_leader), copy) {
             (Some(leader), Some(request)) => {
-                // Boxed, because the state of forwarding is several times larger than that of a
-                // local call, and would otherwise be part of every call.
+                // Boxed, because the forwarding future is several times larger than that of a local
+                // call, and would otherwise increase the size of every call.
                 Box::pin(self.forwarder.execute(leader, request, deadline, local)).await
             }
             _ => local,

@@ -12,8 +12,8 @@
 //!   limit, the node stops reading, and HTTP/2 flow control slows the client down. Ranges and
 //!   transactions count as several calls.
 //! * At most [`STREAMS_MAX`] streams are open. Further streams are rejected immediately.
-//! * If the driver's queue is full, the stream waits instead of answering "overloaded", because its
-//!   own calls fill the queue.
+//! * If the driver's queue is full, the stream waits instead of answering "overloaded", because the
+//!   stream's own calls are what fills the queue.
 //!
 //! Concurrent calls on a stream have no defined order: two writes to the same key can be applied in
 //! either order, like two concurrent unary calls.
@@ -42,7 +42,8 @@ use crate::proto::{
 
 /// The maximum number of unanswered calls on a stream.
 const OUTSTANDING_MAX: usize = 1024;
-/// How many calls a range or a transaction counts as, because its answer can be large.
+/// The weight of a range or transaction in the limit on outstanding calls. These calls weigh more
+/// because their answers can be large.
 const LARGE_CALL: usize = 64;
 /// The maximum number of open streams on a node.
 pub(super) const STREAMS_MAX: usize = 256;
@@ -56,7 +57,7 @@ struct Outbox {
 
 #[derive(Default)]
 struct OutboxState {
-    /// The answers, each with the number of calls that it counts as.
+    /// The answers, each with the weight of its call.
     answers: VecDeque<(usize, SessionResponse)>,
     /// The number of calls that were read and whose answers the transport has not taken yet.
     outstanding: usize,
@@ -76,7 +77,7 @@ impl OutboxState {
         }
     }
 
-    /// Checks whether another call may be read. If not, wakes `context` as soon as it may.
+    /// Checks whether another call may be read. If not, wakes `context` once there is capacity.
     fn poll_capacity(&mut self, context: &mut Context<'_>) -> Poll<()> {
         if self.outstanding < OUTSTANDING_MAX {
             return Poll::Ready(());
@@ -114,8 +115,8 @@ impl Outbox {
     }
 }
 
-/// The answers of one stream. The transport drops it when the client disconnects, which also stops
-/// the reading task.
+/// The answers of one stream. The transport drops this value when the client disconnects, which
+/// also stops the reading task.
 pub(crate) struct SessionStream {
     outbox: Arc<Outbox>,
     reader: AbortHandle,
@@ -223,7 +224,7 @@ async fn start_call(
 pub(in crate::node) struct UnansweredCall {
     outbox: Arc<Outbox>,
     id: u64,
-    /// How many calls this call counts as.
+    /// The weight of this call in the limit on outstanding calls.
     calls: usize,
     deadline: Instant,
     /// The kind of the call, or `None` once it is answered.
