@@ -1,6 +1,6 @@
 //! Compares the hub with haproxy and with a direct connection: the latency that each adds to a round trip of 1 KiB, the
 //! throughput, and the processor time. It also measures how closely a slow link keeps to its configured pace, and how
-//! long it takes from a call that holds a link until no more bytes arrive over that link.
+//! long bytes keep arriving after a request to hold their link.
 //!
 //! Run it with `cargo bench -p faults --bench compare`; the figures are in `docs/results.md`. The client and the
 //! echo server have a thread each and are the same for all three paths. The paths take turns in every round, so that

@@ -1,18 +1,18 @@
-//! Clock: the wall clocks of nodes are set, or all clocks of nodes run too fast or too slow.
+//! Clock: the wall clock of a node jumps, or all of its clocks run too fast or too slow.
 //!
 //! While a run may have clock faults, each node has clocks of its own. A small library (`shim/clock.c`) is preloaded
 //! into the node's process, and adds the offsets from a shared page ([`ClockPage`]) to the machine's time. The clock
 //! of the machine is never changed.
 //!
-//! * A *step* sets the wall clock forwards or back. Healing sets the clock right again, which is
-//!   another step. A *strobe* alternates between the wrong and the right time until the fault ends.
-//! * A *rate* makes all clocks of the node run faster or slower. The steady clocks are continuous when the fault
-//!   begins and ends, never go back, and keep the time that they gained. The wall clock is set right when the fault is
-//!   healed.
+//! * A *step* sets the wall clock forwards or back. Healing restores the correct time, which is another step. A
+//!   *strobe* alternates between the wrong and the right time until the fault ends.
+//! * A *rate* makes all clocks of the node run faster or slower. The steady (monotonic) clocks do not jump when the
+//!   fault begins or ends. They never go back, and they keep the offset that they have accumulated. Healing restores
+//!   the correct wall clock time.
 //!
-//! The shim adjusts the timeouts of `epoll_wait` to the node's rate. The kernel times all other
-//! waits by the machine's clock. They are wrong by at most the requested rate, which is within the
-//! drift that the system claims to survive.
+//! The shim adjusts the timeouts of `epoll_wait` to the node's rate. The kernel times all other waits by the machine's
+//! clock. The error of those waits is at most the requested drift, which is within the drift that the system claims to
+//! survive.
 //!
 //! The fault counts as effective if the node read a clock while the fault lasted. The shim counts
 //! these readings, and how many of them differed from the machine's time. It cannot tell whether

@@ -86,8 +86,8 @@ pub struct Proof {
     pub evidence: Value,
 }
 
-/// Draws a target. The weights are for the leader, for any node, and for the leader together with other nodes. The
-/// third target is only drawn if the budget allows several nodes.
+/// Draws a target. The three weights are for these targets: the leader, any node, and the leader together with other
+/// nodes. The third target is only drawn if the budget allows several nodes.
 pub(crate) fn draw_target(
     random: &mut Random,
     nodes: usize,
@@ -216,8 +216,8 @@ pub trait Fault: Send + Sync {
         false
     }
 
-    /// Returns whether two faults of the class may be in effect at once. If so, some of them overlap in drawn
-    /// schedules. Two faults that take nodes down never choose the same node.
+    /// Returns whether two faults of the class may be in effect at once. If so, randomly drawn schedules let some
+    /// faults of the class overlap. Two faults that take nodes down never choose the same node.
     fn several_at_once(&self) -> bool {
         false
     }
@@ -228,8 +228,8 @@ pub trait Fault: Send + Sync {
         draft.target == Target::Leader && draft.load.nodes() > 0
     }
 
-    /// Returns whether the fault finds the most bugs when it begins together with another fault
-    /// that separates the same node from the cluster. Drawn schedules then combine the two faults.
+    /// Returns whether the fault finds the most bugs on an isolated node. If so, randomly drawn schedules start it
+    /// together with a fault that isolates the same node.
     fn pairs_with_isolation(&self) -> bool {
         false
     }

@@ -86,8 +86,9 @@ impl Nemesis {
         Self::play_with(schedule, None, environment, stop).await
     }
 
-    /// Plays `schedule` like [`play`](Self::play), and repeats each fault that had no effect, until a fault of its
-    /// class has had one. The repeated faults stay within `budget`, and end before the schedule does.
+    /// Plays `schedule` like [`play`](Self::play), and repeats faults that had no effect. The repeats of a class stop
+    /// once one of its faults has had an effect. The repeated faults stay within `budget`, and end before the schedule
+    /// does.
     pub async fn play_repeating(
         schedule: &Schedule,
         budget: &Budget,
@@ -153,7 +154,7 @@ struct ActiveFault {
 }
 
 impl ActiveFault {
-    /// Returns whether `fault` must choose other nodes than this fault has. A disk has only one fault at a time.
+    /// Returns whether `fault` must avoid the nodes of this active fault. A disk has only one fault at a time.
     fn excludes(&self, fault: &dyn Fault) -> bool {
         let is_reached = self.only_stops && fault.reaches_stopped();
         let share_disk = fault.power() == Power::Disk && registry::is_of_disk(&self.receipt.fault);

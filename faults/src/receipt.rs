@@ -24,10 +24,10 @@ pub struct Receipt {
     /// When the injection was planned. Receipts of earlier versions do not have this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub planned: Option<Trigger>,
-    /// How the network was partitioned, if the fault does that.
+    /// How the network was partitioned, for faults that partition it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shape: Option<PartitionShape>,
-    /// What happened to connections when the network healed, if the fault does that.
+    /// What happened to connections when the network healed, for faults that hold links.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heal: Option<Heal>,
     /// The class-specific options from the entry.

@@ -32,7 +32,7 @@ pub enum Trigger {
         #[serde(rename = "ms", with = "crate::milliseconds")]
         time: Duration,
     },
-    /// After the first change of leader that is observed from `armed` on, but not later than `latest`.
+    /// After the first change of leader observed at or after `armed`. The fault is injected no later than `latest`.
     OnLeaderChange {
         /// The time from which changes of leader count.
         #[serde(rename = "armed_ms", with = "crate::milliseconds")]
@@ -96,7 +96,7 @@ pub struct Entry {
     /// all nodes of the earlier entry are down, the target is resolved as usual.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_as: Option<u64>,
-    /// How the network is partitioned, if the fault does that.
+    /// How the network is partitioned, for faults that partition it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shape: Option<PartitionShape>,
     /// What happens to open connections when the fault is healed, if the fault holds links.

@@ -131,8 +131,8 @@ pub fn resolve(
     Resolved { nodes: free, note }
 }
 
-/// Chooses nodes from `hit`, the nodes that an earlier fault has hit, and at most as many as the
-/// target has. Returns `None` if all of them are excluded.
+/// Chooses among the nodes that an earlier fault affected (`hit`), up to the size of the target.
+/// Returns `None` if all of them are excluded.
 pub(crate) fn resolve_again(
     target: Target,
     nodes: &[NodeId],

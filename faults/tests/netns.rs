@@ -175,7 +175,7 @@ impl NamespaceFixture {
     }
 }
 
-/// Returns the reply if all connections were answered and the target saw them come from `source`.
+/// Returns the reply to expect if all connections were answered and the target saw them come from `source`.
 fn answered(count: usize, source: Ipv4Addr) -> String {
     format!("answered {count} as {source}")
 }
@@ -359,7 +359,7 @@ fn where_the_kernel_forbids_it_the_reason_is_told() {
         set("/proc/sys/user/max_net_namespaces", "0")?;
         Ok(())
     };
-    // SAFETY: only system calls between fork and exec, because the texts exist already.
+    // SAFETY: only system calls between fork and exec, because the strings are already allocated.
     unsafe { command.pre_exec(prepare) };
     let why = Program::start(command).hear();
     let begin = "entering a network namespace is not possible here (ENOSPC";
@@ -375,8 +375,8 @@ fn forbidden() {
     }
 }
 
-/// Counts the users of `rooms`, which has network namespaces and process ids: processes in one of the namespaces or
-/// with one of the ids, and descriptors of the namespaces.
+/// Counts the remaining references to the network namespaces and process ids in `rooms`. A reference is a process in a
+/// listed namespace, a process with a listed id, or a descriptor of a listed namespace.
 fn users_of(rooms: &BTreeSet<String>) -> usize {
     let reads = |link: &Path| {
         std::fs::read_link(link).is_ok_and(|to| rooms.contains(to.to_str().unwrap_or_default()))
@@ -468,8 +468,8 @@ async fn answer(mut stream: TcpStream, source: IpAddr) {
     }
 }
 
-/// Returns the outcome of one connection, in a word. If the connection was answered, the source address that the target
-/// saw follows.
+/// Returns the outcome of one connection as a single word. If the connection was answered, the word is followed by the
+/// source address that the target saw.
 async fn call(
     stream: Option<TcpStream>,
     target: String,

@@ -12,8 +12,8 @@ pub trait Clocks: Send + Sync {
     /// If the node has no clocks of its own, or its clock page cannot be written.
     fn set(&self, node: NodeId, skew: Skew) -> Result<(), EnvironmentError>;
 
-    /// Returns how often the node has read its clocks so far, and how many of these times were wrong. The node's clock
-    /// shim counts them.
+    /// Returns how often the node has read its clocks so far, and how many of these readings were skewed. The node's
+    /// clock shim keeps both counts.
     ///
     /// # Errors
     /// If the node has no clocks of its own, or its clock page cannot be read.

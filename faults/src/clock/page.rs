@@ -1,9 +1,9 @@
 //! The file that connects the harness with the clock shim of a node.
 //!
 //! Each node has one file of two pages. The harness writes clock offsets into the first page, which the node maps
-//! read-only. The node counts its answers in the second page, which the harness reads. The harness uses plain
-//! reads and writes, because Linux keeps them coherent with the node's mappings. All numbers are 64-bit words in
-//! native byte order.
+//! read-only. The node counts its clock readings (*answers*) in the second page, which the harness reads. The harness
+//! uses plain reads and writes, because Linux keeps them coherent with the node's mappings. All numbers are 64-bit
+//! words in native byte order.
 //!
 //! | first page | | second page | |
 //! |---|---|---|---|
@@ -13,9 +13,9 @@
 //! | 48 | slot 1 | 24 | by how much the last answer was ahead |
 //! | | | 32 … 48 | the same for the steady clocks, where wrong means at a wrong rate |
 //!
-//! A change is first written into the slot that is not in effect. A single write of the epoch then switches to
-//! that slot atomically. The steady clocks are continuous over a change, because the new slot starts with the time
-//! that they had gained.
+//! A change is first written into the slot that is not in effect. A single write of the epoch then switches to that
+//! slot atomically. The steady clocks are continuous over a change, because the new slot starts with their accumulated
+//! offset.
 //!
 //! The file outlives restarts of the node, so a restarted node continues with the same clocks. It is a regular
 //! file in the run folder, so a crashed run leaves nothing in the machine's shared memory.
@@ -50,8 +50,8 @@ pub struct Skew {
     pub rate_ppm: i32,
 }
 
-/// How often a node has read its clocks since the start of the run, and how many of these times were wrong. The
-/// node's clock shim counts them.
+/// How often a node has read its clocks since the start of the run, and how many of these readings were skewed. The
+/// node's clock shim keeps both counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockReading {
     /// The process that opened the page last; 0 if no process has.

@@ -195,8 +195,8 @@ mod tests {
             fs::write(&program, &broken).unwrap();
             let _ = preloadable(&program);
             fs::write(&program, &whole[..place * whole.len() / 64]).unwrap();
-            // If the program is cut after more than an eighth of its length, it may be accepted, because it may lack
-            // only sections, which the dynamic linker does not use.
+            // A program that keeps more than an eighth of its length may be accepted. The missing part may contain only
+            // sections, which the dynamic linker does not use.
             let taken = preloadable(&program);
             assert!(place > 8 || taken.is_err(), "cut at {place}/64");
         }

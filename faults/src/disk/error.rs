@@ -6,7 +6,7 @@
 //! evicted from memory. A node that retries the sync and trusts the result loses data without
 //! noticing. A correct node stops instead. It may therefore exit with an error during this fault,
 //! and the report lists the exit. When the fault is healed, every affected node is killed, its
-//! pages are evicted, and it starts on what is really on its disk.
+//! pages are evicted, and it restarts with only the data that reached its disk.
 
 use crate::claims::{Budget, Power};
 use crate::disk::DiskCommand;

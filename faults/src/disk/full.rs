@@ -1,12 +1,12 @@
 //! Full disk: for a while no more space can be allocated.
 //!
-//! A node must not acknowledge a write that found no space, and must not need more space to keep
-//! what it has promised. As on any full disk, files can still be removed and allocated space can be
-//! overwritten. With `restart`, the nodes are killed while their disks are still full. Writes that
-//! a node acknowledged but did not store are then lost.
+//! A node must not acknowledge a write that failed for lack of space. It must also keep its earlier promises without
+//! additional space. As on any full disk, files can still be removed and allocated space can be overwritten. With
+//! `restart`, the nodes are killed while their disks are still full. Writes that a node acknowledged but did not store
+//! are then lost.
 //!
 //! In most cases the fault fills all disks at once, because nodes that store the same data run out of space at about
-//! the same time. No node then has the writes that found no space.
+//! the same time. A write that fails for lack of space is then stored on no node.
 
 use crate::claims::{Budget, Load, Power};
 use crate::disk::DiskCommand;

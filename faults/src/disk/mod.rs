@@ -10,9 +10,9 @@
 //! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
 //! | [`namespace`] | private mounts that end with their processes |
 //!
-//! Each mount is one thread that answers the kernel and its controller, the harness, in turn. The thread needs no lock.
-//! To delay a reply, it stores the request and continues with other requests. The content is kept in memory, up to the
-//! capacity of the mount. The disks test what a program makes durable, and not how fast it writes.
+//! Each mount is one thread that serves both the kernel and the harness, which controls the mount. The thread needs no
+//! lock. To delay a reply, it stores the request and continues with other requests. The content is kept in memory, up
+//! to the capacity of the mount. The disks test what a program makes durable, and not how fast it writes.
 //!
 //! The module implements the FUSE protocol itself instead of using a crate. To release killed
 //! processes from a hung disk, the module must control every single reply, and the libraries do not
@@ -51,8 +51,8 @@ pub enum Promises {
     Posix,
     /// The guarantees of ext4 in its default mode. A sync writes the journal, which makes all earlier names durable. A
     /// rename over an existing file makes the content of the renamed file durable, and so does closing a file that was
-    /// truncated to nothing. On real ext4, a sync that changes no attribute may skip the journal. Here no sync skips
-    /// it, so that a program that relies on the journal is not reported by mistake.
+    /// truncated to nothing. On real ext4, a sync that changes no attribute may skip the journal. This model always
+    /// writes the journal, to avoid false alarms for programs that rely on it.
     Ext4,
 }
 
@@ -77,8 +77,8 @@ pub enum Torn {
 pub enum DiskCommand {
     /// Change nothing and return the counters.
     Look,
-    /// Fail the next sync that would write changes to a file with a durable name. It returns `EIO` and writes nothing.
-    /// The changes can still be read, but count as written.
+    /// Fail the next sync that would write changes to a file with a durable name. That sync returns `EIO` and writes
+    /// nothing. The changes can still be read, but count as written.
     FailSync,
     /// Drop all clean pages from memory. Changes that a failed sync did not write are lost.
     Evict,
@@ -116,9 +116,9 @@ pub struct DiskCounters {
     pub slow_syncs: u64,
     /// Requests that were held back while the disk hung.
     pub held: u64,
-    /// Writes that found no space because a fault had filled the disk.
+    /// Writes that failed because a fault had filled the disk.
     pub refused: u64,
-    /// Writes that found no space because the disk really was full.
+    /// Writes that failed because the disk really was full.
     pub overflowed: u64,
     /// Bytes allocated at the moment.
     pub taken: u64,

@@ -6,7 +6,7 @@
 //! [`Tree::lose`] replaces the live version by the durable one. POSIX guarantees nothing beyond these two kinds of
 //! syncs. [`Promises`] adds the guarantees of specific file systems, because programs may rely on them.
 //!
-//! Invariants, compared with an oracle that replays only synced changes (`tests/it/disk.rs`):
+//! Invariants, tested against an oracle that replays only synced changes (`tests/it/disk.rs`):
 //! - after a power loss the tree is its last synced image, plus at most some sectors of files written since;
 //! - a rename between directories is durable in both or in neither;
 //! - inode numbers are never reused.
@@ -372,7 +372,7 @@ impl Tree {
         self.file(inode).is_ok_and(File::is_dirty) && self.inodes.values().any(named)
     }
 
-    /// Makes the names in a directory durable, and those in every directory connected to it by renames.
+    /// Makes the names in a directory durable. Also syncs every directory that renames have connected to this one.
     ///
     /// # Errors
     /// `ENOENT`, `ENOTDIR`.

@@ -32,8 +32,8 @@ const KILLED_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_WAIT: Duration = Duration::from_secs(1);
 /// How long files may stay open after the death of the processes that used the disk.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
-/// How many requests of the kernel are handled before the stored requests are checked again. Commands of the controller
-/// are only read when fewer requests than this were waiting.
+/// How many requests of the kernel are handled before the stored requests are checked again. The controller's commands
+/// are read only in a turn that stays below this limit.
 const REQUESTS_PER_TURN: usize = 64;
 /// The longest command, in bytes.
 const COMMAND_LIMIT_BYTES: usize = 4096;
@@ -214,7 +214,7 @@ impl Mount {
     fn answer_request(&mut self, header: Header, arguments: Arguments<'_>) {
         match header.operation {
             op::FORGET | op::BATCH_FORGET => {
-                // A truncated message forgets fewer inodes, which only costs memory.
+                // If the message is truncated, fewer inodes are released, which only wastes memory.
                 let _ = self.forget(header, arguments);
             }
             op::INTERRUPT => {}

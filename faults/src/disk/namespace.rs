@@ -2,7 +2,7 @@
 //!
 //! Other processes do not see a mount in such a namespace. The mount disappears when the last process in the namespace
 //! ends, for whatever reason, so nothing is left behind. Root enters the namespace directly. Other users first enter a
-//! user namespace that maps them to themselves, if the kernel allows it.
+//! user namespace that keeps their user and group ids, if the kernel allows it.
 //!
 //! In a process with several threads, only root can enter a mount namespace.
 

@@ -1,10 +1,10 @@
 //! Power loss: nodes lose all data that they have not synced.
 //!
-//! A sync is normally so fast that there is hardly ever unsynced data, and a power loss would be no worse than a
-//! kill. The fault therefore slows down syncs for a moment first. Then the disks hang, so that nothing more becomes
-//! durable, and all processes are killed. The unsynced data is dropped, in whole or in part, and after a while the
-//! nodes restart with the rest. The data is dropped only after the processes are dead, because no real power loss
-//! changes the files of a running process.
+//! A sync is normally so fast that there is hardly ever unsynced data, and a power loss would be no worse than a kill.
+//! The fault therefore slows down syncs for a moment first. Then the disks hang, so that nothing more becomes durable,
+//! and all processes are killed. The unsynced data is dropped, in whole or in part, and after a while the nodes restart
+//! with the remaining data. The data is dropped only after the processes are dead, because no real power loss changes
+//! the files of a running process.
 
 use crate::claims::{Budget, Load, Power};
 use crate::disk::control::{

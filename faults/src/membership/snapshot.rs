@@ -1,8 +1,8 @@
 //! The fault `snapshot` makes nodes take a snapshot at once and compact their logs.
 //!
 //! Nodes rarely take snapshots by themselves. On demand, a snapshot can happen at any moment, for
-//! instance right before a crash, or while a follower is cut off, which then needs the snapshot to
-//! catch up.
+//! instance right before a crash, or while a follower is cut off. That follower then needs the
+//! snapshot to catch up.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};

@@ -26,14 +26,14 @@ impl ActiveRule {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Counts message `number` of a link as arrived, and decides whether it is dropped, duplicated
-    /// or delayed.
+    /// Records the arrival of message `number` on a link, and decides whether it is dropped,
+    /// duplicated or delayed.
     pub(super) fn fate(&self, link: Link, number: u64) -> MessageFate {
         self.count(link, |counts| counts.requests += 1);
         self.rule.fate(self.seed, link, number)
     }
 
-    /// Counts reply `number` of a link as arrived, and decides whether it is lost.
+    /// Records the arrival of reply `number` on a link, and decides whether it is lost.
     pub(super) fn loses_reply(&self, link: Link, number: u64) -> bool {
         let lost = self.rule.loses_reply(self.seed, link, number);
         self.count(link, |counts| {

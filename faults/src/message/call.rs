@@ -32,9 +32,9 @@ pub(super) async fn forward_call(
             }
         }
         Err(CallFailure::Reset(reason)) => respond.send_reset(reason),
-        // A connection was lost. Without a relay, the caller would see its connection end, and no
-        // reset of this call. So wait here until the relay closes the caller's connection, which
-        // also ends this task.
+        // A connection was lost. Without a relay, the caller would see its connection end, rather
+        // than a reset of this call. So wait here until the relay closes the caller's connection,
+        // which also ends this task.
         Err(CallFailure::Gone) => pending().await,
     }
 }
@@ -72,8 +72,8 @@ async fn pass_on(
             asked = &mut request, if asking => match asked {
                 Ok(RequestEnd::Dropped) => return Ok(RequestEnd::Dropped),
                 Err(CallFailure::Gone) => return Err(CallFailure::Gone),
-                // After a reset of the request, the reply decides how the call ends: it was reset
-                // too, or has already arrived.
+                // After a reset of the request, the reply decides how the call ends. Either the
+                // reply was reset too, or it has already arrived.
                 Ok(RequestEnd::Sent) | Err(CallFailure::Reset(_)) => asking = false,
             },
         }

@@ -1,12 +1,12 @@
 //! Splits the data of a call into gRPC messages.
 //!
-//! Each message has a byte that says whether it is compressed, four bytes of length (big endian), and the content.
-//! The relay interprets nothing else of gRPC, and nothing of the content. A message longer than
-//! [`MESSAGE_LIMIT_BYTES`] is not kept together: its bytes are passed on as they arrive, like data that is not gRPC.
+//! Each message has a byte that says whether it is compressed, four bytes of length (big endian), and the content. The
+//! relay parses only this framing, and never the content. A message longer than [`MESSAGE_LIMIT_BYTES`] is not
+//! reassembled: its bytes are passed on as they arrive, like data that is not gRPC.
 
 use bytes::{Bytes, BytesMut};
 
-/// The size limit for messages that are kept together, in bytes. It also limits how much a [`Framer`] buffers.
+/// The size limit for messages that are reassembled, in bytes. It also limits how much a [`Framer`] buffers.
 pub(super) const MESSAGE_LIMIT_BYTES: usize = 1 << 20;
 /// The size of the compression flag and the length.
 const PREFIX_BYTES: usize = 5;

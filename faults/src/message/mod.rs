@@ -9,8 +9,8 @@
 //!     n1 ──dials──▶ relay (n1, n2) ──dials──▶ hub port (n1, n2) ──▶ n2
 //! ```
 //!
-//! Only connections between nodes are relayed, and only in runs that plan this fault. Client connections are not,
-//! because a duplicated client call would make a correct system without sessions look wrong.
+//! Only connections between nodes are relayed, and only in runs that plan this fault. Client connections are not
+//! relayed, because a duplicated client call would make a correct system without sessions look wrong.
 //!
 //! **The relay is in front of the hub.** Messages that a relay delays or repeats on the way to the target still have to
 //! pass the hub. A held link therefore holds them too, and the hub's counters still prove that nothing crossed the
@@ -20,8 +20,8 @@
 //!
 //! **Invariants.** Without a rule in effect, a call arrives unchanged: its data, order, trailers, errors, resets and
 //! flow control. With a rule in effect, the fate of each message depends only on the seed, the link and the message
-//! number. When the rule ends, all delayed messages are sent at once. Calls, connections, and delayed or remembered
-//! messages and bytes are bounded.
+//! number. When the rule ends, all delayed messages are sent at once. The relay limits the number of calls and
+//! connections, and the number and size of delayed or remembered messages.
 //!
 //! **Differences from a direct connection.** The relay answers keep-alive pings itself, so they do not tell a node that
 //! the link is held. If the target's port refuses a connection, the node sees a connection that ends at once. If the

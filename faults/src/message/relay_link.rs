@@ -1,5 +1,5 @@
-//! The state of one ordered pair of nodes, shared by all connections that the first node dials to the second: message
-//! numbers, a memory of old messages, and the streams and connections that can replay them.
+//! The state shared by all connections that one node dials to another. It holds the message numbers, old messages kept
+//! for replay, and the streams and connections on which to replay them.
 //!
 //! All of this state is bounded, and so is the number of calls that the relay makes by itself.
 
@@ -104,7 +104,8 @@ impl RelayLink {
         overtaken
     }
 
-    /// Records that a request has more than one message. `stream` adds messages to it.
+    /// Records that a request is a stream with more than one message. `stream` sends further messages into that
+    /// request.
     pub(super) fn set_stream(&self, path: &str, stream: mpsc::Sender<Bytes>) {
         if let Some(method) = self.memory().method(path) {
             method.stream = Some(stream);

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 /// How long a caller waits for a lost reply if it has no time limit of its own.
 pub(super) const LOST_REPLY_LIMIT: Duration = Duration::from_secs(30);
 
-/// Forwards the reply until it ends. A lost reply ends when the caller gives up.
+/// Forwards the reply until it ends. If the reply is dropped, waits until the caller gives up.
 pub(super) async fn pass_on(
     relay: &RelayLink,
     response: ResponseFuture,

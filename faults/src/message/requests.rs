@@ -4,9 +4,9 @@
 //! may overtake it meanwhile. A request ends only after all delayed messages were sent, so no message is lost
 //! unless the rule says so.
 //!
-//! Until a second message or the end of the request arrives, it is unknown whether the request is a stream. A
-//! duplicate of the first message therefore waits. In a stream it becomes one more message; otherwise it is sent
-//! as a separate call.
+//! Until a second message or the end of the request arrives, it is unknown whether the request is a stream. A duplicate
+//! of the first message therefore waits. In a stream the duplicate becomes one more message; otherwise it is sent as a
+//! separate call.
 
 use super::active::ActiveRule;
 use super::frame::{Framer, Piece};

@@ -10,9 +10,9 @@ use std::pin::pin;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The end of the work phase, which stays free of faults.
+/// The length of the fault-free period at the end of the work phase.
 const QUIET_END: Duration = Duration::from_millis(700);
-/// How many times a class that has had no effect is played alone.
+/// The maximum number of extra attempts for a class that has had no effect. Each attempt plays a single fault.
 const MAX_ATTEMPTS: u32 = 4;
 
 impl Nemesis {
@@ -57,7 +57,7 @@ impl Nemesis {
     }
 }
 
-/// Moves the ids of the schedule behind `last_id`. Returns the highest id.
+/// Adds `last_id` to every id in the schedule. Returns the highest resulting id.
 fn renumber(schedule: &mut Schedule, last_id: u64) -> u64 {
     for entry in &mut schedule.entries {
         entry.id = entry.id.saturating_add(last_id);
@@ -66,7 +66,7 @@ fn renumber(schedule: &mut Schedule, last_id: u64) -> u64 {
     schedule.entries.iter().map(|entry| entry.id).max().unwrap_or(last_id)
 }
 
-/// The classes that have had no effect so far, each with the number of its attempts and its entries in all rounds.
+/// The classes that have had no effect so far. Each class maps to its attempt count and to its entries from all rounds.
 struct UntestedClasses<'a>(BTreeMap<&'a str, (u32, Vec<&'a Entry>)>);
 
 impl<'a> UntestedClasses<'a> {
@@ -84,8 +84,8 @@ impl<'a> UntestedClasses<'a> {
         }
     }
 
-    /// Returns a single fault of the class with the fewest attempts. Each attempt lasts longer, but at most `left`, and
-    /// chooses its nodes again.
+    /// Returns a schedule with a single fault, from the class with the fewest attempts. The fault's duration is
+    /// multiplied by the attempt number and capped at `left`. Each attempt chooses its nodes again.
     fn next_attempt(&mut self, left: Duration) -> Option<Schedule> {
         let open = self.0.values_mut().filter(|(attempts, _)| *attempts < MAX_ATTEMPTS);
         let (attempts, entries) = open.min_by_key(|(attempts, _)| *attempts)?;

@@ -1,10 +1,10 @@
 //! The holder: a process that creates the network namespaces and the sockets in them.
 //!
 //! The holder is a fork of this process that never executes another program, so the crate needs no binary of its own.
-//! After the fork it makes only system calls, and all memory that it needs is allocated before. It closes all inherited
-//! descriptors except for its end of a socket pair, and exits when that end reads end-of-file. It runs in its own
-//! session with all signals blocked, so that Ctrl-C in a terminal does not take the sockets away from the hub before
-//! the run is cleaned up.
+//! After the fork it makes only system calls, and all memory that it needs is allocated before the fork. The holder
+//! closes all inherited descriptors except for its end of a socket pair, and exits when that end reads end-of-file. It
+//! runs in its own session with all signals blocked, so that Ctrl-C in a terminal does not take the sockets away from
+//! the hub before the run is cleaned up.
 //!
 //! The holder closes its copy of a socket before the hub gets to use the socket. Otherwise a listening socket would
 //! accept connections even after the hub had closed it, because a copy was still open.
@@ -49,16 +49,16 @@ const STEPS: [&str; 4] = [
 
 /// The size of a request: the number of the namespace, and how many sockets to create.
 const REQUEST_BYTES: usize = 3;
-/// The size of a reply: the number of the failed step and the error, or zeros. After each reply to a request, the
-/// holder sends a second reply, which confirms that it has closed its copies of the descriptors in the first reply.
+/// The size of a reply: the number of the failed step and the error, or zeros. Each request gets two replies. The
+/// second confirms that the holder has closed its copies of the descriptors sent in the first.
 const REPLY_BYTES: usize = 8;
 
 /// The parent's handle to the holder process.
 #[derive(Debug)]
 pub(super) struct Holder {
     pid: Pid,
-    /// The socket to the holder. `None` once a reply did not arrive in time, because it could later be mistaken for the
-    /// reply to another request.
+    /// The socket to the holder. `None` once a reply did not arrive in time, because the late reply could be mistaken
+    /// for the reply to another request.
     pair: Mutex<Option<OwnedFd>>,
 }
 

@@ -1,9 +1,9 @@
 //! One network namespace for each node, so that the hub knows both ends of every connection.
 //!
 //! If each node advertises *one* address to all its peers, the hub cannot tell which peer connects to that address.
-//! This module therefore gives every node its own network. It consists only of a loopback device with the addresses of
-//! all nodes ([`address`]). Inside a node's namespace, the hub listens on the addresses of the other nodes. It also
-//! connects to a node from inside that node's namespace:
+//! This module therefore gives every node its own network. That network consists only of a loopback device with the
+//! addresses of all nodes ([`address`]). Inside a node's namespace, the hub listens on the addresses of the other
+//! nodes. The hub also connects to a node from inside that node's namespace:
 //!
 //! ```text
 //!  namespace of n1            hub (one thread,            namespace of n2
@@ -17,8 +17,8 @@
 //! **Implementation.** A socket belongs to the namespace in which it was created, whichever process owns it. A small
 //! process, the *holder*, creates the namespaces. Later it creates each socket that the hub needs in the right
 //! namespace, and sends it to the hub over a socket pair (`SCM_RIGHTS`). Root can create network namespaces directly.
-//! For other users, the holder first enters a user namespace that maps them to themselves, if the kernel allows it.
-//! Nodes enter their namespace through a [`NamespaceHandle`].
+//! For other users, the holder first enters a user namespace that keeps their user and group ids, if the kernel allows
+//! it. Nodes enter their namespace through a [`NamespaceHandle`].
 //!
 //! Invariants:
 //! - a socket always belongs to the requested namespace. If the holder does not reply in time, it gets no more

@@ -5,8 +5,7 @@
 //! only responses are held, every request takes effect and no client learns of it. This tests
 //! whether client retries are safe.
 //!
-//! The fault counts as effective if nothing passed to or from the affected clients, although
-//! something tried to pass.
+//! The fault counts as effective if traffic to or from the affected clients was attempted, and none got through.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};

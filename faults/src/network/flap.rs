@@ -3,7 +3,7 @@
 //! Each hold is shorter than most timeouts, and the time until the next hold is too short for a recovery. Connections,
 //! elections and transfers are therefore interrupted again and again. The hub switches the links itself, so the period
 //! does not depend on how busy the harness is. The fault counts as effective if each link was held at least twice,
-//! nothing crossed a held link, and something tried to.
+//! traffic tried to cross a held link, and none got through.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};
@@ -80,7 +80,7 @@ impl Fault for Flap {
         Ok(())
     }
 
-    /// Returns enough time for two holds with the longest period that is drawn.
+    /// Returns enough time for two holds, even with the longest period that can be drawn.
     fn shortest_duration(&self) -> Duration {
         Duration::from_millis(1200)
     }

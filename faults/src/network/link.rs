@@ -57,8 +57,8 @@ impl fmt::Display for Link {
     }
 }
 
-/// Whether the bytes of a link are delivered. Bytes are never dropped from the middle of a stream,
-/// because TCP never does that, and a correct system may fail on it.
+/// Whether the bytes of a link are delivered. Bytes are never dropped from the middle of a stream, because TCP never
+/// does that, and a correct system may fail if it happened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LinkMode {
@@ -165,8 +165,8 @@ impl LinkRule {
 
     /// Combines two rules. The result holds the link if either rule does. It alternates between holding and delivering
     /// only if neither rule holds the link all the time. The delays are added. For new connections, the harsher
-    /// [`AcceptPolicy`] applies. For the end of the hold, the harsher [`Heal`] applies, but only rules that hold the
-    /// link count.
+    /// [`AcceptPolicy`] applies. When the hold ends, the harsher [`Heal`] applies. A rule that does not hold the link
+    /// has no influence on the heal.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         let seed = if self.holds() { self.pace.seed } else { other.pace.seed };
@@ -298,8 +298,8 @@ pub struct LinkCounters {
     /// How often the hub verified that the sender's connections to the receiver are refused, by trying to connect
     /// itself.
     pub closed: u64,
-    /// Dialled connections that were accepted only to identify the caller, although the rule leaves connections
-    /// unanswered or refuses them. They were then kept waiting or reset.
+    /// Dialled connections that the rule would refuse or leave unanswered, but that the hub had to accept to identify
+    /// the caller. The hub then kept them waiting or reset them.
     #[serde(default)]
     pub taken: u64,
     /// Chunks of data that were passed on with a delay, because the link was slow.

@@ -1,10 +1,10 @@
 //! The speed of a link, and how the link treats new connections.
 //!
-//! TCP never loses, repeats or reorders the bytes of a stream. A bad network is therefore only visible as time: bytes
-//! arrive late, in small pieces, or after the pause of a retransmission. [`Pace`] describes these effects. Their
-//! random values are drawn for each slot of 10 ms from the seed, the link and the slot number. They are not drawn for
-//! each read, because the division of a stream into reads depends on thread timing. As a result, all connections over
-//! a link are delayed together, and a seed gives the same delays under any load.
+//! TCP never loses, repeats or reorders the bytes of a stream. A bad network therefore affects only timing: bytes
+//! arrive late, in small pieces, or after the pause of a retransmission. [`Pace`] describes these effects. Their random
+//! values are drawn for each slot of 10 ms from the seed, the link and the slot number. They are not drawn for each
+//! read, because the division of a stream into reads depends on thread timing. As a result, all connections over a link
+//! are delayed together, and a seed gives the same delays under any load.
 //!
 //! A link deliberately never drops bytes.
 

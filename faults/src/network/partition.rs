@@ -1,15 +1,15 @@
 //! Partition: some links between nodes hold their bytes until the fault is healed, and then deliver them or reset the
 //! connections.
 //!
-//! The fault counts as effective only if nothing crossed a held link while the fault was in effect,
-//! and something tried to: bytes were read from a sender or were waiting, or a connection was dialled.
-//! The hub reads the counters at exactly the moments when the plan takes effect and when it ends.
+//! The fault counts as effective only if traffic tried to cross a held link during the fault, and none got through. An
+//! attempt to cross means that bytes were read from a sender or were waiting, or that a connection was dialled. The hub
+//! reads the counters at exactly the moments when the plan takes effect and when it ends.
 //!
 //! A new connection over a held link is either accepted and then waits, or the connection attempt gets no answer, as in
-//! a real network. The entry's `how` says which, and drawn schedules use each in half of the cases. Without an answer,
-//! the caller's connect timeout is tested, and the caller connects only when its kernel retries, which may be a second
-//! or more after the heal. With an accepted connection, traffic resumes at once after the heal, while the nodes on the
-//! two sides still have different states.
+//! a real network. The entry's `how` says which, and drawn schedules use each in half of the cases. An unanswered
+//! attempt tests the caller's connect timeout. The caller then connects only when its kernel retries, which may be a
+//! second or more after the heal. With an accepted connection, traffic resumes at once after the heal, while the nodes
+//! on the two sides still have different states.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};
@@ -30,7 +30,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct Partition;
 
-/// Shapes and targets with their weights. Most bugs are found by separating the leader. A leader that is alone goes on
+/// Shapes and targets with their weights. Most bugs are found by separating the leader. An isolated leader goes on
 /// serving its connected clients. If the system has a bug, a leader with a minority of the nodes may even commit. If
 /// the leader's messages still go out but no replies come back, operations take effect after their clients have given
 /// up.
@@ -261,7 +261,7 @@ pub(crate) fn are_unused(deltas: &[TrafficDelta]) -> bool {
     !links.is_empty() && !links.iter().any(|link| link.leaked() || link.was_tried())
 }
 
-/// Proves that nothing crossed the held links, and that something tried to.
+/// Proves that traffic tried to cross the held links, and that none got through.
 pub(crate) fn prove(deltas: &[TrafficDelta]) -> Proof {
     let links: Vec<HeldLink> = deltas.iter().filter_map(HeldLink::new).collect();
     let tried = links.iter().filter(|link| link.was_tried()).count();

@@ -35,8 +35,8 @@ pub enum PartitionShape {
     /// Two sides that are listed in the entry's `how`. A drawn schedule uses every split that
     /// leaves a majority once before it repeats any.
     Split,
-    /// Groups that are all too small for a majority, two of them as large as possible. The chosen nodes are in one of
-    /// these.
+    /// Groups that are all too small for a majority. Two groups are as large as possible, and one of those two contains
+    /// the chosen nodes.
     NoMajority,
 }
 
@@ -86,8 +86,8 @@ impl PartitionShape {
         }
     }
 
-    /// Returns whether a node can still lead, because messages pass between it and a majority in both directions. In
-    /// some rings, every node hears a majority, but too few of those nodes hear it too.
+    /// Returns whether some node can still lead, which requires two-way communication with a majority. In some rings,
+    /// every node hears a majority, but too few of those nodes hear it too.
     #[must_use]
     pub(crate) fn permits_leader(self, nodes: usize) -> bool {
         match self {
@@ -97,8 +97,8 @@ impl PartitionShape {
         }
     }
 
-    /// Returns how many nodes the shape separates from a majority. Some shapes affect every node, so that one
-    /// more failure could leave no majority. They count as the whole `budget`.
+    /// Returns how many nodes the shape separates from a majority. Some shapes affect every node, so that one more
+    /// failure could leave no majority. Such shapes count as the whole `budget`.
     #[must_use]
     pub fn load(self, chosen: usize, nodes: usize, budget: usize) -> usize {
         match self {

@@ -6,9 +6,11 @@
 //!
 //! The fault counts as effective if no connection got through, and at least one was attempted. The hub counts attempts
 //! that get no answer or are reset. It cannot count attempts that are refused. Instead, it connects to the port itself
-//! at the beginning and at the end of the fault, to verify the refusal. The connections that the fault has reset prove
-//! that callers had a reason to connect. If all callers of a node share a port, the hub must accept a connection to
-//! identify its caller. It then counts the connection, and resets it or leaves it waiting.
+//! at the beginning and at the end of the fault, to verify the refusal. If the fault has reset existing connections,
+//! that proves that callers had a reason to reconnect.
+//!
+//! If all callers of a node share a port, the hub must accept a connection to identify its caller. It then counts the
+//! connection, and resets it or leaves it waiting.
 
 use crate::claims::{Budget, Power};
 use crate::error::{BoxFuture, EnvironmentError};
@@ -95,8 +97,7 @@ impl Fault for Unreachable {
         (nodes < 2).then(|| "a cluster of one node has no peers that could call it".to_owned())
     }
 
-    /// Draws a fault that resets existing connections. If they all continued, there would be no reason to connect
-    /// again.
+    /// Draws a fault that resets existing connections. Otherwise, callers would have no reason to reconnect.
     fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
         let target =
             random.weighted(&[(60, Target::Leader), (40, Target::One)]).unwrap_or(Target::One);

@@ -27,7 +27,7 @@ pub struct ObservedProcess {
     pub state: ProcessState,
 }
 
-/// How long a process alternately runs and is stopped.
+/// How long a process runs, and how long it is stopped, in each period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CpuShare {
     /// How long the process runs in each period, in milliseconds; at least 1.

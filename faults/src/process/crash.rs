@@ -1,8 +1,7 @@
 //! Crash: nodes are killed with SIGKILL, in one of three patterns, and restarted with the data that they left.
 //!
-//! * `together`: all chosen nodes die at once and come back when the fault is healed. If these are
-//!   more nodes than the system can lose at once, operations need not complete meanwhile, but
-//!   nothing that was acknowledged may be lost.
+//! * `together`: all chosen nodes die at once and come back when the fault is healed. If more nodes die than the system
+//!   can lose at once, operations need not complete meanwhile, but nothing that was acknowledged may be lost.
 //! * `rolling`: the nodes die one after the other, and each is back before the next one dies, as in a rolling
 //!   upgrade.
 //! * `loop`: a node is killed again while it starts and recovers, so recovery has to deal with an interrupted

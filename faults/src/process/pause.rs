@@ -4,8 +4,8 @@
 //! A machine that wakes up often runs before its network works. The option `alone_percent` tests this: the links to the
 //! other nodes are held during the whole fault, and the nodes are resumed before the links are released. A leader that
 //! was replaced during the pause then cannot learn of the new leader. It still gets requests from its clients, because
-//! client links are not held. With the option `together`, the affected nodes can reach each other, for instance such a
-//! leader and a follower.
+//! client links are not held. With the option `together`, the affected nodes can reach each other. For instance, the
+//! replaced leader can still reach one follower.
 
 use crate::claims::{Budget, Power};
 use crate::error::{BoxFuture, EnvironmentError};
@@ -94,8 +94,8 @@ impl Fault for Pause {
         if target == Target::One || nodes < 2 || !random.chance(if together { 70 } else { 40 }) {
             return asleep;
         }
-        // The leader is stopped for longer than an election takes. It then runs cut off from the other nodes for about
-        // as long as it takes to step down by itself.
+        // The leader is stopped for longer than an election takes. After it resumes, it stays cut off for about as long
+        // as a leader needs to step down by itself.
         let duration = random.between(Duration::from_millis(1500), Duration::from_secs(3));
         let alone_percent = 25 + u32::try_from(random.below(16)).unwrap_or(0);
         Draft { duration, how: json!(How { alone_percent, together }), ..asleep }
@@ -200,7 +200,7 @@ async fn release(context: &Context<'_>, seen: &Value) -> Result<Option<Proof>, E
     let before = Observed::deserialize(seen).unwrap_or_default().links;
     let deltas = traffic::end_plan(context, &before).await?;
     let proof = partition::prove(&deltas);
-    // Nodes that send each other nothing run alone in any case.
+    // If nothing was sent over the held links, the nodes still ran in isolation, so the fault counts as effective.
     Ok(Some(Proof { effective: proof.effective || partition::are_unused(&deltas), ..proof }))
 }
 

@@ -1,4 +1,5 @@
-//! The state that all connections of the hub share: the plan in effect, and the resets by earlier plans.
+//! The state that all connections of the hub share: the plan in effect, and the connection resets that earlier plans
+//! caused.
 //!
 //! [`ActivePlan`] lives on the hub's thread. The plan changes only between two steps of a connection, never during a
 //! step. Connections notice a change of the plan by its epoch. When a flapping link is due to be held or released,
@@ -51,7 +52,7 @@ pub(super) struct Resets {
     pub(super) seed: u64,
 }
 
-/// The current rule for one direction of a connection, and the resets by earlier heals.
+/// The current rule for one direction of a connection, and the resets that earlier heals caused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct CurrentRule {
     pub(super) rule: LinkRule,
@@ -91,7 +92,8 @@ struct Inner {
     resets: RefCell<BTreeMap<RuleScope, Resets>>,
     /// When each seed took effect. Only the seeds of rules that slow or flap a link are included.
     since: RefCell<BTreeMap<u64, Instant>>,
-    /// When the last byte of each link with a rate limit will have been sent. The key is [`Direction::link_number`].
+    /// For each rate-limited link, the time at which it finishes sending its queued bytes. The key is
+    /// [`Direction::link_number`].
     busy_until: RefCell<BTreeMap<u32, Rc<Cell<Instant>>>>,
     wakers: RefCell<BTreeMap<u64, Waker>>,
 }
@@ -300,8 +302,8 @@ impl ActivePlan {
         CurrentRule { rule, resets, since: self.0.since.borrow().get(&rule.pace.seed).copied() }
     }
 
-    /// Returns when the last byte of the link with this [`Direction::link_number`] will have been sent. All connections
-    /// of the link share the value.
+    /// Returns when the link with this [`Direction::link_number`] finishes sending its queued bytes. All connections of
+    /// the link share the value.
     pub(super) fn busy_until(&self, link_number: u32) -> Rc<Cell<Instant>> {
         let mut lanes = self.0.busy_until.borrow_mut();
         Rc::clone(lanes.entry(link_number).or_insert_with(|| Rc::new(Cell::new(Instant::now()))))

@@ -8,8 +8,8 @@
 //! Invariant: a block belongs to one run at a time. It is reserved by binding a name in the kernel's abstract socket
 //! namespace. Such names belong to a network namespace, just like the addresses, and disappear with the process.
 //!
-//! Limits: other programs can still use these addresses. If a program listens on a port of all addresses, the port
-//! cannot be opened in the block, which is reported as an error.
+//! Limits: other programs can still use these addresses. If a program listens on a port of the wildcard address, that
+//! port cannot be opened in the block, which is reported as an error.
 
 use history::NodeId;
 use std::io;

@@ -1,10 +1,10 @@
 //! One connection through the hub: the caller's socket, the target's socket, and a flow in each direction.
 //!
-//! A single task owns the connection. The connection first *hangs* while the caller's link is held.
-//! A connection that was accepted only to identify the caller also hangs while the plan leaves the
-//! caller's connection attempts unanswered. Then the task *dials* the target, and finally *carries*
-//! bytes until both directions have ended. If the target cannot be reached, the caller gets a
-//! reset, which follows the rules of the link from the target to the caller.
+//! A single task owns the connection. The connection first *hangs* while the caller's link is held. On a shared port,
+//! the hub accepts every connection to identify its caller. Such a connection also hangs while the plan says that the
+//! caller must get no answer. Then the task *dials* the target, and finally *carries* bytes until both directions have
+//! ended. If the target cannot be reached, the caller gets a reset, which follows the rules of the link from the target
+//! to the caller.
 
 use super::active_plan::{ActivePlan, Direction};
 use super::counters::count;

@@ -28,8 +28,8 @@ pub(super) struct AtomicCounters {
 }
 
 impl AtomicCounters {
-    /// Reads all counters. Only on the hub's thread, the values are sure to belong to the same
-    /// moment.
+    /// Reads all counters. The values form a consistent snapshot only when read on the hub's
+    /// thread.
     pub(super) fn read(&self) -> LinkCounters {
         LinkCounters {
             read_bytes: self.read.load(Relaxed),

@@ -297,8 +297,8 @@ impl Flow {
         }
     }
 
-    /// Checks whether the sender turned out to be gone after its stream had ended normally. The receiver then gets a
-    /// reset, in case it still writes. Returns `true` if this was not known before.
+    /// Detects a sender that has disappeared after ending its stream normally. The receiver may still be writing, so it
+    /// gets a reset. Returns `true` the first time this is detected.
     fn notice_late_reset(&mut self, from: &ProxySocket, now: Instant) -> bool {
         let finishing = self.end.is_some_and(|(_, end)| end == StreamEnd::Finish);
         let told = self.done == Some(StreamEnd::Reset);

@@ -4,11 +4,11 @@
 //!   its peers, so the port identifies the caller and the target. The hub connects to the address that the target
 //!   reported.
 //! - [`Ingress::within`]: one port for each pair of nodes and port number, in the caller's namespace. The address
-//!   identifies the target. The hub connects from the target's namespace, with the caller's address, to the address
-//!   that was called.
+//!   identifies the target. The hub connects to that same address from inside the target's namespace, with the caller's
+//!   address as the source.
 //! - [`Ingress::shared`]: one port for each node and port number, on the loopback address at which the other nodes call
-//!   that node. The address identifies the target. The hub connects from this process's network, with the caller's
-//!   address, to the same port on the target's own address.
+//!   that node. The address identifies the target. The hub connects to the same port on the target's own address. It
+//!   connects from this process's network, with the caller's address as the source.
 //!
 //! With [`Ingress::shared`], the caller is identified by [`Callers`], and may be the target itself. Clients always run
 //! in the network of this process, and have one loopback port for each node. A node with an address of its own sees

@@ -23,11 +23,12 @@
 //! **Holding.** The hub reads at most one more chunk (64 KiB) from each connection over a held link, which proves that
 //! something tried to cross. Then it stops reading, and the sender's kernel buffers fill up, as they would if packets
 //! were lost. The ends of streams (FIN and RST) are held together with the bytes. Nothing is dropped: when the hold
-//! ends, everything is delivered in order or the connection is reset, as the plan says. A separate rule
-//! ([`crate::AcceptPolicy`]) decides how new connections over a held link are treated. Either they are accepted and
-//! hang, and the hub connects to the target only after the heal, or the connection attempt gets no answer. An accepted
-//! connection only hangs if the link from the caller to the target is held. If only the opposite link is held, the
-//! target sees the connection and its bytes.
+//! ends, everything is delivered in order or the connection is reset, as the plan says.
+//!
+//! A separate rule ([`crate::AcceptPolicy`]) decides how new connections over a held link are treated. Either the
+//! connection attempt gets no answer, or the connection is accepted and hangs. In the second case, the hub connects to
+//! the target only after the heal. An accepted connection only hangs if the link from the caller to the target is held.
+//! If only the opposite link is held, the target sees the connection and its bytes.
 //!
 //! **Slow links.** Bytes wait in a queue until they are due (see [`crate::Pace`]). When a link is no longer slow, all
 //! queued bytes are due at once.

@@ -21,7 +21,7 @@ pub(super) struct Pacer {
     link_number: u32,
     /// The time before which no further bytes may be delivered, because earlier bytes are due then.
     last: Option<Instant>,
-    /// When the link's last byte will have been sent; `None` without a rate limit.
+    /// When the link finishes sending its queued bytes; `None` without a rate limit.
     busy_until: Option<Rc<Cell<Instant>>>,
 }
 
@@ -45,7 +45,7 @@ impl Pacer {
         }
     }
 
-    /// Returns when data that is sent at the time `leaves` arrives.
+    /// Returns the arrival time of data that is sent at time `leaves`.
     pub(super) fn due(&mut self, current_rule: &CurrentRule, leaves: Instant) -> Instant {
         let rule = &current_rule.rule;
         let slot =

@@ -1,15 +1,15 @@
 //! The ports of the hub. A port identifies the caller and the target, and treats new connections as the plan says.
 //!
-//! A port keeps its number for the whole run, however it treats new connections. It therefore has two sockets. The
-//! first is only bound, and reserves the number. The second shares the number (`SO_REUSEPORT`) and listens; it can be
-//! closed and opened again.
+//! A port keeps its number for the whole run, no matter how it treats new connections. It therefore has two sockets.
+//! The first is only bound, and reserves the number. The second shares the number (`SO_REUSEPORT`) and listens; it can
+//! be closed and opened again.
 //!
 //! - Serve: the port listens.
 //! - Reset: the port listens, and resets each connection as soon as it is accepted.
 //! - Refuse: the listening socket is closed, so the kernel answers `ECONNREFUSED`. The kernel does
 //!   not count such attempts. To verify the refusal, the hub therefore connects to the port itself
 //!   when the refusal begins and just before it ends.
-//! - Hang: the accept queue is limited to one place, which the hub fills with a connection of its own. The kernel
+//! - Hang: the accept queue is limited to one entry, which the hub fills with a connection of its own. The kernel
 //!   leaves further attempts unanswered, and counts them.
 //!
 //! Before a port starts to refuse connections or to leave them unanswered, it accepts all

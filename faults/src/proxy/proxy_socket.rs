@@ -7,8 +7,8 @@ use std::task::{Context, Poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// The size of the kernel's send buffer for each receiver. When a link is held, bytes in this buffer have
-/// already left the hub and cannot be stopped, so the size is fixed to limit them.
+/// The size of the kernel's send buffer for each receiver. When a link is held, bytes in this buffer have already left
+/// the hub and cannot be stopped. The fixed size limits how many such bytes there are.
 pub(super) const SEND_BUFFER_BYTES: usize = 256 * 1024;
 
 /// One socket of a connection. Unless it is closed with [`ProxySocket::close`], dropping it resets the connection:

@@ -22,7 +22,8 @@ const SPREAD_STREAM: u64 = 104;
 const RECIPES_PERCENT: u64 = 60;
 /// The step by which a fault combination is postponed while the fault budget has no room for it.
 const RECIPE_STEP: Duration = Duration::from_millis(500);
-/// How many fault combinations are tried after a fault that unseats the leader, until one fits into the fault budget.
+/// The maximum number of fault combinations to try after a fault that unseats the leader. The first one that fits into
+/// the fault budget is used.
 const MAX_RECIPES: usize = 3;
 /// The probability that the second fault combination of a schedule is a partition that leaves no majority, in percent.
 /// The first one cuts the leader off.
@@ -30,11 +31,11 @@ const NO_MAJORITY_PERCENT: u64 = 60;
 /// How long a fault combination waits for a change of leader. With the default timeouts, an election takes 300 to 600
 /// ms.
 const LEADER_CHANGE_WAIT: Duration = Duration::from_millis(1500);
-/// How much longer a fault lasts than the pause of the leader that it accompanies, so that the
-/// leader is still affected after it resumes.
+/// How long a fault that accompanies a leader's pause continues after the pause ends. The leader is thus still affected
+/// when it resumes.
 const AFTER_RESUME: Duration = Duration::from_millis(600);
-/// The shortest delay between a fault and another one that joins it. By then the first fault is in effect, and no new
-/// leader has been elected.
+/// The shortest delay between the start of a fault and the start of an accompanying fault. By then the first fault is
+/// in effect, and no new leader has been elected.
 const JOIN_DELAY: Duration = Duration::from_millis(50);
 /// How many times a fault is drawn to get one with the required target.
 const MAX_DRAFTS: usize = 6;
@@ -59,7 +60,7 @@ pub(super) struct Combiner {
     last: Vec<&'static Recipe>,
     spread: Random,
     followers: Random,
-    /// How many placed faults have been considered as the cause of a change of leader.
+    /// How many placed faults have already been checked for whether they unseat the leader.
     considered: usize,
 }
 
@@ -69,7 +70,8 @@ impl Combiner {
             [SPREAD_STREAM, RECIPE_STREAM].map(|one| Random::new(seed, one));
         let mut recipes = possible(Start::AnyTime, lanes);
         spread.shuffle(&mut recipes);
-        // A partition without any majority needs a time without other faults, which is hard to find later.
+        // Try recipes that leave no majority first. They need a period without other faults, which is hard to find once
+        // the schedule fills up.
         if spread.chance(NO_MAJORITY_PERCENT) {
             recipes.sort_by_key(|recipe| !recipe.leaves_no_majority());
         }
@@ -111,7 +113,8 @@ impl Combiner {
                 Some((place, steps))
             });
             if let Some((place, steps)) = placed {
-                // The lanes do not wait for these faults. Otherwise, the schedule would have fewer faults.
+                // These faults do not postpone the next fault in their lanes, because the schedule would then have
+                // fewer faults.
                 steps.into_iter().for_each(|step| placement.add(step));
                 // Move the used recipe to the end, so that the recipes that had no room come first in the next part.
                 let used = self.recipes.remove(place);

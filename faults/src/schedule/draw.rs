@@ -14,7 +14,7 @@
 //! A fault that unseats the leader is often followed by another combination, which begins right after the change of
 //! leader.
 //!
-//! A fault also often begins just before another one is healed, because the nodes that come back then have missed
+//! A fault also often begins just before another one is healed, because the nodes that return at the heal have missed
 //! operations. To make room for such a fault, the last moments of a partition ([`crate::UNCOUNTED_END`]) do not count
 //! towards the budget. The cluster may therefore lack a majority for less than half a second, which a correct system
 //! survives.
@@ -37,8 +37,8 @@ const ORDER_STREAM: u64 = 100;
 
 /// A schedule has one combination of faults for each period of this length.
 const COMBINATION_TIME: Duration = Duration::from_secs(7);
-/// The same for schedules with at least [`MANY_CLASSES`]. With many classes, many different combinations are possible,
-/// and combinations find most bugs.
+/// Replaces `COMBINATION_TIME` in schedules with at least [`MANY_CLASSES`] classes. With many classes, many different
+/// combinations are possible, and combinations find most bugs.
 const SHORT_COMBINATION_TIME: Duration = Duration::from_millis(3500);
 const MANY_CLASSES: usize = 6;
 /// Limits for the duration of a fault in the first round, in milliseconds. The first limit that leaves room for all
@@ -201,8 +201,8 @@ impl<'a> ScheduleBuilder<'a> {
     }
 }
 
-/// Returns when the next fault of a class starts: as soon as its lane allows or, in half of the cases, just before the
-/// next heal of another fault.
+/// Returns when the next fault of a class starts. This is normally as soon as the lane allows. In half of the cases,
+/// the fault instead starts just before the next heal of another fault.
 fn next_trigger(lane: &mut Lane, placement: &Placement<'_>) -> Trigger {
     let edge = lane.random.between(UNCOUNTED_END / 8, UNCOUNTED_END);
     let before_heal = lane.random.chance(50);

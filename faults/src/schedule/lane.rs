@@ -16,10 +16,10 @@ const LANE_STREAM: u64 = 200;
 const OVERLAP_PERCENT: u64 = 15;
 /// A gap of this length has room for another fault.
 const ROOM: Duration = Duration::from_secs(3);
-/// How many times longer the gaps are between faults of a class that is not a core class.
+/// The factor by which the gaps between faults are lengthened for non-core classes.
 const RARE_GAPS: u32 = 4;
-/// How many times longer the gaps are for a class whose faults mostly begin together with a fault
-/// of another class. The lane only adds faults that begin alone.
+/// The factor by which the gaps are lengthened for a class whose faults mostly accompany a fault of another class. The
+/// lane of such a class adds only the unpaired faults.
 const UNPAIRED_GAPS: u32 = 10;
 
 /// A sequence of faults of one class.
@@ -47,7 +47,7 @@ impl Lane {
         }
     }
 
-    /// Lets the next fault of the class wait until some time after `placed`.
+    /// Postpones the next fault of the class until some time after `placed`.
     pub(super) fn wait_after(&mut self, placed: &PlacedFault) {
         // Without longer gaps, faults that disable no node, such as snapshots, would fill the whole
         // schedule.

@@ -150,8 +150,8 @@ impl<'a> Placement<'a> {
         (duration >= SHORTEST_FAULT && self.timeline.has_room_for(&placed.span())).then_some(placed)
     }
 
-    /// Places a fault at the earliest time between `from` and `until` at which the budget has room for its full
-    /// duration, without adding it to the schedule.
+    /// Finds the earliest start between `from` and `until` at which the budget has room for the whole fault. Does not
+    /// add the fault to the schedule.
     pub(super) fn earliest(
         &self,
         fault: &'static dyn Fault,

@@ -8,7 +8,7 @@
 //! leader, because clients seldom see the wrong state of a follower.
 //!
 //! A schedule ends with a recipe that leaves something unfinished, such as a lost snapshot. If the cluster does not
-//! recover from that by itself, failed operations or the final comparison of the nodes show it.
+//! recover from that by itself, failed operations or the final comparison of the nodes reveal the problem.
 //!
 //! A recipe is plain data. Its steps name fault classes, so a recipe is only used in schedules that have all of its
 //! classes.
@@ -51,7 +51,7 @@ pub struct Step {
     /// If set, the delay counts from the heal of this earlier step, and not from the start of the recipe. Steps are
     /// numbered from 0.
     pub healed: Option<usize>,
-    /// Whether the fault begins before that heal, and not after it.
+    /// Whether the fault begins before the heal of the step in `healed`, instead of after it.
     pub before_heal: bool,
     /// The range for the duration, in milliseconds.
     pub lasts: (u64, u64),
@@ -116,7 +116,8 @@ pub(super) const fn step(
     Step { fault, target, same_as, shape: None, how: "", when, healed, before_heal, lasts }
 }
 
-/// Delays messages so much that an election can overtake them, but not so much that heartbeats arrive too late.
+/// Delays messages long enough for an election to complete before they arrive, but not so long that heartbeats arrive
+/// too late.
 pub(super) const fn delay(target: Target, when: After, lasts: (u64, u64)) -> Step {
     Step { how: r#"{"latency_ms":60,"jitter_ms":30}"#, ..step("slow", target, when, lasts) }
 }

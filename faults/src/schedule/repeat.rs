@@ -1,8 +1,9 @@
 //! Repeats faults that had no effect, as far as the fault budget allows.
 //!
 //! Whether a fault has an effect partly depends on chance: a slow disk only shows when a node syncs, and an unreachable
-//! node only when a process tries to connect. A class that has had no effect has not been tested, so it gets further
-//! attempts until one has an effect or the schedule ends. Each attempt lasts longer and chooses its nodes again.
+//! node only shows when a process tries to connect. A class that has had no effect has not been tested, so it gets
+//! further attempts until one has an effect or the schedule ends. Each attempt lasts longer and chooses its nodes
+//! again.
 
 use crate::claims::Budget;
 use crate::random::Random;

@@ -1,12 +1,14 @@
 //! Draws rounds: short schedules that are played one after the other, each when the cluster has recovered from the
 //! previous one ([`crate::Nemesis::play_rounds`]).
 //!
-//! A schedule with fixed times must reserve time for the slowest heal, and its next fault may repair a cluster that
-//! was stuck. Rounds lose no time, and a cluster that is stuck stays so until the checks see it.
+//! A schedule with fixed times must reserve time for the slowest heal, and its next fault may repair a cluster that was
+//! stuck. Rounds need no such reserve, and a stuck cluster stays stuck until the checks detect it.
 //!
-//! A round may leave no majority, so rounds are only for systems that survive this ([`Budget::survives_outage`]). The
-//! rounds are dealt like cards. A deck holds every recipe, every class, and some random sequences for the bugs that no
-//! recipe was written for. `builder` draws one round, and `recipes` has the recipes that only rounds use.
+//! A round may leave no majority, so rounds are only for systems that survive this ([`Budget::survives_outage`]).
+//!
+//! Rounds are drawn in shuffled batches, called *decks*. A deck has a round for every recipe and every class. It also
+//! has some random fault sequences, to find bugs that no recipe targets. `builder` draws one round, and `recipes` has
+//! the recipes that only rounds use.
 
 mod builder;
 mod recipes;
@@ -25,15 +27,15 @@ use std::time::Duration;
 
 /// The random stream of all rounds.
 const ROUND_STREAM: u64 = 105;
-/// No further deck is dealt after this many rounds. A longer run plays the same rounds again.
+/// No further deck is drawn once there are this many rounds. A longer run plays the same rounds again.
 const MAX_ROUNDS: usize = 2000;
-/// How many rounds of a deck are random sequences of each kind.
+/// The number of rounds in a deck for each kind of random sequence (`storm` and `leaders-in-a-row`).
 const RANDOM_ROUNDS: usize = 5;
 
 /// A few faults that belong together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
-    /// The name of a recipe or a class, `storm` or `leaders-in-a-row`.
+    /// The name of the round: a recipe name, a class name, `storm` or `leaders-in-a-row`.
     pub name: String,
     /// The faults. Their times count from the start of the round, and their ids from 1.
     pub schedule: Schedule,
@@ -56,8 +58,10 @@ enum RoundKind {
 }
 
 impl RoundKind {
-    /// Returns the probability of a place in the first part of the deck, since a short run does not get through all of
-    /// it. Rounds that resemble others have a low one, and so do single classes, which the nemesis plays in any case.
+    /// Returns the probability, in percent, that this kind of round is moved to the front of the deck.
+    ///
+    /// The order matters because a short run does not finish the deck. The probability is low for rounds that resemble
+    /// other rounds. It is also low for single classes, because the nemesis plays those in any case.
     fn early_percent(self) -> u64 {
         match self {
             Self::Recipe(recipe) if recipes::RECIPES.contains(recipe) => 100,

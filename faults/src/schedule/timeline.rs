@@ -1,9 +1,9 @@
 //! Checks whether another fault fits into the fault budget, next to the faults that are already in
 //! the schedule.
 //!
-//! A fault can only overlap a time span if it starts in the span, or before the span by at most the
-//! longest duration so far. Faults are short compared with a run, so a check takes logarithmic time
-//! plus the time for the few faults that overlap.
+//! A check looks only at the faults that start within a time span or shortly before it. It looks back by the duration
+//! of the longest fault so far, because earlier faults cannot overlap the span. Faults are short compared with a run,
+//! so a check takes logarithmic time plus the time for the few faults that overlap.
 
 use crate::claims::{Budget, Load};
 use crate::fault::Fault;

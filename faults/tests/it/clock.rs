@@ -166,7 +166,7 @@ fn the_wall_clock_is_set_and_set_right_again() {
 
 /// A process waits 200 ms again and again while its clock runs 20% too fast or too slow. Measured by that clock, no
 /// wait is too short, and the clock gains no more than its rate allows. Before each wait, both clocks are far from the
-/// machine's clocks, so a wait until a point in time of the wrong clock would take far too long.
+/// machine's clocks. A wait would therefore take far too long if its deadline were read on the wrong clock.
 #[test]
 fn the_steady_clock_keeps_its_rate_and_every_wait_ends() {
     let mut watched = ClockProcess::start();
@@ -181,7 +181,8 @@ fn the_steady_clock_keeps_its_rate_and_every_wait_ends() {
         }
         let told = watched.ask("steady") - first;
         let took = i64::try_from(began.elapsed().as_micros()).unwrap();
-        // The process read its clock between the two readings of this test, so it saw no more time than the test.
+        // The process's two clock readings lie between the test's two readings. Apart from the drift, the process
+        // cannot have measured more time than the test.
         assert!(told <= took * (1_000_000 + i64::from(rate_ppm)) / 1_000_000, "{told} {took}");
         assert!(told >= 400_000, "both waits are in it: {told}");
         assert!(took < 5_000_000, "a wait was for a moment of another clock: {took}");

@@ -96,8 +96,8 @@ impl Oracle {
         names
     }
 
-    /// Returns for each directory after how many operations its names were last made durable. If a file was renamed
-    /// between the directories, they are synced together.
+    /// Returns, for each directory, the number of operations up to the last one that made its names durable. If a file
+    /// was renamed between the directories, they are synced together.
     fn synced(&self) -> [usize; 2] {
         let mut synced = [0; 2];
         let mut together = false;
@@ -212,7 +212,7 @@ fn a_torn_write_is_cut_between_sectors_or_pages() {
             assert!((20_000..=30_000).contains(&bytes.len()));
             for unit in bytes.chunks(unit) {
                 let old = unit.iter().filter(|byte| **byte < 2).count();
-                // Each unit is old or new as a whole, even the unit in which the synced file ended.
+                // Each unit is entirely old or entirely new, even the unit that contains the end of the synced file.
                 assert!(old == 0 || old == unit.len(), "{torn:?}: {unit:?}");
             }
             let cut = bytes.iter().position(|byte| *byte < 2).unwrap_or(bytes.len());
@@ -263,8 +263,8 @@ fn written(steps: &[Step]) -> Vec<u8> {
     bytes
 }
 
-/// Returns after how many steps a page was last written to the disk. A sync writes a page only if the sync succeeds and
-/// no other sync, not even a failed one, came between it and the last write to the page.
+/// Returns the number of steps up to the last sync that wrote this page to disk. Only the first sync after a write to
+/// the page can write it to disk, and only if that sync succeeds.
 fn on_disk(steps: &[Step], page: usize) -> usize {
     let (mut is_dirty, mut last) = (false, 0);
     for (place, step) in steps.iter().enumerate() {

@@ -134,7 +134,7 @@ fn what_is_drawn_can_be_checked_and_is_within_the_budget() {
     }
 }
 
-/// In about half of the cases, the disks of all nodes are full together, and in most of these cases
+/// In about half of the cases, the disks of all nodes are full together. In most of those cases,
 /// the nodes are killed before space is available again. Even with many classes, a disk is full for
 /// long enough at least once.
 #[test]

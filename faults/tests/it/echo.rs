@@ -235,7 +235,7 @@ impl Caller {
         self.0.unary(request, PathAndQuery::from_static("/echo/unary"), RawCodec).await
     }
 
-    /// Opens a stream. Messages sent to the first value are echoed by the second.
+    /// Opens a stream. Returns a sender for messages, and the stream of their echoes.
     pub(crate) async fn stream(&mut self) -> (mpsc::Sender<Bytes>, Streaming<Bytes>) {
         self.0.ready().await.unwrap();
         let (sender, messages) = mpsc::channel(16);

@@ -25,8 +25,8 @@ pub(crate) struct FakeState {
     pub(crate) most_down: usize,
     /// How many more times a call fails, by the name of the call.
     pub(crate) failures: BTreeMap<&'static str, u32>,
-    /// The name of a call that always fails for one node, and that node: the first one for which
-    /// the call is made.
+    /// A call that always fails for one node: the name of the call, and the node. The node is the
+    /// first one for which the call is made.
     stuck: Option<(&'static str, Option<NodeId>)>,
     /// The counters that every message rule reports.
     pub(crate) messages: MessageCounts,
@@ -154,7 +154,7 @@ impl Network for FakeEnvironment {
 }
 
 impl FakeEnvironment {
-    /// Returns all nodes that were not removed, each with its current life.
+    /// Returns all nodes that were not removed, each with the number of times it has been replaced.
     fn members(&self) -> Members {
         let seen = self.seen.lock().unwrap();
         let member = |node: &NodeId| Member {

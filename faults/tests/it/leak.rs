@@ -27,8 +27,8 @@ fn ten_thousand_connections_leave_nothing() {
 
 async fn ten_thousand() {
     let lab = HubFixture::new(2).await;
-    // The first round opens some descriptors permanently: it uses both directions, and a port that
-    // is closed and opened again.
+    // Run one round before counting, because some descriptors stay open after their first use. The
+    // round uses both directions, and closes and reopens a port.
     round(&lab, 0).await;
     lab.emptied().await;
     let before = descriptors();

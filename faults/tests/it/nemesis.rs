@@ -125,7 +125,8 @@ async fn a_node_may_wake_up_before_it_hears_the_others() {
     assert!(receipt.reason.contains("nothing crossed 4 held links"), "{}", receipt.reason);
 }
 
-/// A paused leader may wake up with a follower at its side, while both are still cut off.
+/// A paused leader may resume together with a follower, while both are still cut off from the other
+/// nodes.
 #[tokio::test(start_paused = true)]
 async fn two_nodes_may_wake_up_together() {
     let stage = FakeEnvironment::new(5);
@@ -140,7 +141,7 @@ async fn two_nodes_may_wake_up_together() {
     assert!(!receipt.cut.iter().any(inside), "{receipt:?}");
 }
 
-/// An entry may name an earlier one whose nodes it hits again, unless they are down.
+/// An entry can target the same nodes as an earlier entry, unless those nodes are down.
 #[tokio::test(start_paused = true)]
 async fn the_nodes_of_an_earlier_fault_are_hit_again() {
     for (between, again) in [("partition", true), ("kill", false)] {

@@ -391,8 +391,7 @@ fn a_system_that_relies_on_every_clock_gets_no_clock_fault() {
     assert_eq!(error, "`clock` cannot bite: the system claims to survive no error of a clock");
 }
 
-/// Leaders are cut off and their wall clocks set back right afterwards, often enough to happen many times in a run of
-/// two minutes.
+/// A run of two minutes often cuts a leader off and sets its wall clock back right afterwards.
 #[test]
 fn clocks_are_off_when_leaders_are_cut_off() {
     let mut together = 0;

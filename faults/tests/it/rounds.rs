@@ -16,7 +16,7 @@ fn drawn(nodes: usize, election_ms: u64, seed: u64) -> (Settings, Vec<Round>) {
     (settings, drawn)
 }
 
-/// Returns a round with one fault of a second.
+/// Returns a round with a single fault that lasts one second.
 fn round(class: &str) -> Round {
     let entry = json!({"id": 1, "fault": class, "trigger": {"at": {"ms": 0}},
         "duration_ms": 1000, "target": "one", "seed": 1});

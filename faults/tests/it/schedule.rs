@@ -61,7 +61,7 @@ fn load(entry: &Entry, settings: &Settings) -> Load {
     fault.load(entry, settings.nodes, &settings.budget)
 }
 
-/// Returns the entry that has chosen the nodes of `entry`.
+/// Returns the id of the entry that originally chose the nodes of `entry`, by following `same_as`.
 fn chooser(entry: &Entry, schedule: &Schedule) -> u64 {
     match entry.same_as {
         Some(earlier) => chooser(&schedule.entries[earlier as usize - 1], schedule),
@@ -199,9 +199,9 @@ fn leaders_are_hit_often_and_right_after_changes() {
     }
 }
 
-/// Leaders are often paused until another node leads, and then run alone for a while before they
-/// can learn of the new leader. If their clock is changed during the pause, it is still wrong at
-/// that time.
+/// Leaders are often paused until another node leads, and then run in isolation for a while before
+/// they can learn of the new leader. If their clock is changed during the pause, the clock is still
+/// wrong while they run in isolation.
 #[test]
 fn leaders_sleep_through_an_election_and_wake_up_alone() {
     let (mut pauses, mut alone, mut clocks) = (0, 0, 0);

@@ -1,5 +1,5 @@
 //! Draws the faults of one round. All times here are for an election timeout of [`USUAL_ELECTION`], and are scaled to
-//! the real one at the end.
+//! the actual election timeout at the end.
 
 use crate::fault::{Draft, Fault};
 use crate::network::link::Heal;
@@ -20,7 +20,8 @@ const USUAL_ELECTION: Duration = ms(300);
 const LEADER_CHANGE_WAIT: Duration = ms(800);
 /// The longest duration of a fault that follows a change of leader.
 const LONGEST_FOLLOW_UP: Duration = ms(1000);
-/// The first part of a delay, which is not scaled: it waits for a call or a signal, and not for a timer of the nodes.
+/// The part of each delay that is not scaled with the election timeout. This part covers a call or a signal, which does
+/// not depend on the nodes' timers.
 const UNSCALED: Duration = ms(10);
 /// The options that are scaled with the election timeout.
 const SCALED_OPTIONS: [&str; 7] =
@@ -38,7 +39,7 @@ const UNSEAT: [(u64, Step); 6] = [
     (10, step("transfer", Target::Follower, NOW, (100, 100))),
 ];
 
-/// The classes of a storm, with their weights.
+/// The fault classes used in a storm (a round of short, overlapping random faults), with their weights.
 const STORM: [(u64, &str); 8] = [
     (38, "partition"),
     (16, "kill"),
@@ -87,7 +88,8 @@ impl<'a> RoundBuilder<'a> {
             let Some(mut entry) = self.step_entry(step, trigger) else { return };
             entry.same_as = step.same_as.map(|earlier| self.entries[first + earlier].id);
             if entry.same_as.is_some() {
-                // The step holds up messages that an earlier step has caused. They must arrive late, not never.
+                // The step holds back messages caused by an earlier step. The heal must deliver these messages instead
+                // of dropping them.
                 entry.heal = entry.heal.and(Some(Heal::Deliver));
             }
             if waits {
@@ -95,7 +97,8 @@ impl<'a> RoundBuilder<'a> {
             }
             self.entries.push(entry);
         }
-        // In a recipe for the end of a schedule, an election by chance would repair what it leaves unfinished.
+        // A recipe for the end of a schedule gets no background delays. They could cause an election, which would
+        // repair what the recipe deliberately leaves unfinished.
         if recipe.start != Start::End {
             self.add_background(if waits { 80 } else { 35 });
         }
@@ -166,8 +169,8 @@ impl<'a> RoundBuilder<'a> {
         Schedule { entries: self.entries }
     }
 
-    /// With a probability of `percent`, delays all messages or all syncs during the whole round. On loopback and on
-    /// disks in memory, a step of a protocol is otherwise over before a fault can interrupt it.
+    /// With a probability of `percent`, delays all messages or all syncs during the whole round. Without these delays,
+    /// loopback and in-memory disks are so fast that a protocol step ends before a fault can interrupt it.
     fn add_background(&mut self, percent: u64) {
         let length = self.entries.iter().map(Entry::latest_end).max();
         let Some(duration) = length.filter(|_| self.random.chance(percent)) else { return };
@@ -214,7 +217,7 @@ impl<'a> RoundBuilder<'a> {
         let fault = self.available(step.fault)?;
         let suited = (0..MAX_DRAFTS).map(|_| self.draft(fault)).find(|d| d.target == step.target);
         let drawn = suited.unwrap_or_else(|| self.draft(fault));
-        // More rounds find more bugs than longer faults.
+        // Keep faults short: playing more rounds finds more bugs than making each fault longer.
         let (least, most) = step.lasts;
         let duration = self.random.between(ms(least), ms(least + (most - least) / 4));
         let mut draft = Draft { target: step.target, shape: step.shape, duration, ..drawn };
@@ -236,7 +239,8 @@ impl<'a> RoundBuilder<'a> {
     fn entry(&mut self, fault: &dyn Fault, draft: Draft, trigger: Trigger) -> Entry {
         let Draft { target, shape, heal, duration, mut how, .. } = draft;
         if shape.is_some() {
-            // The kernel repeats an unanswered call only after a second, which is longer than most rounds.
+            // Accept new connections. The kernel retries an unanswered connection attempt only after a second, which is
+            // longer than most rounds.
             how["accept"] = json!("serve");
         }
         if shape == Some(PartitionShape::Split) {

@@ -1,11 +1,11 @@
-//! The recipes that only rounds use. Most of them leave no majority for a moment, which a schedule with fixed times
-//! allows only for a single fault.
+//! The recipes that only rounds use. Most of them leave no majority for a moment. A schedule with fixed times allows
+//! only a single fault, and not a combination, to do that.
 
 use crate::network::shape::PartitionShape::{Isolate, OneWayIn, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
 use crate::target::Target::{All, Follower, Followers, Leader};
 
-/// The duration of a fault that needs no time to have its effect.
+/// The range for the duration of a fault that takes effect immediately, in milliseconds.
 const BRIEF: (u64, u64) = (100, 200);
 const TOGETHER: &str = r#"{"kind":"together"}"#;
 
