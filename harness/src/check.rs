@@ -2,8 +2,7 @@
 //!
 //! `harness run` judges the run with this module at its end, and `harness check` can do so again at any time with the
 //! same result. This module reads the files and passes their contents to the pure checks of [`crate::verdict`]. The
-//! clock is only used for the time limit of the search. If the limit passes, the verdict may become unknown, but
-//! nothing else.
+//! clock is only used for the time limit of the search. Reaching the limit can only change the verdict to unknown.
 //!
 //! If the harness was killed, the folder is judged by what it contains. Complete lines count, a torn last line does
 //! not, and if a file is missing, its check is unknown.
@@ -144,9 +143,8 @@ fn judge_run(
     Ok(CheckOutput { recorded, document, orders })
 }
 
-/// Returns the verdict document of a run that must not be judged, because nodes connected to each
-/// other past the proxies or because this could not be checked. Even a violation in such a run
-/// proves nothing.
+/// Returns the verdict document of a run that must not be judged, because nodes connected to each other without the
+/// proxies or because this could not be checked. Even a violation in such a run proves nothing.
 fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
     let seen = recorded.observations.iter().find_map(|observation| match &observation.what {
         Observed::Unaudited { text } => Some(text),

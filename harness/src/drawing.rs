@@ -12,9 +12,10 @@ use serde::Serialize;
 const BARS_LIMIT: usize = 40;
 /// The largest number of faults that are drawn.
 const BANDS_LIMIT: usize = 6;
-/// A transaction with a longer description is reduced to the keys of its dependencies.
+/// The longest description of a transaction that is shown in full. A longer one keeps only the steps on the keys of
+/// its dependencies.
 const TRANSACTION_LIMIT: usize = 60;
-/// No test lasts 30 days, so a later time counts from something else, such as the Unix epoch.
+/// No test lasts 30 days, so a larger timestamp must have another origin, such as the Unix epoch.
 pub(crate) const LONGEST_RUN_NANOS: u64 = 30 * 86_400 * 1_000_000_000;
 
 /// What the positions on an axis count.
@@ -61,7 +62,7 @@ pub(crate) struct Bar {
     pub(crate) end: Option<u64>,
 }
 
-/// A fault, limited to the axis.
+/// A fault, clipped to the range of the axis.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(crate) struct Band {
     pub(crate) text: String,
@@ -141,7 +142,8 @@ fn bar(row: &OperationRow, origin: u64, violation: &Violation, explanation: &Exp
     }
 }
 
-/// Reduces a long transaction to its steps on the keys of its own dependencies, or else of the whole cycle.
+/// Shortens a long transaction to the steps on the keys of its dependency edges. For a transaction outside the cycle,
+/// the keys of all edges count.
 fn relevant_steps(row: &OperationRow, violation: &Violation) -> Option<String> {
     let (name, steps) = row.text.split_once("  ").filter(|_| row.text.len() > TRANSACTION_LIMIT)?;
     let is_outside = violation.cycle.iter().all(|one| one.from != row.operation);
@@ -163,7 +165,8 @@ fn relevant_steps(row: &OperationRow, violation: &Violation) -> Option<String> {
     (kept != ["…"]).then(|| format!("{name}  {}", kept.join(", ")))
 }
 
-/// Returns up to three intervals between sorted spans that are each much longer than the rest of the axis.
+/// Returns up to three gaps between the sorted spans. A gap counts only if it is much longer than the rest of the
+/// axis.
 fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
     let (mut gaps, mut length) = (Vec::new(), 0);
     for &(start, end) in spans {

@@ -69,7 +69,7 @@ pub enum Event {
     SeededBug(String),
     /// The nodes share this machine's network because they cannot have network namespaces; holds the reason.
     SharedNetwork(String),
-    /// The program under test names the nodes differently; says how.
+    /// The program under test has its own names for the nodes. The text explains them.
     NodeNames(String),
     /// Some classes of faults, or an operation, are left out.
     Omitted {

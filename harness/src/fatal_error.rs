@@ -9,7 +9,7 @@ const MESSAGE_LIMIT: usize = 300;
 /// How many lines a message itself may have. An `assert_eq!` of Rust prints three.
 const MESSAGE_LINES: usize = 3;
 
-/// How many lines a Python program may print at its end, from the message of the fatal error on.
+/// A Python traceback counts as fatal only if its message is within this many lines of the end of the output.
 const LINES_AFTER_TRACE: usize = 5;
 
 /// A fatal error in the output of a program.
@@ -43,7 +43,7 @@ pub fn is_rust_panic(line: &str) -> bool {
     line.starts_with("thread '") && line.contains("panicked at")
 }
 
-/// Returns up to `count` of the `lines` that say best why a program ended: its fatal error, or else the last lines.
+/// Returns up to `count` of the `lines` that best explain why a program ended: its fatal error, or else the last lines.
 #[must_use]
 pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
     let Some(FatalError { first, last, .. }) = find(lines) else {
@@ -80,8 +80,7 @@ fn rust(lines: &[&str], first: usize) -> Found {
     (format!("{place} {}", message.join(", ")), first, first + message.len())
 }
 
-/// Returns the error of a program in another language than Rust, if such an error begins in line
-/// `first`.
+/// Parses a fatal error that begins in line `first`, for languages other than Rust.
 fn other(lines: &[&str], first: usize) -> Option<Found> {
     let line = lines[first];
     if line == "Traceback (most recent call last):" {
@@ -126,7 +125,7 @@ fn python(lines: &[&str], first: usize) -> Option<Found> {
     Some((format!("{message}{place}"), first, last))
 }
 
-/// Returns a message together with the first place in the trace that follows it.
+/// Returns a message together with the first source location in the trace that follows it.
 fn with_place(
     lines: &[&str],
     first: usize,
@@ -140,14 +139,14 @@ fn with_place(
     }
 }
 
-/// Returns the place from a line of a Go stack trace, such as `/app/main.go:12 +0x1d`. Returns `None` for lines of the Go
-/// runtime, because they only show how the panic was raised.
+/// Returns the source location from a line of a Go stack trace, such as `/app/main.go:12 +0x1d`. Returns `None` for
+/// lines of the Go runtime, because they only show how the panic was raised.
 fn go_place(line: &str) -> Option<&str> {
     let place = line.strip_prefix('\t')?.split(' ').next()?;
     (place.contains(".go:") && !place.contains("/runtime/")).then_some(place)
 }
 
-/// Finds the place in an indented line like `at com.example.Node.main(Node.java:12)`.
+/// Finds the source location in an indented line like `at com.example.Node.main(Node.java:12)`.
 fn java_place(line: &str) -> Option<&str> {
     let (_, place) = line.trim_start().strip_prefix("at ")?.split_once('(')?;
     place.strip_suffix(')')

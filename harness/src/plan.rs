@@ -135,7 +135,7 @@ pub struct Plan {
     pub repeat_ineffective: bool,
     /// The faults with their times and targets.
     pub schedule: faults::Schedule,
-    /// Short schedules that are played in place of `schedule`, each when the cluster has recovered.
+    /// Short schedules that replace `schedule`. Each round starts once the cluster has recovered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rounds: Vec<faults::Round>,
     /// The directory to which the paths in this plan are relative, if it is not the current one; not part of
@@ -173,7 +173,8 @@ impl Plan {
         known.map_or_else(|_| self.system.clone(), |system| system.name().to_owned())
     }
 
-    /// Returns how the nodes are named in the system's own messages and logs, if not as in the report.
+    /// Returns how the nodes are named in the system's own messages and logs, if the names differ from those in the
+    /// report.
     #[must_use]
     pub fn node_names(&self) -> Option<&'static str> {
         crate::system::select(&self.selection()).ok()?.node_names()

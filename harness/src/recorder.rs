@@ -15,10 +15,11 @@
 //! recorder cannot make a correct system look wrong.
 //!
 //! The recorder refuses what the format forbids, such as a second open operation of a process or an operation of a
-//! process whose last outcome is unknown. Only a mistake in the harness can cause such an event, and no history with
-//! it could be judged. Events are kept in memory only if the history is judged during the run ([`Recorder::keep_events`]).
-//! Otherwise they are only counted, because a run may last a day. The recorder does not judge, and it never waits for
-//! a disk: lines go to the page cache, which survives the death of this process but not of the machine.
+//! process whose last outcome is unknown. Only a mistake in the harness can cause such an event, and the event would
+//! make the history impossible to judge. Events are kept in memory only if the history is judged during the run
+//! ([`Recorder::keep_events`]). Otherwise they are only counted, because a run may last a day. The recorder does not
+//! judge, and it never waits for a disk: lines go to the page cache, which survives the death of this process but not
+//! of the machine.
 
 mod journal;
 mod json_lines;

@@ -15,12 +15,11 @@
 //!    its own state (`replicas`).
 //! 5. The nodes stop (`stop`). Only then are the files judged, as `harness check` would judge them (`judge`).
 //!
-//! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The
-//! run then heals, stops and judges what it has. Every wait has a limit. If something outside the
-//! system under test fails, the run returns a [`Failure`], which names the node if there is one,
-//! and the verdict document says `error`. The history recorded before the failure is still judged,
-//! because a violation in it is real. Nothing is judged if nodes connected to each other past the
-//! proxies (`audits`).
+//! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The run then heals,
+//! stops and judges what it has. Every wait has a limit. If something outside the system under test fails, the run
+//! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
+//! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
+//! connected to each other without the proxies (`audits`).
 
 mod audits;
 mod client_notes;
@@ -161,8 +160,8 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     judge::judge(&mut run, ended).await
 }
 
-/// Audits the sockets of the nodes a last time, also after a failure. If nodes reach each other past the proxies,
-/// nothing is judged, not even what was recorded before. After a signal the audit is limited to a short time.
+/// Audits the nodes' sockets one last time, even after a failure. If a connection bypasses the proxies, no part of
+/// the history is judged. After a signal the audit is limited to a short time.
 async fn final_audit(
     run: &RunContext<'_>,
     ended: Result<EndReason, Failure>,

@@ -37,7 +37,7 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
     let started = Instant::now();
     let again = || input::open_plain(path, options.format).map(|opened| opened.input);
     let judge_options = judge_options(options, &stop);
-    // If the checker panics, the general reader's path reports that.
+    // If the checker panics, fall back to the general reader, which reports the panic.
     let judged = catch_unwind(AssertUnwindSafe(|| transactions.judge(again, &judge_options)));
     let (judged, history) = judged.ok()??;
     let workload: &dyn Workload = workloads::by_name(&history.header.workload)?;

@@ -77,7 +77,7 @@ impl BenchTarget {
                 let leader = Endpoints { addresses: vec![*address], ..endpoints.clone() };
                 let mut target =
                     Self { clients: (0..clients).map(|_| leader.client()).collect(), leader };
-                // One write of each client opens its connection and its session.
+                // Warm up: each client writes once to open its connection and its session.
                 target.round(BenchOperation::Write, Duration::ZERO).await?;
                 return Ok(target);
             }
@@ -120,7 +120,8 @@ impl BenchTarget {
     }
 }
 
-/// Measures the cluster, and etcd beside it if it has addresses. Prints the rows of each operation when they are ready.
+/// Measures the cluster, and also etcd if its addresses were given. Prints the rows of each operation when they are
+/// ready.
 pub(super) async fn compare(endpoints: &Endpoints, args: BenchArgs) -> Result<Exit, Failure> {
     let BenchArgs { etcd, clients, time } = args;
     to_stderr(&format!(

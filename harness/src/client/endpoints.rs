@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use workloads::{ClientError, ErrorClass, KvClient, Store, StoreEntry, StoreFuture};
 
-/// The numbers of the nodes are unknown. Addresses get numbers from here on, so that a client does not mistake them
-/// for the leader that a node names, and asks the nodes in turn.
+/// The first placeholder node ID. The real IDs are unknown, so each address gets a placeholder. No placeholder
+/// matches the leader ID that a node reports, so a client tries the nodes in turn.
 const FIRST_PLACEHOLDER: u16 = 60_000;
 
 /// A running cluster.

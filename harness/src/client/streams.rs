@@ -13,7 +13,7 @@ use workloads::{COMPACTED, StoreStep};
 /// The time between two attempts to get a lock or to resume a watch.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Prints changes. After an error, resumes behind the last revision that was printed.
+/// Prints changes. After an error, resumes after the last revision that was printed.
 pub(super) async fn watch(
     client: &mut ShellClient<'_>,
     prefix: &str,

@@ -37,11 +37,11 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(14);
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
 /// The interval between checks whether a change has taken effect.
 const PAUSE: Duration = Duration::from_millis(15);
-/// How the error begins if a change of members was requested until its timeout.
+/// The prefix of the error for a membership change that timed out.
 pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
 
 impl Deployment {
-    /// Returns the member that the node currently is. Each replacement of a node is a new member.
+    /// Returns the node's current identity as a member. Each replacement of a node is a new member.
     #[must_use]
     pub fn member(&self, node: NodeId) -> Member {
         Member { node, life: self.inner.life(node) }
@@ -68,8 +68,8 @@ impl Deployment {
         lock(&self.inner.removed).insert(node);
     }
 
-    /// Returns the address of a proxy for `node`, for members that were started without an address
-    /// of the node.
+    /// Returns the address of a proxy for `node`. Members dial it if they were started without an
+    /// address for `node`.
     fn joining_address(&self, node: NodeId) -> Option<SocketAddr> {
         let other = self.nodes().into_iter().find(|other| *other != node)?;
         self.inner.hub.peer_address(other, node)

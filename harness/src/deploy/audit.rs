@@ -11,7 +11,7 @@
 //! - Processes of two nodes hold the two ends of a connection, or one connects to an address on
 //!   which the other listens.
 //! - Processes of two nodes hold the same socket.
-//! - A process that a node started holds a socket, but it is no longer known which node that was.
+//! - A descendant of some node holds a socket, and can no longer be traced to that node.
 //! - A process of a node is in another network.
 //!
 //! These are leaks if each node has its own network namespace:
@@ -110,8 +110,8 @@ pub enum Leak {
         /// The network of the socket.
         network: String,
     },
-    /// A process that a node started holds a socket in the network that the nodes share, but it is
-    /// no longer known which node that was.
+    /// A descendant of some node holds a socket in the shared network, and can no longer be traced
+    /// to that node.
     UnassignedProcess {
         /// The process ID.
         pid: i32,

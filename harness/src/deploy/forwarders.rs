@@ -104,7 +104,7 @@ async fn serve(listener: std::net::TcpListener, to: SocketAddr, new_socket: Sock
     let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut carried = JoinSet::new();
     loop {
-        // The semaphore is never closed, so this never returns.
+        // The semaphore is never closed, so the `else` branch is unreachable.
         let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {

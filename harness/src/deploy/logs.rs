@@ -86,8 +86,8 @@ impl Deployment {
     }
 }
 
-/// Returns up to `count` lines that say best why a process ended: its fatal error, or else its last
-/// lines. Empty if the log cannot be read.
+/// Returns up to `count` lines that best explain why a process ended: its fatal error, or else its
+/// last lines. Empty if the log cannot be read.
 pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String> {
     let ProcessOutput { log, start, token } = output;
     let text = tail(log, start).unwrap_or_default();
@@ -157,7 +157,7 @@ pub(super) fn panics(node: NodeId, path: &Path, marks: &[String]) -> Vec<Panic> 
 /// Evaluates the markers of the protocol checker in a node's log. A marker may be anywhere in a
 /// line, because it may follow an unfinished line of the node. If a start marker follows another
 /// without an end marker between them, the output before the second was not checked completely. The
-/// totals in an end marker include violations that were no longer logged.
+/// totals in an end marker include violations that occurred after the logging limit was reached.
 fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
     let unread = LostOutput { end: true, ..LostOutput::default() };
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };

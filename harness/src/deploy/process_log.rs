@@ -45,8 +45,9 @@ pub struct NodeExit {
     pub status: ExitStatus,
     /// Why the process ended.
     pub cause: ExitCause,
-    /// The lines of the node's log that say best why it ended: its fatal error, or else the last
-    /// lines. Empty unless the cause is [`ExitCause::Unexplained`] or [`ExitCause::Permitted`].
+    /// The lines of the node's log that best explain why it ended: its fatal error, or else the
+    /// last lines. Empty unless the cause is [`ExitCause::Unexplained`] or
+    /// [`ExitCause::Permitted`].
     pub log: Vec<String>,
 }
 
@@ -123,7 +124,7 @@ impl ProcessLog {
         self.output_starts.insert(node, log.map_or(0, |log| log.len()));
     }
 
-    /// Returns up to `count` lines that say best why the node's last process ended.
+    /// Returns up to `count` lines that best explain why the node's last process ended.
     pub(super) fn exit_lines(&self, node: NodeId, count: usize) -> Vec<String> {
         let Some(log) = self.logs.get(&node) else { return Vec::new() };
         let start = self.output_starts.get(&node).copied().unwrap_or(0);

@@ -72,7 +72,7 @@ pub(super) fn junit(page: &Page) -> String {
     xml + "</testsuite>\n</testsuites>\n"
 }
 
-/// Returns a workflow command for each check that decided a verdict other than valid.
+/// Returns a workflow command for each check that is responsible for the verdict, unless the verdict is valid.
 pub(super) fn annotations(page: &Page) -> String {
     let data = |text: &str| printable(text).replace('%', "%25");
     let level = if page.verdict == Ruling::Unknown { "warning" } else { "error" };

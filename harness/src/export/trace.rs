@@ -17,7 +17,8 @@ enum Group {
     Clients,
 }
 
-/// The first number of a track. Perfetto takes a track with the number of a group for that group's main thread.
+/// The lowest track ID. Track IDs must differ from group IDs, or Perfetto treats the track as the group's main
+/// thread.
 const FIRST_TRACK: usize = 10;
 
 #[derive(Default)]

@@ -12,8 +12,8 @@
 //!
 //! Invariants:
 //!
-//! - The harness never signals a process itself. Only the guardian can know that a process ID still
-//!   belongs to the process it started, because it has not reaped that process.
+//! - The harness never signals a process itself. Only the guardian reaps the processes, so only the
+//!   guardian knows that a process ID has not been reused.
 //! - Every wait has a time limit, and every line and queue has a maximum size.
 //! - The guardian starts with an exec and not as a plain fork, so it can be started while the
 //!   threads of an async runtime exist.

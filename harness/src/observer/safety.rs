@@ -1,7 +1,7 @@
 //! Finds answers to status requests that contradict the safety rules of Raft.
 //!
 //! A lost vote or an entry that was committed too early harms a client only if several further faults follow at the
-//! right moments. The nodes' own answers show it at once.
+//! right moments. The nodes' own answers reveal the bug at once.
 //!
 //! Nodes answer at different times, so every rule here is about facts that stay true: a term has one leader, a stored
 //! vote stays, and a node that has stored a committed entry keeps it. A leader's claim to a majority is compared only
@@ -26,13 +26,13 @@ pub(super) struct SafetyMonitor {
     answers: u64,
 }
 
-/// An answer of a leader, which implies that a majority of the voters has stored something.
+/// A leader's status that implies that a majority of the voters has stored a vote or an entry.
 struct Claim {
     kind: ClaimKind,
     leader: RaftState,
     /// How many answers had arrived, this one included.
     arrival: u64,
-    /// The voters that have answered later, and had not stored it.
+    /// The voters whose later answers show that they had not stored the vote or entry.
     lacking: Vec<Member>,
 }
 
@@ -76,7 +76,8 @@ impl SafetyMonitor {
         (first != leader).then(|| format!("term {term} has two leaders, {first} and {leader}"))
     }
 
-    /// Remembers the claims of a leader, if its present voters are those that had to agree.
+    /// Records that a leader claims to have won an election or committed an entry. Skips a claim whose quorum may
+    /// have come from another set of voters.
     fn add_claims(&mut self, before: &RaftState, leader: &RaftState) {
         let same_voters =
             (before.configured, &before.voters) == (leader.configured, &leader.voters);

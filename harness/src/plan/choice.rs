@@ -21,8 +21,8 @@ const CLASSES_STREAM: u64 = 0;
 const SIZES_STREAM: u64 = 1;
 const SNAPSHOTS_STREAM: u64 = 2;
 
-/// By how much the usual number of entries between two snapshots is multiplied. With frequent snapshots, a node that
-/// was away receives one, which may hide that its own state was wrong.
+/// Multipliers for the usual snapshot interval. With frequent snapshots, a node that fell behind catches up from a
+/// snapshot, which may hide that its own state was wrong.
 const SNAPSHOT_FACTORS: [u64; 3] = [1, 6, 30];
 
 /// Returns the number of nodes for this seed, or `None` if the system allows none of the numbers in [`SIZES`].
@@ -31,14 +31,15 @@ pub(super) fn nodes(seed: Seed, is_possible: impl Fn(u16) -> bool) -> Option<u16
     deal(&sizes, 1, seed, SIZES_STREAM).first().copied()
 }
 
-/// Returns after how many entries nodes take a snapshot in the run with this seed.
+/// Returns the number of entries between snapshots for this seed.
 pub(super) fn snapshot_every(seed: Seed, usual: u64) -> u64 {
     let factor = deal(&SNAPSHOT_FACTORS, 1, seed, SNAPSHOTS_STREAM);
     usual * factor.first().copied().unwrap_or(1)
 }
 
-/// Does the same for a run in rounds, whose faults are shorter. After some of them a node needs a snapshot, and after
-/// others it does not. Some seeds take few snapshots, because a snapshot replaces a wrong log.
+/// Returns the number of entries between snapshots for a run in rounds, whose faults are shorter. The interval is
+/// chosen so that a node needs a snapshot after some faults, but not after all. Some seeds take few snapshots,
+/// because installing a snapshot hides a wrong log.
 pub(super) fn snapshot_every_in_rounds(seed: Seed, usual: u64) -> u64 {
     let percent = deal(&[40, 60, 90, 1000], 1, seed, SNAPSHOTS_STREAM);
     usual * percent.first().copied().unwrap_or(100) / 100
@@ -66,8 +67,8 @@ pub(super) fn some_of_all(
     (chosen.into_iter().collect(), omitted)
 }
 
-/// Chooses the classes of a run in rounds. Only every fourth seed has `message`: its relays slow down the whole run,
-/// and clients must then repeat forwarded writes, which hides wrong answers.
+/// Chooses the classes of a run in rounds. Only every fourth seed includes the class `message`, because its relays
+/// slow down the whole run. It also forces clients to retry forwarded writes, which hides wrong answers.
 pub(super) fn all_in_rounds(available: Vec<String>, seed: Seed) -> (Vec<String>, Vec<Omitted>) {
     let (chosen, left): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| class != "message" || seed.0.is_multiple_of(4));

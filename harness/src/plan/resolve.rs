@@ -359,10 +359,10 @@ struct SelectedFaults {
     omitted: Vec<Omitted>,
 }
 
-/// Returns the number of nodes: what was typed, the system's default, or for `all` and `swarm` what the seed chooses.
+/// Returns the number of nodes: `--nodes` or the system's default. For `all` and `swarm`, the seed may choose it.
 fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
     let is_possible = |nodes: u16| {
-        // A system file may state the budget as a number, which is meant for clusters that are large enough for it.
+        // A system file may state a fixed number of failures, which assumes a cluster large enough to survive them.
         let (down, most) =
             (system.fault_budget(nodes).down, Budget::majority(usize::from(nodes)).down);
         system.check_nodes(nodes).is_ok()
@@ -373,7 +373,7 @@ fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
     args.nodes.or(system.default_nodes()).or_else(drawn).unwrap_or(USUAL_NODES)
 }
 
-/// Returns after how many entries nodes take a snapshot: what was typed, or what the system prefers. For `all` and
+/// Returns the number of entries between snapshots: `--snapshot-every`, or the system's default. For `all` and
 /// `swarm`, the seed may choose fewer snapshots.
 fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Option<u64> {
     let usual = system.snapshot_every(args.rate.unwrap_or(USUAL_RATE));

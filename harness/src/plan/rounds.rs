@@ -1,7 +1,7 @@
 //! Decides whether `--faults all` is played in rounds, and chooses the settings of such a run.
 //!
 //! The number of elections in a run decides how many bugs it finds. Nodes therefore get the shortest timeouts that
-//! their system offers, and faults and clients keep pace with them.
+//! their system offers, and the timing of faults and clients is scaled to match.
 
 use super::{Plan, choice};
 use crate::cli::RunArgs;
@@ -9,13 +9,14 @@ use crate::exit::Failure;
 use crate::system::{System, Timing};
 use std::time::Duration;
 
-/// How many election timeouts a run must last to have a round for every class.
+/// The minimum length of a run, in election timeouts, that leaves time for one round per class.
 const LEAST_ELECTIONS: u32 = 300;
 /// The default of `--attempt`.
 pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
 /// The default of `--rate`.
 pub(super) const USUAL_RATE: u32 = 500;
-/// The rate in its place. With short timeouts, nodes need spare processor time to keep a leader.
+/// The default of `--rate` for a run in rounds. With short timeouts, nodes need spare processor time to keep a
+/// leader.
 const RATE: u32 = 300;
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
@@ -38,14 +39,14 @@ pub(super) fn timing(
 }
 
 impl Plan {
-    /// Draws the rounds, and adapts the settings that the command line leaves open.
+    /// Draws the rounds, and adapts the settings that the command line does not specify.
     pub(super) fn draw_rounds(
         &mut self,
         args: &RunArgs,
         system: &dyn System,
     ) -> Result<(), Failure> {
         if args.attempt.is_none() {
-            // Clients must leave a deposed leader in time to write through its successor.
+            // Clients must give up on a deposed leader early enough to write through the new leader.
             self.attempt = (self.election * 5 / 3).min(USUAL_ATTEMPT);
             self.deadline = self.attempt * ATTEMPTS;
         }

@@ -3,7 +3,7 @@
 use crate::system::System;
 use faults::{Power, Schedule, ScheduleError, Settings};
 
-/// A single server has faults for at most one of this many parts of the time.
+/// A single server has faults for at most `1 / STRETCH` of the time.
 const STRETCH: u32 = 3;
 
 /// Returns the default of `--faults`. A single server has no links to cut, so it is killed and paused if it allows that.

@@ -4,8 +4,8 @@ use crate::exit::Failure;
 use crate::system::System;
 use workloads::Workload;
 
-/// Returns the consistency model by which the run is judged: the one that was typed, or the one that the system
-/// promises. `None` leaves it to the workload.
+/// Returns the consistency model by which the run is judged: the one on the command line, or the one that the
+/// system promises. `None` leaves it to the workload.
 pub(super) fn find_consistency(
     typed: Option<&str>,
     system: &dyn System,

@@ -3,7 +3,7 @@
 use crate::drawing::{LONGEST_RUN_NANOS, Unit};
 use history::{History, Nanos, Operation, Outcome};
 
-/// A history with less time per operation than this has counters in place of times.
+/// If a history has less time per operation than this, its timestamps are treated as counters.
 const LEAST_NANOS_PER_OPERATION: u64 = 200;
 
 /// The axis of a history: microseconds since its start, or indexes of events if it has no usable times.

@@ -57,7 +57,8 @@ pub(super) fn body(page: &Page) -> String {
     .concat()
 }
 
-/// Returns the data for the scripts. Only the files that the page hands out keep their exact text.
+/// Returns the data for the scripts. All text is made printable, except the Markdown and the counterexample
+/// that the page exports.
 fn data(page: &Page) -> Value {
     let mut data = json!(page);
     make_printable(&mut data);

@@ -106,7 +106,7 @@ impl Inputs {
         self.history.as_ref().is_some_and(|history| (history.operations.len() as u64) < judged)
     }
 
-    /// Adds the explanations that the verdict of an older version lacks.
+    /// Adds explanations to a verdict that an older version of the harness wrote without them.
     fn explain(&mut self) {
         let history = self.history.as_ref();
         let recording = Recording {

@@ -3,7 +3,7 @@
 //! [`write()`] reads the files of the folder (`load`), builds one typed value from them (`page`, filled by `build`
 //! and its submodules) and renders it (`html`, with a style sheet and scripts that are embedded in the binary). Text,
 //! tables and the counterexample are plain HTML and can be read without scripts. The scripts draw everything that has
-//! a time axis. `failure` is the first screen, and `markdown` tells the same for an issue.
+//! a time axis. `failure` is the first screen, and `markdown` renders the same content for an issue.
 //!
 //! Invariants: The same files give the same bytes. The page loads nothing from the network. If something is missing,
 //! the page says so, and the report does not fail. The page does not judge anything; it shows the verdict document.

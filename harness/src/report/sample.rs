@@ -1,7 +1,7 @@
 //! Chooses the operations that are drawn if a history has too many.
 //!
 //! Counterexamples, their surroundings and the slowest operations are always drawn. The others are grouped by outcome
-//! and error. Small groups are drawn completely, and large ones share the remaining room. Each drawn operation has a
+//! and error. Small groups are drawn completely, and large ones share the remaining rows. Each drawn operation has a
 //! weight, the number of operations that it stands for, so that the page can estimate the rate for any filter.
 
 use super::clock::Clock;
@@ -18,7 +18,8 @@ const SLOWEST: usize = 500;
 /// The largest number of errors that form groups of their own.
 const GROUPS_LIMIT: usize = 50;
 
-/// Returns the chosen places in `all` with their weights. `proofs` holds the indexes of the counterexamples' operations.
+/// Returns the chosen positions in `all` with their weights. `proofs` holds the indexes of the counterexamples'
+/// operations.
 pub(super) fn choose(
     all: &[Operation],
     proofs: &BTreeSet<u64>,
@@ -57,7 +58,7 @@ fn slowest(all: &[Operation], clock: Clock) -> Vec<usize> {
     places
 }
 
-/// Groups the places that are not chosen yet by outcome and error, the smallest group first.
+/// Groups the positions of the remaining operations by outcome and error, the smallest group first.
 fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>> {
     let mut taken = chosen.keys().copied().peekable();
     let mut ok = Vec::new();
@@ -78,7 +79,7 @@ fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>>
     groups
 }
 
-/// Cuts a group into `count` equal parts and picks one place from each. The offset varies, because a fixed one would
+/// Cuts a group into `count` equal parts and picks one position from each. The offset varies, because a fixed one would
 /// always hit the same client if clients take turns.
 fn spread(group: &[usize], count: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..count).map(move |number| {

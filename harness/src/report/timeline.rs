@@ -64,7 +64,8 @@ fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
     }
 }
 
-/// Other tools do not say which event ends which fault, so each of their events is a band without length.
+/// Converts a nemesis event of another tool to a band of zero length. Other tools do not record which event ends
+/// which fault.
 fn from_foreign_event(event: &Event, clock: Clock) -> FaultBand {
     let band = from_event(event.index, event, clock);
     let value =

@@ -85,8 +85,8 @@ fn proof_operation(
     }
 }
 
-/// Returns the faults that were in effect during the violation. What their receipts say is only
-/// shown on the time axis of the whole run.
+/// Returns the faults that were in effect during the violation. Details from their receipts are
+/// only shown on the time axis of the whole run.
 fn faults(violation: &Violation) -> Vec<FaultBand> {
     let band = |(id, overlap): (usize, &crate::verdict::Overlap)| FaultBand {
         id: id as u64,

@@ -70,12 +70,12 @@ impl Audits {
         self.found().map_or(audited, Err)
     }
 
-    /// Returns the error of the first audit that found a connection past the proxies.
+    /// Returns the error of the first audit that found a connection that bypasses the proxies.
     pub(super) fn found(&self) -> Option<Failure> {
         self.auditor.found.borrow().clone()
     }
 
-    /// Completes when an audit finds a connection past the proxies.
+    /// Completes when an audit finds a connection that bypasses the proxies.
     pub(super) fn leak(&self) -> impl Future<Output = Failure> + use<> {
         let mut found = self.auditor.found.subscribe();
         async move {

@@ -109,7 +109,8 @@ impl RunNotes {
         Some(failure.hint("`harness help systems` says what a client reads and writes"))
     }
 
-    /// Returns whether the findings, of which `late` are only late answers, prove that the program is not a client.
+    /// Returns whether the findings prove that the program is not a client. `late` is how many of the findings are
+    /// only late answers.
     fn are_conclusive(&self, findings: usize, late: usize) -> bool {
         let wrong = findings - late;
         wrong >= (CONCLUSIVE_ERRORS_PER_CLIENT * self.clients).min(CONCLUSIVE_ERRORS)

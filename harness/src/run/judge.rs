@@ -16,10 +16,9 @@ use std::time::{Duration, Instant};
 /// Time between two updates of the line that shows how long the check takes.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Judges the recorded files, even after a failure, because a violation that was recorded before
-/// the failure is real. A crash is a violation even before the first operation. If there is no
-/// violation, returns the failure. If nodes may have connected to each other past the proxies,
-/// nothing is judged.
+/// Judges the recorded files, even after a failure, because a violation that was recorded before the failure
+/// is real. A crash is a violation even before the first operation. If there is no violation, returns the
+/// failure. If nodes may have connected to each other without the proxies, nothing is judged.
 pub(super) async fn judge(
     run: &mut RunContext<'_>,
     ended: Result<EndReason, Failure>,

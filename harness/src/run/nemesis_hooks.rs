@@ -14,10 +14,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// Time between two looks at whether the cluster has recovered.
+/// The interval between checks whether the cluster has recovered.
 const RECOVERY_POLL: Duration = Duration::from_millis(5);
-/// Each announced heal starts an audit, which reads all sockets of the machine. Rounds heal several faults a second,
-/// and an audit after each one would take more processor time than the nodes do.
+/// The minimum time between two heal notifications in a run with rounds. Each notification starts an audit, which
+/// reads all sockets of the machine. Rounds heal several faults a second, so auditing every heal would take more
+/// processor time than the nodes use.
 const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(10);
 
 /// Gives the nemesis the clock and the leader of a run, and records what the nemesis does.
@@ -36,7 +37,7 @@ struct State {
     /// Faults that have started and not ended, by id.
     active: BTreeMap<u64, String>,
     failure: Option<String>,
-    /// In a run with rounds, the time before which no heal is announced.
+    /// In a run with rounds, the earliest time of the next heal notification.
     next_announcement: Option<Instant>,
 }
 
@@ -51,7 +52,7 @@ impl NemesisHooks {
         Self { recorder, view, receipts, sink, healed, state }
     }
 
-    /// Returns a value that is notified after every heal, and in rounds after some of them.
+    /// Returns a handle that is notified after each heal. In a run with rounds, some heals are skipped.
     pub(super) fn healed(&self) -> Arc<Notify> {
         Arc::clone(&self.healed)
     }
@@ -116,7 +117,7 @@ impl RunObserver for NemesisHooks {
         Box::pin(async move {
             let statuses = || nodes.iter().map(|node| self.view.status(*node));
             let before = self.successes();
-            // A workload may lack one of the two kinds of operations.
+            // A workload may have no reads, or only reads.
             let has_served = |now: [u64; 2]| {
                 now != before
                     && now.iter().zip(before).all(|(now, before)| *now > before || before == 0)

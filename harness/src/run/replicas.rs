@@ -4,8 +4,8 @@
 //! the leader answer them. Therefore each node is also asked for digests of its own state. Only
 //! states at the same index can be compared:
 //!
-//! * [`Comparisons`] asks while clients work, if nodes can return the state after an entry that they
-//!   have not applied yet. A wrong value is soon overwritten, so this must be often.
+//! * [`Comparisons`] asks while clients work, if a node can be asked in advance for its state at a future index.
+//!   It must ask often, because a wrong value is soon overwritten.
 //! * [`observe`] asks after all clients have stopped. The nodes get some time to apply the last
 //!   entries.
 //!
@@ -28,13 +28,13 @@ const LIMIT: Duration = Duration::from_secs(10);
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// Time between two requests to a node.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Time until a node is asked again that did not answer while clients work.
+/// The pause before retrying a node that did not answer during the work phase.
 const RETRY_PAUSE: Duration = Duration::from_millis(30);
-/// For how many indexes the answers are kept.
+/// How many of the latest indexes have their answers kept.
 const RECENT: usize = 32;
 /// How long a node may take to reach the index of a comparison.
 const REACH_LIMIT: Duration = Duration::from_millis(1500);
-/// The distance between two such indexes, as a part of the operations of one second.
+/// The distance between two compared indexes is about the operations per second divided by this.
 const STEP_PART: u64 = 20;
 /// The largest number of differing keys that are recorded.
 const KEYS: usize = 10;
@@ -72,7 +72,7 @@ struct Comparer {
 }
 
 impl Comparer {
-    /// Asks one node again and again. Returns if the system cannot answer.
+    /// Polls one node in a loop. Returns only if the system does not support the request.
     async fn follow(self: Arc<Self>, id: NodeId) {
         loop {
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -167,7 +167,7 @@ async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer>
             (id, answer.unwrap_or_else(|_| late()))
         });
     }
-    // A panic of a probe would be a bug of the harness. The node then keeps this answer.
+    // A panic of a probe would be a bug of the harness. This error then remains as the node's answer.
     let unasked = |id: &NodeId| (*id, Err("the probe failed".to_owned()));
     let mut answers: BTreeMap<NodeId, Answer> = ids.iter().map(unasked).collect();
     while let Some(answered) = tasks.join_next().await {

@@ -246,7 +246,7 @@ fn create(path: &Path) -> Result<File, Failure> {
         .map_err(|e| Failure::environment(format!("cannot create {}: {e}", path.display())))
 }
 
-/// Direct access to the nodes, past the proxies.
+/// Direct access to the nodes, bypassing the proxies.
 pub(super) struct DirectNodes(pub(super) Deployment);
 
 impl Nodes for DirectNodes {
@@ -270,7 +270,7 @@ struct SystemClients {
     workload: &'static str,
     /// Receives findings, logs and revisions from the clients.
     observers: ClientObservers,
-    /// Counts the clients, so that those that follow the leader do not all ask the same node first.
+    /// Counts the clients, so that leader-following clients do not all ask the same node first.
     next: AtomicUsize,
 }
 

@@ -106,7 +106,7 @@ pub(super) async fn work(
         // Outstanding operations stay open in the history, so their outcomes are unknown.
         workers.abort_all();
     }
-    // If the nemesis did not end in time, its receipts show that. If it panicked, only this error shows that.
+    // The receipts show if the nemesis ended late, but only this error shows that it panicked.
     let played = played
         .ok()
         .transpose()

@@ -16,7 +16,7 @@ use std::path::Path;
 
 /// The largest file that is served.
 const FILE_LIMIT_BYTES: u64 = 64 << 20;
-/// How deep the log of a node lies in a run folder. Only its data lies deeper.
+/// The depth of a node's log in a run folder. Only the node's data files are deeper.
 const LOG_DEPTH: usize = 3;
 const TEXT: &str = "text/plain; charset=utf-8";
 

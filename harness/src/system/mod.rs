@@ -140,7 +140,8 @@ pub struct SeededBug {
     /// The maximum clock drift that the nodes must assume, in parts per million, if the bug shows
     /// only when they answer reads by lease.
     pub lease_drift_ppm: Option<u32>,
-    /// The only workloads that can show the bug, the best one first. Empty if the bug needs no special workload.
+    /// The workloads that can reveal the bug, the most effective first. Empty if the bug needs no special
+    /// workload.
     pub workloads: &'static [&'static str],
 }
 

@@ -212,8 +212,8 @@ pub struct ProtocolMarks {
     pub broken: String,
     /// The marker for the beginning of the check, which is written once for each start of the node.
     pub begun: String,
-    /// The marker that everything that the node wrote has been checked. If it is missing, a part of
-    /// the output was not checked.
+    /// The marker that is written once all of the node's output has been checked. If it is missing, a
+    /// part of the output was not checked.
     pub ended: String,
 }
 

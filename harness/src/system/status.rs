@@ -89,7 +89,7 @@ pub struct Counters {
 /// The Raft state of a node, all read at one instant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftState {
-    /// The node. A node that replaces it is another member.
+    /// The node's identity as a member. A replacement of the node has a different identity.
     pub member: Member,
     /// The current term.
     pub term: u64,

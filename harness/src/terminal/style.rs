@@ -6,7 +6,7 @@ use crate::verdict::Ruling;
 use std::io::IsTerminal;
 use std::os::fd::AsRawFd;
 
-/// The width of the output if the stream has none.
+/// The width of the output if the width of the stream is unknown.
 const DEFAULT_COLUMNS: usize = 80;
 /// The smallest width for which the output is laid out.
 const MIN_COLUMNS: usize = 50;
@@ -53,7 +53,7 @@ impl Style {
         Self { columns: self.columns.or(Some(usize::MAX)), ..*self }
     }
 
-    /// Returns `text` after `prefix`, broken into lines that start below its first character.
+    /// Returns `prefix` followed by `text`, wrapped with a hanging indent of the prefix's width.
     pub(super) fn hanging(&self, prefix: &str, text: &str) -> String {
         wrap::hanging(&self.plain(prefix), &self.plain(text), self.width())
     }
@@ -122,7 +122,7 @@ impl Style {
         self.hanging(&format!("{word} "), rest.strip_prefix(' ').unwrap_or(rest))
     }
 
-    /// Returns a status line that is redrawn in place. It is cut off instead of broken.
+    /// Returns a status line that is redrawn in place. It is truncated instead of wrapped.
     pub(super) fn live(&self, line: &str) -> String {
         let room = self.columns.unwrap_or(DEFAULT_COLUMNS).saturating_sub(1);
         let fitted: String = self.plain(line).chars().take(room).collect();

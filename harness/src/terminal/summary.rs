@@ -1,6 +1,6 @@
 //! The summary at the end of a command: the checks, the counterexample, the verdict and the next steps.
 //!
-//! The verdict comes last, so that it is on the screen however long the rest is.
+//! The verdict comes last, so that long output does not scroll it off the screen.
 
 use super::status::{count, thousands};
 use super::style::Style;

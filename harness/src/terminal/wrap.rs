@@ -32,7 +32,7 @@ pub(super) fn hanging(prefix: &str, text: &str, columns: usize) -> String {
     for (number, line) in
         lines(text, columns.saturating_sub(indent).max(10), true).iter().enumerate()
     {
-        // A long path moves to the left.
+        // Indent a long path less, so that it fits.
         let fitting = indent.min(columns.saturating_sub(width(line)));
         if number > 0 || fitting < indent {
             out.truncate(out.trim_end_matches(' ').len());

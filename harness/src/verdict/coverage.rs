@@ -8,7 +8,8 @@ use crate::system::Counters;
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 
-/// The kernel does not pass these calls on to a FUSE server, and a system from a file may rely on them.
+/// The warning about `sync` and `syncfs`. The kernel does not pass these calls on to a FUSE server, and a system that
+/// is described in a file may rely on them.
 const UNSEEN_SYNCS: &str = "the simulated disks do not see `sync` and `syncfs`: if the nodes rely on these \
     calls, data lost in a power loss proves no bug";
 

@@ -6,9 +6,8 @@ use crate::results::{ExitCause, Observed};
 use history::Nanos;
 use std::time::Duration;
 
-/// If the machine was too busy at most this long before or after an exit, that may explain why the
-/// node was not ready in time. The value is the time limit for becoming ready, plus some time until
-/// the sample is written.
+/// An overloaded machine within this time of an exit may explain why the node was not ready in time. The value is
+/// the time limit for becoming ready, plus some time until the sample is written.
 const STARVED_NEAR: Duration = Duration::from_secs(13);
 
 /// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message

@@ -186,12 +186,13 @@ pub struct Violation {
     pub sentences: Vec<String>,
     /// Faults that were in effect during the operations of the counterexample.
     pub faults: Vec<Overlap>,
-    /// The violation in the user's terms. Only the first violations of a check have one, and old documents have none.
+    /// The violation in the user's terms. Only the first violations of a check are explained. Old documents lack this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
 }
 
-/// A violation as the terminal and the report tell it. Long keys and values are shortened.
+/// A violation as the terminal and the report present it. Long keys and values are shortened.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Explanation {

@@ -150,7 +150,7 @@ fn objection(violation: &Violation, culprit: Option<u64>) -> String {
     }
 }
 
-/// Returns the proof, in the words of the diagnosis if it has any, and otherwise in those of the checker.
+/// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
 fn reasons(violation: &Violation, diagnosis: &Diagnosis) -> Vec<String> {
     let sentences = violation.sentences.iter().filter(|one| **one != diagnosis.headline).cloned();
     if !violation.cycle.is_empty() {

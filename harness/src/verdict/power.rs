@@ -84,8 +84,8 @@ pub fn unsuccessful(facts: &Facts<'_>, counts: &BTreeMap<String, OutcomeCounts>)
     found.iter().filter(|one| is_expected(&one.f)).map(ToString::to_string).collect()
 }
 
-/// Returns how many operations got an answer that does not fit them and that may not come from the system. Such an
-/// answer proves nothing, so the run must not be valid. If the answer certainly comes from the system, it is a
+/// Counts the answers that do not fit their operations and cannot be attributed to the system with certainty. Such
+/// an answer proves nothing, so the run must not be valid. If the answer certainly comes from the system, it is a
 /// violation in the workload's own check instead.
 fn meaningless_answers(facts: &Facts<'_>) -> usize {
     let protocol = |outcome: &Outcome| match outcome {

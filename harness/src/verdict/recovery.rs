@@ -78,7 +78,7 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
     check(ruling, message)
 }
 
-/// Judges a limit that began at `since` and was missed.
+/// Judges a missed recovery limit, counted from `since`.
 fn missed_limit(facts: &Facts<'_>, since: Nanos, message: String) -> (Ruling, String) {
     if starved_after(facts, since) {
         (Ruling::Unknown, format!("{message}; but the harness itself was starved"))
@@ -100,8 +100,8 @@ fn node_behind(facts: &Facts<'_>) -> Option<(Nanos, String)> {
     })
 }
 
-/// Finds a change of members that was requested for the whole limit, while no other fault was in effect. Also returns
-/// since when.
+/// Finds a membership change that stayed incomplete for the whole recovery limit, while no other fault was in effect.
+/// Also returns the start of that period.
 fn stuck_change(facts: &Facts<'_>) -> Option<(Nanos, String)> {
     let open: Vec<_> = facts.injections.iter().filter(|one| one.end.is_none()).collect();
     let [change] = open[..] else { return None };
@@ -152,7 +152,7 @@ fn served_after(facts: &Facts<'_>, live: &[NodeId], healed: Nanos) -> Vec<(Strin
             served.push((format!("{what} through {node}"), first_success(tried(*node, reads))));
         }
     }
-    // A replica may serve only the transactions and watches that read. Some node must also accept a change.
+    // A replica may serve only watches and read-only transactions, so also require that some node accepts a change.
     let later =
         facts.history.operations.iter().filter(|op| op.invoked >= healed && !only_reads(&op.f));
     if later.clone().any(changes_nothing) {

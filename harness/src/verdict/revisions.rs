@@ -44,9 +44,9 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         .fact("contradictions", contradictions)
 }
 
-/// Adds `bug`, a known bug of the tested version, to the messages of the invalid checks, if stale reads after a pause
-/// explain them: reads are the only answers whose revision is too low, and a node was paused before the first of them.
-/// If writes were lost instead, later writes would create revisions that existed already.
+/// Adds `bug`, a known bug of the tested version, to the messages of the invalid checks if stale reads after a pause
+/// explain the violations. That is the case if only reads have too low a revision, and a node was paused before the
+/// first such read. Lost writes would look different: later writes would create revisions that already existed.
 pub fn name_known_bug(
     checks: &mut [Check],
     revisions: &[Revision],

@@ -31,7 +31,8 @@ impl ClientRole {
     }
 
     /// Returns how long the client waits for an operation. A read proves a stale value only if it began after the
-    /// newer write had ended. In rounds, a reader therefore soon gives up on a deposed leader, and begins a new read.
+    /// newer write had ended. In a run with rounds, a reader therefore soon gives up on a deposed leader, and begins a
+    /// new read.
     #[must_use]
     pub fn deadline(self, plan: &Plan) -> Duration {
         if self.reads_only() && !plan.rounds.is_empty() { plan.attempt / 2 } else { plan.deadline }

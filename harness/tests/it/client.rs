@@ -38,7 +38,7 @@ impl Drop for Background {
     }
 }
 
-/// Starts a node, and returns it with the first words of a command that uses it.
+/// Starts a node, and returns it with the leading arguments of a client command for that node.
 fn node(place: &Place) -> (Background, String) {
     let node =
         Background::start(place, "node --id 1 --data data --ready-fd 1 --parent-death-signal");

@@ -84,7 +84,7 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
              --faults none --time 1s --clients 4 --keys 2 --attempt 20s --seed 1"
         ));
-        // On a busy machine, no lock may change hands in so short a run.
+        // On a busy machine, this short run may end before any lock changes hands.
         assert!(left.code == 0 || (workload, left.code) == ("lock", 2), "{left:?}");
         assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
     }

@@ -12,7 +12,7 @@ const FILES: [&str; 5] =
     ["plan.json", "history.jsonl", "verdict.json", "faults.jsonl", "cluster.jsonl"];
 const HEADLINE: &str = "n1 returned 9001 for";
 
-/// Returns a place with an invalid run of an old version in `results/old`.
+/// Returns a directory with an invalid run of an old version in `results/old`.
 fn place() -> Place {
     let place = Place::new();
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/report/invalid");

@@ -6,7 +6,7 @@ use serde_json::Value;
 use std::path::Path;
 
 /// Two transactions that each read what the other then wrote, and one that reads both keys. Only levels below
-/// serializable allow it.
+/// serializable allow this write skew.
 const WRITE_SKEW: &str = r#"{"history":1,"workload":"append"}
 {"index":0,"time":1000000,"process":0,"type":"invoke","f":"txn","value":[["r","x",null],["append","y",1]],"node":"n1"}
 {"index":1,"time":2000000,"process":1,"type":"invoke","f":"txn","value":[["r","y",null],["append","x",2]],"node":"n2"}
@@ -75,7 +75,7 @@ fn a_counterexample_holds_only_the_transactions_of_the_cycle() {
 #[test]
 fn sessions_without_times_are_read() {
     let place = Place::new();
-    // The third session sees the second write of the second one, and then misses its first.
+    // The third session sees the second session's later write, and then misses that session's earlier write.
     let awdit = "w 1 10\n=====\nr 1 10\nw 1 11\n-----\nw 2 21\n=====\nr 2 21\n-----\nr 1 10\n";
     let isovista = "w(1,10,0,0)\nr(1,10,1,1)\nw(1,11,1,1)\nw(2,21,1,2)\nr(2,21,2,3)\nr(1,10,2,4)\n";
     for text in [awdit, isovista] {
@@ -171,7 +171,7 @@ fn fields(row: &str) -> Vec<String> {
     fields
 }
 
-/// Histories of Elle, elle-cli, AWDIT and IsoVista, with the verdicts that these state.
+/// Histories of Elle, elle-cli, AWDIT and IsoVista, with the verdicts that those projects publish.
 #[test]
 fn published_histories_get_their_verdicts() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories/transactions");

@@ -295,7 +295,7 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
 }
 
 /// The first node passes a socket of its own network namespace to the second node, which keeps it. This connects the
-/// nodes past the proxies. Then both run as normal nodes of the example.
+/// nodes without the proxies. Then both run as normal nodes of the example.
 const LEAKY: &str = r#"
 import socket, sys, threading, time
 

@@ -70,7 +70,7 @@ impl ListedProcess {
         sockets_of(&self.node_process.pid.to_string()).map(Option::unwrap_or_default)
     }
 
-    /// Returns this record as if it were of an earlier process with the same ID.
+    /// Returns a copy that describes an earlier process with the same ID.
     #[cfg(test)]
     pub(in crate::deploy) fn started_earlier(self) -> Self {
         Self { started: self.started - 1, ..self }
@@ -125,8 +125,8 @@ pub(super) fn read(
         let home = door.and_then(|door| fstat(door.descriptors().1).ok());
         snapshot.node_networks.insert(node, home.ok_or("a namespace is gone")?.st_ino);
     }
-    // Read the tables before the holders. A socket without a holder was then closed in between. In
-    // the other order, it could also have been opened in between.
+    // Read the tables before the holders. A socket without a holder must then have been closed
+    // between the two reads. In the opposite order, it could also be a new socket.
     if snapshot.node_networks.is_empty() {
         snapshot.tables.push((snapshot.harness_network, sockets("self")?.unwrap_or_default()));
     }

@@ -54,7 +54,7 @@ enum Repeat {
     IfRefused,
 }
 
-/// The answer of an attempt, with its revision if that is linearizable.
+/// The result of an attempt. It includes the revision only if the revision is linearizable.
 type AttemptResult<T> = Result<(T, Option<SeenRevision>), AttemptError>;
 
 /// The fields of a [`Revision`] that come from the request and its answer.

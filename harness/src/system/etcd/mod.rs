@@ -5,9 +5,8 @@
 //!
 //! A member of etcd has a single address, which all its peers use, so the address does not tell a
 //! proxy which peer is calling. Each member therefore runs in its own network namespace, where
-//! proxies take the place of its peers. If namespaces are not available, a member listens on
-//! another address than the one it advertises, and a single proxy for all peers listens on the
-//! advertised one.
+//! proxies take the place of its peers. If namespaces are not available, a member listens on one
+//! address and advertises another, and a single proxy for all peers listens on the advertised one.
 //!
 //! | module | contents |
 //! |---|---|

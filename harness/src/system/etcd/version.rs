@@ -21,9 +21,9 @@ const VERSION_PREFIX: &str = "etcd Version: ";
 /// Prefixes of the versions whose source code was read to classify their errors (see `answer`).
 const CLASSIFIED_VERSIONS: [&str; 3] = ["3.4.", "3.5.", "3.6."];
 
-/// The releases that can return stale reads after a member was paused, by series: the first release
-/// with the bug, and the first without it. They repeat a read-index request under the same ID, so the
-/// answer to the first one can count for the second. etcd's changelog calls the bug "Stale reads caused
+/// The releases that can return stale reads after a member was paused, by series: the first release with the bug,
+/// and the first without it. The affected releases retry a read-index request under the same ID, so the answer to
+/// the first request can be mistaken for the answer to the retry. etcd's changelog calls the bug "Stale reads caused
 /// by process pausing".
 const STALE_READS: [(&str, u32, u32); 3] = [("3.4.", 20, 42), ("3.5.", 0, 28), ("3.6.", 0, 9)];
 

@@ -11,18 +11,18 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LostOutput {
-    /// Whether the output after the last start is incomplete, because the bridge was killed before
-    /// it had read everything.
+    /// Whether the output of the node's last process is incomplete, because the bridge was killed
+    /// before it had read everything.
     #[serde(rename = "unread", skip_serializing_if = "std::ops::Not::not")]
     pub end: bool,
-    /// How many of the starts before the last one have incomplete output.
+    /// How many earlier processes of the node have incomplete output.
     #[serde(skip_serializing_if = "is_nothing")]
     pub killed_lives: u64,
-    /// How many lines were too long to be read, not counting starts with incomplete output.
+    /// How many lines were too long to be read, not counting processes with incomplete output.
     #[serde(skip_serializing_if = "is_nothing")]
     pub too_long: u64,
-    /// How many messages were dropped because the receiver was too slow, not counting starts with
-    /// incomplete output.
+    /// How many messages were dropped because the receiver was too slow, not counting processes
+    /// with incomplete output.
     #[serde(skip_serializing_if = "is_nothing")]
     pub dropped: u64,
 }

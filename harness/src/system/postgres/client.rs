@@ -1,10 +1,11 @@
 //! The PostgreSQL client. Each operation is one transaction, which is never repeated.
 //!
-//! A transaction cannot take effect before its `commit` is sent, so every earlier error is definite. After that, only
-//! a conflict is: a server may report other errors, such as a shutdown, although it has committed.
+//! A transaction cannot take effect before its `commit` is sent, so every earlier error is definite. Once `commit` is
+//! sent, only a conflict is definite: a server may report other errors, such as a shutdown, even though the
+//! transaction committed.
 //!
-//! A pinned client reads on its own node. Replicas refuse writes, so it sends those to the primary, as a connection
-//! pool on that node would. Other clients use the primary alone.
+//! A pinned client reads on its own node. Replicas refuse writes, so the client sends writes to the primary, as a
+//! connection pool on that node would. Other clients use the primary alone.
 
 use super::connection::{Connection, SqlError, within};
 use super::statements::Transaction;

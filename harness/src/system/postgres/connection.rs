@@ -11,8 +11,8 @@ use workloads::BoxFuture;
 /// The name of the superuser, and of the database.
 pub(super) const USER: &str = "postgres";
 
-/// Returns three numbers: 1 for a replica, the timeline, and the position in the log. A checkpoint may be older than
-/// a promotion, so the timeline of a primary is taken from the name of its log file.
+/// A query for three numbers: whether the server is a replica (1 or 0), its timeline, and its position in the log. A
+/// checkpoint may be older than a promotion, so the timeline of a primary is taken from the name of its log file.
 const STATUS: &str = "select r::int, \
     case when r then (pg_control_checkpoint()).timeline_id \
         else ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int end, \

@@ -150,7 +150,8 @@ impl NodeProgram for Postgres {
         false
     }
 
-    /// Creating a database, copying it and recovering it each sync hundreds of files.
+    /// The limit is long, because the server syncs hundreds of files whenever it creates, copies or recovers a
+    /// database.
     fn ready_limit(&self) -> Option<Duration> {
         Some(Duration::from_secs(120))
     }
@@ -193,8 +194,8 @@ impl ClientFactory for Postgres {
         Some(self.isolation)
     }
 
-    /// PostgreSQL's repeatable read is snapshot isolation. A replica shows whole transactions, but perhaps in another
-    /// order than the primary, and has no serializable level.
+    /// PostgreSQL's repeatable read is snapshot isolation. A replica shows transactions atomically, but possibly in a
+    /// different order than the primary. Replicas do not support the serializable level.
     fn consistency(&self, workload: &dyn Workload, nodes: u16) -> Option<&'static str> {
         (workload.name() != "bank").then_some(match self.isolation {
             Isolation::ReadCommitted => "read-committed",
@@ -229,7 +230,8 @@ impl FaultTolerance for Postgres {
         }
     }
 
-    /// A server needs no quorum, and keeps its commits through any crash. So even the only one may be down.
+    /// A server needs no quorum, and keeps its commits through any crash. So the budget allows even a single-node
+    /// system to go down.
     fn fault_budget(&self, nodes: u16) -> Budget {
         let Budget { down, crash, .. } = Budget::majority(usize::from(nodes));
         Budget { down: down.max(1), crash, ..Budget::default() }

@@ -36,7 +36,7 @@ const POLLS_BEFORE_PROMOTION: u32 = 3;
 /// The time limit of a promotion, of the copy after it, and of a shutdown.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 
-/// The templates have two thirds of all files, and a server syncs every file after a crash.
+/// Drops the template databases. They hold two thirds of all files, and a server syncs every file after a crash.
 const DROP_TEMPLATES: &str = "update pg_database set datistemplate = false\n\
     drop database template0\n\
     drop database template1\n";
@@ -112,7 +112,7 @@ struct PostgresNode<'a> {
     sandbox: Sandbox,
     folder: DataFolder,
     password: String,
-    /// Where each server is reached, this node's included.
+    /// The address of each server, including this node's own.
     addresses: BTreeMap<NodeId, SocketAddr>,
 }
 
@@ -233,7 +233,7 @@ impl<'a> PostgresNode<'a> {
             }
             if polls_without_primary >= POLLS_BEFORE_PROMOTION {
                 let open = Connection::open(self.addresses[&self.args.id], &self.password);
-                // If this fails, the next poll repeats it.
+                // If the promotion fails, the next poll retries it.
                 let _ =
                     within(STEP_LIMIT, async { open.await?.query("select pg_promote()").await })
                         .await;
@@ -249,7 +249,7 @@ fn free_address() -> io::Result<SocketAddr> {
     TcpListener::bind((host, 0))?.local_addr()
 }
 
-/// Splits arguments that contain no text of the user.
+/// Splits a line into arguments. The line must not contain user input.
 fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }

@@ -2,7 +2,7 @@
 //!
 //! A killed server cannot remove its shared memory. Each program therefore gets its own IPC namespace and its own
 //! `/dev/shm`, which end with its last process. Where the kernel forbids namespaces, the server removes the memory at
-//! its next start or when it stops, so only a killed harness leaves some behind.
+//! its next start or when it stops. Memory then leaks only if the harness is killed.
 
 use faults::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
@@ -18,7 +18,7 @@ use std::process::{Command, Stdio};
 /// The variable from which nodes and PostgreSQL's programs take the password.
 pub(super) const PASSWORD_VARIABLE: &str = "PGPASSWORD";
 
-/// The user as which programs run.
+/// The user that PostgreSQL's programs run as.
 #[derive(Clone, Copy)]
 pub(super) struct Sandbox {
     /// `None` if this process is not root. The user `postgres` is avoided, because it owns real databases.

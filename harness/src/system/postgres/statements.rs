@@ -1,8 +1,8 @@
 //! The tables, and the statements of each operation between `begin` and `commit`.
 //!
 //! Each key is a row in one of several tables. Reads and writes take different paths through the server: by index or
-//! by scan, as an upsert or as an update followed by an insert. The transaction's own numbers choose the path, so the
-//! choice follows from the seed. Statements contain only numbers and names that a generator has produced.
+//! by scan, as an upsert or as an update followed by an insert. The path is derived from the numbers in the
+//! transaction, so the seed determines it. Statements contain only numbers and names that a generator has produced.
 
 use super::connection::{Connection, SqlError};
 use crate::system::Isolation;
@@ -13,9 +13,9 @@ use std::time::Duration;
 use workloads::Invocation;
 
 const TABLES: u64 = 3;
-/// One of this many transactions reads by a column without an index.
+/// One in this many transactions reads by a column without an index.
 const TRANSACTIONS_PER_SCAN: u64 = 11;
-/// The pause after a statement is shorter than this. Without pauses, transactions would rarely overlap.
+/// The exclusive upper bound of the pause after a statement. Without pauses, transactions would rarely overlap.
 const PAUSE_LIMIT_MS: u64 = 7;
 
 /// Returns the statements that create the tables of all workloads, one on each line.
@@ -33,7 +33,7 @@ pub(super) fn schema() -> String {
 
 /// An operation of a workload.
 pub(super) enum Transaction {
-    /// Steps of function, key and value, on lists or on registers.
+    /// Steps on lists or registers, each with a function, a key and a value.
     Steps {
         steps: Vec<(String, u64, Option<u64>)>,
         has_lists: bool,
@@ -130,7 +130,8 @@ async fn write(sql: &Connection, key: u64, value: u64, is_list: bool) -> Result<
     Ok(json!(value))
 }
 
-/// Changes a balance in the client. Read committed allows lost updates, so there the read must lock the row.
+/// Reads a balance, adds `amount` in the client, and writes the result. Read committed allows lost updates, so at
+/// that level the read must lock the row.
 async fn add(
     sql: &Connection,
     account: &str,
@@ -149,7 +150,8 @@ async fn add(
         .map(drop)
 }
 
-/// Reads all balances in two statements. Read committed has a snapshot for each statement, so there it takes one.
+/// Reads all balances in two statements. At read committed, uses a single statement, because each statement gets its
+/// own snapshot.
 async fn balances(sql: &Connection, has_snapshot: bool) -> Result<Value, SqlError> {
     let parts: &[&str] = if has_snapshot { &["name < 'e'", "name >= 'e'"] } else { &["true"] };
     let mut columns = Vec::new();

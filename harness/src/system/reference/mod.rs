@@ -43,8 +43,8 @@ const LEASE_BUG_DRIFT_PPM: u32 = 50_000;
 const OPERATIONS_PER_ENTRY: u32 = 5;
 /// The minimum default interval between two snapshots, in log entries.
 const SNAPSHOT_EVERY_MIN: u64 = 20;
-/// Runs with small segments also get small messages. A node then needs several appends or several
-/// chunks of a snapshot to catch up, as it would with much data.
+/// The segment size divided by this is the maximum message size. With small segments, a node then needs several
+/// appends or snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
 
 /// The reference cluster of this workspace.
@@ -96,7 +96,8 @@ impl System for Reference {
     }
 }
 
-/// Returns the workloads that use the operation with this bug, the best one first. Empty for bugs that `kv` can show.
+/// Returns the workloads that exercise the buggy operation, the most effective first. Empty for bugs that `kv` can
+/// show.
 fn workloads_for(bug: Bug) -> &'static [&'static str] {
     match bug {
         Bug::WatchDropsChange | Bug::WatchRepeatsChange | Bug::WatchSkipsGap => &["watch"],

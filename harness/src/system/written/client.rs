@@ -86,8 +86,8 @@ impl ChildClient {
     }
 
     /// Returns a process that is ready for an operation. An error is definite, because no operation
-    /// was sent. If the process ended or wrote something after an operation was answered, it is
-    /// replaced. If this happened before its first operation, an error is returned.
+    /// was sent. A process that has ended or written unrequested output is replaced if it has
+    /// answered an operation before. Otherwise an error is returned.
     async fn ready(&mut self, deadline: Instant) -> Result<Process, ClientError> {
         let failed = |code, message| ClientError { class: ErrorClass::Definite, code, message };
         let mut process = match self.process.take() {

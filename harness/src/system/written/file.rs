@@ -85,8 +85,8 @@ pub(super) struct Description {
 }
 
 impl Description {
-    /// Returns the fault budget. A system that is meant to have one node claims that this node can be stopped and
-    /// restarted without losing data, unless the file says otherwise.
+    /// Returns the fault budget. A single-node system claims that its node can be stopped and restarted without
+    /// losing data, unless the file says otherwise.
     pub(super) fn budget(&self, nodes: u16) -> Budget {
         match (self.nodes, nodes, self.survives) {
             (Some(1), 1, Survives::Minority) => Budget { down: 1, crash: 1, ..Budget::default() },

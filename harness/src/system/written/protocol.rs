@@ -55,7 +55,7 @@ pub(super) fn init(
     let attempt_ms = u64::try_from(attempt.as_millis()).unwrap_or(u64::MAX);
     let mut init =
         json!({ "type": "init", "node": node, "nodes": nodes, "attempt_ms": attempt_ms });
-    // Clients of key-value workloads may be older than these fields, and refuse them.
+    // Key-value workloads omit these fields, because older clients may reject them.
     if let Some(workload) = workloads::by_name(workload).filter(|one| !one.is_key_value()) {
         init["workload"] = json!(workload.name());
         init["initial"] = workload.initial();
@@ -122,8 +122,8 @@ pub(super) fn answer<R: Request>(
 
 fn refused(class: ErrorClass, error: &str) -> ClientError {
     let code = error_code(error);
-    // The history would quote this message as a wrong answer of the system, but the text comes from
-    // the client, so it is left out.
+    // Drop the message: it comes from the client, but the history would quote it as a wrong answer of the
+    // system.
     let message = if code == WRONG_ANSWER { String::new() } else { error.to_owned() };
     ClientError { class, code, message }
 }

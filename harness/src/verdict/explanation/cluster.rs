@@ -12,7 +12,7 @@ use history::{Nanos, NodeId};
 const ROLES_LIMIT: usize = 60;
 /// The largest number of faults that are named.
 const FAULTS_LIMIT: usize = 6;
-/// A poll that comes this much later than an answer says nothing about the answer.
+/// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
 const NEXT_POLL_NANOS: u64 = 300_000_000;
 
 /// Returns the role of the node of each operation, and sentences about faults and deposed leaders.
@@ -54,7 +54,8 @@ fn status(observation: &Observation) -> Option<(NodeId, &str, u64)> {
     }
 }
 
-/// Returns the role of a node when it answered, and also when it was asked if it was a deposed leader only then.
+/// Returns the role of a node when it answered. If the node was a deposed leader at the invocation but no longer at the
+/// answer, returns both roles.
 fn role(row: &OperationRow, observations: &[Observation]) -> Option<(String, Option<String>)> {
     let answered = role_at(row.node?, row.completed.unwrap_or(row.invoked), observations)?;
     Some(match (role_at(row.node?, row.invoked, observations), answered) {

@@ -85,7 +85,7 @@ fn stays(proof: &Proof<'_>, item: &Value) -> bool {
 fn absence(proof: &Proof<'_>, added: &Operation, headline: String) -> Diagnosis {
     let item = shown(&added.input);
     let still = format!("Nothing removed {item} in between, so it must still be there.");
-    // Workloads that promise less than an order already explain the loss in one sentence.
+    // Workloads that do not promise a legal order already explain the loss in one sentence.
     let has_order = !proof.violation.steps.is_empty();
     Diagnosis {
         headline,

@@ -43,7 +43,8 @@ fn stale(proof: &Proof<'_>, seen: &Value, sources: &[&Operation], did: &str) -> 
         _ => format!("{did} after {value} had been acknowledged"),
     };
     let mut diagnosis = Diagnosis { contradicted: Some(newer.index), ..Diagnosis::new(headline) };
-    // Otherwise a source could have taken effect later, and the proof needs more steps.
+    // The short proof needs all writes of the old value to precede `newer`. Otherwise one of them could have
+    // taken effect after `newer`.
     if sources.iter().all(|source| precedes(source, newer)) {
         let old = shown(seen);
         let (objection, restored) = match seen {
@@ -61,7 +62,7 @@ fn stale(proof: &Proof<'_>, seen: &Value, sources: &[&Operation], did: &str) -> 
     Some(diagnosis)
 }
 
-/// Recognises two successful compare-and-sets from a value that the key held only once.
+/// Recognises two successful compare-and-sets that both expected a value that the key held only once.
 fn conflict(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
     let replaces = |one: &Operation| {
         observed(one) == Some(seen) && written(one).is_some_and(|new| new != seen)
@@ -80,7 +81,7 @@ fn conflict(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
     })
 }
 
-/// Names the change that was acknowledged last before the culprit began, if the counterexample leaves it out.
+/// Names the last change acknowledged before the culprit began, if the counterexample omits that change.
 pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<String> {
     let culprit = proof.culprit;
     let earlier = &all[..all.partition_point(|one| one.index < culprit.index)];

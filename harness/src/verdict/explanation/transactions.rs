@@ -33,7 +33,8 @@ pub(super) fn diagnose(violation: &Violation) -> Option<Diagnosis> {
     }))
 }
 
-/// Returns the checker's sentences. A key that is a number is called a key, because values are numbers too.
+/// Returns the checker's sentences, with the word "key" before numeric keys to distinguish them from
+/// values.
 pub(super) fn reasons(violation: &Violation) -> Vec<String> {
     let mut sentences = violation.sentences.clone();
     for (sentence, dependency) in sentences.iter_mut().zip(&violation.cycle) {

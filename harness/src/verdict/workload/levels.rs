@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use workloads::IsolationJudgement;
 
 /// Adds the promised level, the findings on all levels, and the strongest level that holds. Also adds the cycle of each
-/// violation, and numbers the violation's transactions as in its sentences.
+/// violation, and numbers the violation's transactions to match the explanation.
 pub(super) fn add(mut check: Check, judged: &IsolationJudgement) -> Check {
     for (violation, proof) in check.violations.iter_mut().zip(&judged.proofs) {
         let dependency = |one: &workloads::Dependency| Dependency {

@@ -111,7 +111,7 @@ pub struct PutRequest {
     /// The new value of the key.
     #[prost(bytes = "vec", tag = "2")]
     pub value: Vec<u8>,
-    /// The lease with which the key ends; 0 if there is none.
+    /// The lease that the key is attached to; 0 if there is none.
     #[prost(uint64, tag = "3")]
     pub lease: u64,
 }

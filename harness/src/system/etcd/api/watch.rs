@@ -25,13 +25,13 @@ pub struct WatchCreateRequest {
     pub start_revision: u64,
 }
 
-/// The changes of some whole revisions, or a notice about the watch.
+/// The changes of one or more complete revisions, or a notice about the watch.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct WatchResponse {
     /// Whether the watch has ended.
     #[prost(bool, tag = "4")]
     pub canceled: bool,
-    /// The oldest revision that is left, if the watch needs an older one.
+    /// The oldest remaining revision, if the watch asked for a compacted one.
     #[prost(int64, tag = "5")]
     pub compact_revision: i64,
     /// The changes.

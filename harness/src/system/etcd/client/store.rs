@@ -132,9 +132,9 @@ impl Store for EtcdClient {
 
 /// Renews a lease, and returns whether it existed.
 ///
-/// A renewal does not go through Raft, so a deposed leader may answer it, and neither answer proves anything. A write
-/// with the lease follows. It shows whether the lease exists. If the term is still the same, it also shows that the
-/// real leader made the renewal.
+/// A renewal does not go through Raft, so a deposed leader may answer it. Neither success nor failure therefore
+/// proves anything. The client follows up with a write under the lease, which shows whether the lease exists. If the
+/// term has not changed, the write also shows that the real leader made the renewal.
 async fn renew_and_confirm(mut stub: Stub, lease: u64) -> Result<bool, AttemptError> {
     let renewal = stub.lease_keep_alive(LeaseRequest { id: lease }).await?;
     let term = renewal.header.map(|header| header.raft_term);

@@ -38,7 +38,7 @@ impl OpenWatch {
         Ok(Self { node, prefix: prefix.to_owned(), from, stream })
     }
 
-    /// Returns whether this stream delivers what a new one with these arguments would.
+    /// Returns whether this stream can be reused for a watch with these arguments.
     pub(super) fn is_at(&self, node: NodeId, prefix: &str, from: u64) -> bool {
         self.node == node && self.prefix == prefix && self.from == from
     }
@@ -66,7 +66,7 @@ impl OpenWatch {
             }
         }
         if changes.is_empty() {
-            // Silence is an answer only if the member can still be reached.
+            // Report an empty batch only if the member is still reachable.
             stub.status(StatusRequest {}).await?;
         }
         let revisions = changes.iter().map(|change| change.revision);

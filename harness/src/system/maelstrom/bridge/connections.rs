@@ -175,7 +175,7 @@ async fn accept<F: Future<Output = ()> + Send + 'static>(
     let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     let mut served = JoinSet::new();
     loop {
-        // The semaphore is never closed, so this never returns.
+        // The semaphore is never closed, so the `else` branch is unreachable.
         let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
         match listener.accept().await {
             Ok((stream, _)) => {

@@ -1,11 +1,11 @@
 //! The lines that a bridge writes into its node's log, between the lines of the node itself.
 //!
 //! The bridge and the node share the log file as standard error. It is opened for appending, and
-//! each line is written with one call. A message that breaks the protocol is logged behind a
-//! marker, by which the checks find it after the run. The number of such lines is limited, so that
-//! a faulty node cannot fill the disk; the total is written at the end. Each marker contains a
-//! random token that only the bridges of the run know, so a node that writes the same text causes
-//! no false violation.
+//! each line is written with one call. A message that breaks the protocol is logged after a marker,
+//! so that the checks can find it after the run. The number of such lines is limited, so that a
+//! faulty node cannot fill the disk; the total is written at the end. Each marker contains a random
+//! token that only the bridges of the run know, so a node that writes the same text causes no false
+//! violation.
 //!
 //! These lines name the nodes as the node itself does, from n0 on.
 //!

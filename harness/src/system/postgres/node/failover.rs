@@ -1,4 +1,4 @@
-//! Decides what a node does about the roles of the others.
+//! Decides whether a node promotes itself or follows another primary.
 //!
 //! This is a minimal manager without fencing: a primary that is cut off takes writes until it sees its successor.
 
@@ -16,11 +16,11 @@ pub(super) enum RoleChange {
     Follow(NodeId),
 }
 
-/// Decides for the node `own`, whose data was copied from `source`. `seen` has the nodes that it can reach, itself
-/// included.
+/// Decides whether the node `own` must change its role. Its data was copied from `source`. `seen` has the status
+/// of every reachable node, including `own`.
 ///
-/// The primary with the latest timeline wins, and among those the first. If no primary is at least as good as its
-/// source, the most advanced replica in a majority takes over.
+/// Primaries are ranked by latest timeline, then by lowest node ID. If no reachable primary ranks at least as high
+/// as `source`, the most advanced replica takes over, provided that it reaches a majority.
 pub(super) fn decide(
     own: NodeId,
     source: NodeId,

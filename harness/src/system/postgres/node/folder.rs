@@ -1,7 +1,7 @@
 //! The data folder of a node, with its database in a subfolder.
 //!
-//! A database is built in `new` and then renamed, so a kill never leaves half of one. Its name, such as `2-n3`, has a
-//! growing number and the node that it was copied from.
+//! A database is built in `new` and then renamed, so a kill never leaves a partial database. The final name, such as
+//! `2-n3`, consists of a sequence number and the node that the database was copied from.
 
 use super::super::sandbox::Sandbox;
 use history::NodeId;
@@ -28,7 +28,7 @@ impl DataFolder {
         Ok(Self { handle, sandbox })
     }
 
-    /// Returns a path through the descriptor, because the server's user may have no access to the folders above.
+    /// Returns a path through the descriptor, because the server's user may have no access to the parent folders.
     fn path(&self, name: &str) -> String {
         format!("/proc/self/fd/{}/{name}", self.handle.as_raw_fd())
     }
@@ -47,7 +47,8 @@ impl DataFolder {
     pub(super) fn database(&self) -> io::Result<(String, NodeId)> {
         let (number, source) = self.current()?.ok_or(ErrorKind::NotFound)?;
         let path = self.path(&format!("{number}-{source}"));
-        // The lock proves that this file is stale. The server would trust it if its process ID were in use again.
+        // The lock proves that this file is stale. The server would trust it if the process ID in the file had been
+        // reused.
         unless_missing(fs::remove_file(format!("{path}/postmaster.pid")))?;
         Ok((path, source))
     }

@@ -26,7 +26,7 @@ impl ReferenceClient {
     }
 }
 
-/// Returns a function that takes the contents of one kind of [`Outcome`].
+/// Returns a function that extracts the contents of one kind of [`Outcome`].
 macro_rules! expect {
     ($kind:ident) => {
         |outcome| match outcome {

@@ -31,7 +31,7 @@ pub(super) fn operations(
 ) -> Result<Vec<&'static str>, FileError> {
     let wrong = |at: usize, why: String| Err((at, format!("`operations`: {why}")));
     let (start, words) = (words.span().start, words.get_ref());
-    // A file may list all key-value operations, whichever workloads it has.
+    // A file may list all key-value operations, regardless of its workloads.
     let mut known = functions(&[&["kv"], workloads].concat());
     if let Some(word) = words.iter().find(|word| !known.contains(&word.get_ref().as_str())) {
         let why = format!(
