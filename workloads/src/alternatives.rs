@@ -101,10 +101,9 @@ pub fn alternatives(
     })
 }
 
-/// Finds out whether an invalid history may still satisfy the consistency model that its header names, because that
-/// model is weaker than the one by which the history was judged. Histories are only judged by linearizability and
-/// strict serializability. A weaker model may allow the history, unless one of its operations is impossible by
-/// itself.
+/// Checks whether an invalid history may still satisfy a weaker consistency model that its header names. Histories are
+/// only judged by linearizability and strict serializability. A weaker model may allow the history, unless one of its
+/// operations is impossible by itself.
 fn weaker_model(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<Alternatives> {
     let judged = match case.workload.name() {
         "unordered-queue" => return None,
@@ -159,9 +158,8 @@ struct InvalidHistory<'a> {
     options: JudgeOptions<'a>,
     /// The positions of the operations of each key. The key is `None` for operations without a key.
     keys: BTreeMap<Option<&'a Name>, Vec<usize>>,
-    /// Whether reads of null would count as reads without a known answer if an initial value were
-    /// stated. This is the case for histories from other tools in which no operation makes a key
-    /// empty.
+    /// Whether a read of null means "answer unknown" once an initial value is stated. This is the case for histories
+    /// from other tools in which no operation makes a key empty.
     null_may_be_unknown: bool,
 }
 
@@ -276,7 +274,8 @@ fn is_legal_from(case: &InvalidHistory<'_>, values: &KeyValues) -> bool {
     case.judge(&history).is_none_or(|judgement| judgement.ruling != Ruling::Invalid)
 }
 
-/// Finds an initial value from which the history keeps a weaker promise, if the file states neither.
+/// Finds a combination of an initial value and a weaker promise that makes the history valid, if the file states
+/// neither.
 fn other_start_and_promise(
     case: &InvalidHistory<'_>,
     judgement: &Judgement,

@@ -95,8 +95,8 @@ impl KvOperation {
     }
 }
 
-/// The answer of a key-value system. With each of these answers the operation happened, but after a mismatch nothing
-/// was written.
+/// The answer of a key-value system. Every answer means that the operation was executed, although a mismatch writes
+/// nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum KvAnswer {
     /// A read found this value, or `None` if the key does not exist.

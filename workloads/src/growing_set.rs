@@ -6,8 +6,8 @@
 //! elements cannot be detected. An element that is shown twice is not a violation, as in Maelstrom. Operations with
 //! equal times may have happened in either order.
 //!
-//! Reads of a large set are long, so reads become rarer as the set grows. Clients that only read in other workloads
-//! also add elements here.
+//! Reads of a large set are long, so reads become rarer as the set grows. In this workload, even the read-only clients
+//! add elements.
 
 use crate::decode::{datum, elements, unknown_function};
 use crate::promise::{

@@ -5,7 +5,7 @@
 //! longer holds it. So a good share of the compare-and-sets succeed. A worker that knows no value reads instead.
 //!
 //! Some compare-and-sets expect a value that their worker has seen being replaced. If every value is written only once,
-//! they must fail, so a store that reports a wrong success is found at once.
+//! these operations must fail, so a store that reports a wrong success is found at once.
 //!
 //! If the system does not support compare-and-set or delete, the generator stops using it. The other functions keep
 //! their proportions.
@@ -78,7 +78,7 @@ impl Worker {
 }
 
 impl Worker {
-    /// Notes that `key` holds `value`, or an unknown value or nothing if it is `None`.
+    /// Records that `key` holds `value`. `None` means that the key is empty or its value is unknown.
     fn learn(&mut self, key: String, value: Option<i64>) {
         let before = self.known_value.take_if(|(of, before)| *of == key && Some(*before) != value);
         if before.is_some() {

@@ -93,7 +93,8 @@ fn judge_with_leases(
     let accesses: Vec<Operation> =
         operations.iter().filter_map(LockOperation::on_register).collect();
     let values = Kv.judge(&crate::judge::part(history, accesses.iter()), options)?;
-    // Counterexamples of the other rules leave out acquires, so the rule about unissued tokens comes last.
+    // Check for unissued tokens last. Counterexamples of the other rules omit acquires, so their tokens would look
+    // unissued.
     if values.ruling != Ruling::Invalid
         && let Some(found) =
             fencing::late_write(&operations).or_else(|| fencing::unissued_token(&operations))

@@ -41,10 +41,9 @@ const MAX_FAILURES: usize = 24;
 const MAX_NAMED: usize = 2;
 /// How many compare-and-sets are followed back to find the write of a value.
 const MAX_CHAIN: usize = 8;
-/// The largest number of values in one answer for which the operations that wrote them are
-/// searched.
+/// The maximum number of values per answer whose writers are looked up.
 const MAX_VALUES: usize = 16;
-/// In a history with more operations than this, values are searched for only [`MAX_SEARCHES`] times.
+/// A history with more operations than this gets at most [`MAX_SEARCHES`] searches for values.
 const MANY_OPERATIONS: usize = 50_000;
 const MAX_SEARCHES: usize = 8;
 /// The step limit for judging a counterexample once, which takes less than a tenth of a second.
@@ -93,7 +92,7 @@ pub fn explain(
 struct Explainer<'a> {
     workload: &'a dyn Workload,
     options: JudgeOptions<'a>,
-    /// How many more times values may be searched for in a large history.
+    /// How many searches for values remain in a large history.
     searches: Cell<usize>,
 }
 
@@ -407,8 +406,8 @@ impl Explainer<'_> {
         Some((vec![advice], vec![one.index]))
     }
 
-    /// For each value that an operation needs and no `kept` operation wrote, finds the operation that wrote it. If
-    /// that is a compare-and-set, also returns the operations that it needs.
+    /// Finds the writer of each value that an operation needs and that no `kept` operation wrote. If a writer is a
+    /// compare-and-set, also returns the operations that the writer depends on.
     fn missing_writers(&self, case: &BlockedOperation<'_>, kept: &BTreeSet<u64>) -> Vec<u64> {
         let mut missing_writers = Vec::new();
         for item in self.required_values(case.operation).into_iter().take(MAX_VALUES) {

@@ -21,7 +21,7 @@ pub(crate) enum Argument {
     Unique,
     /// One of the latest unique numbers of this key.
     Recent,
-    /// A number from 1 to this one.
+    /// A number from 1 to this bound.
     UpTo(u64),
 }
 

@@ -1,7 +1,7 @@
 //! Finds violations during a run for any workload, by judging the history so far again and again.
 //!
 //! Open operations count as unknown, so a prefix is invalid only if the whole history is. The history grows by a fixed
-//! share between two checks. All checks together therefore cost a small multiple of the last one.
+//! factor between two checks. All checks together therefore cost a small multiple of the last one.
 
 use crate::{JudgeOptions, OnlineError, OnlineJudge, Workload};
 use checker::{Limits, Ruling};

@@ -1,7 +1,7 @@
 //! The interface of stores with transactions, ranges, leases, locks and watches, such as etcd.
 //!
-//! A workload says in a [`StoreProgram`] how each of its operations is made from the calls of a [`Store`]. It then runs
-//! on every such store, and the store's client does not know the workload. Values are JSON text.
+//! A workload's [`StoreProgram`] implements each operation as calls to a [`Store`]. The workload then runs on every
+//! store, and the store's client does not know the workload. Values are JSON text.
 //!
 //! Invariant: in a program, only the last call may change anything. The outcome of that call is the outcome of the
 //! operation.
@@ -41,7 +41,7 @@ pub trait Store: Send {
     /// Creates a lease that lasts at least `ttl_ms`, and returns its id.
     fn grant(&mut self, ttl_ms: u32) -> StoreFuture<'_, u64>;
 
-    /// Restarts the time of a lease. Returns `false` if the lease has ended.
+    /// Restarts the timer of a lease. Returns `false` if the lease has ended.
     fn renew(&mut self, lease: u64) -> StoreFuture<'_, bool>;
 
     /// Ends a lease and frees its locks. Succeeds also if the lease has already ended.

@@ -1,8 +1,8 @@
 //! `watch`: some clients write unique values, and others follow the changes of all keys.
 //!
 //! A `write` returns its revision. A `watch` names the first revision that it wants, and returns the next changes. A
-//! watcher continues after the last revision that it got, also after a fault. Sometimes it goes back, so that nodes
-//! must deliver old changes too. `deliveries` has the promise.
+//! watcher continues after the last revision that it got, also after a fault. Sometimes the watcher rewinds, so that
+//! nodes must deliver old changes too. `deliveries` judges the history.
 
 mod deliveries;
 
@@ -20,9 +20,9 @@ use std::collections::HashMap;
 
 /// The prefix of all watched keys on a store.
 const PREFIX: &str = "watched/";
-/// One of this many watches goes back.
+/// One in this many watches rewinds to an earlier revision.
 const WATCHES_PER_REWIND: u64 = 25;
-/// How many revisions a watch goes back at most.
+/// The maximum length of a rewind, in revisions.
 const LONGEST_REWIND: u64 = 100;
 /// How many of the last revisions every node must deliver at the end of a run.
 const FINAL_REVISIONS: u64 = 5000;

@@ -73,7 +73,7 @@ pub trait Workload: Sync {
         options: &JudgeOptions<'_>,
     ) -> Result<Judgement, DecodeError>;
 
-    /// Judges `history` by isolation levels. Returns `None` if the operations of this workload are no transactions.
+    /// Judges `history` by isolation levels. Returns `None` if the operations of this workload are not transactions.
     fn judge_isolation(
         &self,
         history: &History,
@@ -115,7 +115,7 @@ pub struct JudgeOptions<'a> {
     pub certify: bool,
 }
 
-/// Returns the usual recovery: the function `change` with a number, then the function `read`, on the node's own key.
+/// Returns the usual recovery operations on the node's own key: `change` with a number, then `read`.
 pub(crate) fn change_and_read(
     node: NodeId,
     change: &'static str,

@@ -1,14 +1,14 @@
 //! Judges sets and counters whose nodes only agree in the end, and whose reads may be stale until then.
 //!
-//! Jepsen's set checker and Maelstrom's `g-set` and counters check the same promise. A read must
-//! not show an element before its add has started. The last reads must show everything that was
-//! acknowledged. Which reads these are depends on whether the history marks some of them as final:
+//! Jepsen's set checker and Maelstrom's `g-set` and counters check the same promise. A read must not show an element
+//! before its add has started. The last reads must show everything that was acknowledged. Which reads count as last
+//! depends on whether the history marks any reads as final:
 //!
 //! - If it does, the marked reads are the last ones, and each must show everything that was
 //!   acknowledged before it began.
-//! - If it does not, the last reads are those after which no other read began. If a change was
-//!   acknowledged after such a read began, it must only show what was acknowledged at least
-//!   [`QUIET_PERIOD`] before it began. Maelstrom waits for the same time.
+//! - If it does not, the last reads are those after which no other read began. If a change was acknowledged after such
+//!   a read began, the read only has to show what was acknowledged at least [`QUIET_PERIOD`] before it began. Maelstrom
+//!   waits for the same time.
 //!
 //! If elements are removed too, the last change of an element counts. If several changes overlap, any of them may be
 //! the last.

@@ -35,8 +35,7 @@ pub(super) enum KeyValues {
     ByKey(BTreeMap<String, Value>),
 }
 
-/// Each initial value under which the operations of one key are not invalid, and whether they are proven to be valid
-/// with it.
+/// The initial values under which one key is valid or undecided. The flag is true if the key is proven valid.
 type ExplainingValues = Vec<(Value, bool)>;
 
 /// Finds initial values that explain every violation. Returns `None` if a violation has no such explanation.
@@ -110,7 +109,7 @@ fn of_transactions(case: &InvalidHistory<'_>) -> Option<InitialValues> {
 }
 
 /// Returns the initial values that the first answers of a key show. A weaker promise is only tried together with these
-/// values: with any value, it would excuse an add that was applied twice, or an invented item.
+/// values. Allowing arbitrary values would excuse an add that was applied twice, or an invented item.
 pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> Vec<Value> {
     let mut operations = case.of_key(key).operations;
     let enqueued = first_starts(&operations, "enqueue");
@@ -195,9 +194,9 @@ fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Op
     if let Some(sure) = judge_from(case, part, start, false).and_then(legal) {
         return Some(sure);
     }
-    // If the key always held a value, a read of null can only be a read without a known answer, and is ignored. But
-    // if the history is valid without an initial value as soon as these reads are ignored, the initial value explains
-    // nothing, and accepting it would excuse lost writes.
+    // If the key always held a value, a read of null can only mean "answer unknown", so it is ignored. But ignoring
+    // these reads may be enough to make the history valid. The initial value then explains nothing, and accepting it
+    // would excuse lost writes.
     let explains_reads = case.null_may_be_unknown
         && judge_from(case, part, &Value::Null, true) == Some(Ruling::Invalid);
     if !explains_reads || start.is_null() {
@@ -226,8 +225,8 @@ fn judge_from(
     Some(case.judge(&part)?.ruling)
 }
 
-/// Returns the possible initial values of a register: the values needed by the operations that may
-/// have been the first.
+/// Returns the possible initial values of a register: for each operation that may have come first, the value that it
+/// needs.
 fn of_register(operations: &[Operation]) -> Vec<Value> {
     let null_read = |operation: &&Operation| {
         operation.f == "read" && answer_and_end(operation).is_none_or(|(value, _)| value.is_null())

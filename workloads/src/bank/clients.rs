@@ -29,7 +29,8 @@ fn transfer(from: u64, to: u64, amount: u64) -> Invocation {
     }
 }
 
-/// Returns a transfer and a read. Each attempt takes from another account, because an account may be empty.
+/// Returns a transfer and a read. Each attempt withdraws from a different account, because an account may
+/// be empty.
 pub(super) fn recovery(node: NodeId, attempt: u64) -> Vec<Invocation> {
     let from = 2 * u64::from(node.0) + attempt;
     vec![transfer(from, from + 1, 1), read()]

@@ -105,7 +105,7 @@ pub(super) fn judge<D: Decode>(
     Ok(judgement)
 }
 
-/// Removes keys for as long as the remaining keys are still invalid together: half of them at a time, then fewer.
+/// Shrinks the set of keys while it stays invalid. Tries to remove half of the keys at a time, then smaller groups.
 fn fewest_keys<D: Decode>(
     keys: &KeyedHistory<'_, D>,
     mut parts: Vec<KeyPositions>,

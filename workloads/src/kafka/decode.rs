@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 
 pub(super) const FUNCTIONS: &[&str] = &["send", "poll", "commit_offsets", "list_committed_offsets"];
 
-/// The statement of a send or a poll that a message has an offset.
+/// A message's offset, as reported by a send or a poll.
 pub(super) struct Placement<'a> {
     pub(super) offset: i64,
     pub(super) message: String,
@@ -17,7 +17,7 @@ pub(super) struct Placement<'a> {
 }
 
 impl Placement<'_> {
-    /// Describes the statement: `c1 on n2 sent 7 at offset 5`.
+    /// Describes the placement: `c1 on n2 sent 7 at offset 5`.
     pub(super) fn text(&self) -> String {
         let verb = if self.by.f == "send" { "sent" } else { "polled" };
         let message = truncated(self.message.clone());
@@ -33,7 +33,7 @@ pub(super) struct LogOperations<'a> {
     pub(super) acknowledged: Vec<Placement<'a>>,
     /// For each poll, the first offset that it asked for and what it got.
     pub(super) polls: Vec<(i64, Vec<Placement<'a>>)>,
-    /// Whether the last answered poll from offset 0 returned nothing, like all polls after it.
+    /// Whether the last answered poll from offset 0 and all later polls returned nothing.
     pub(super) ends_empty: bool,
     /// The commits that may have happened.
     pub(super) commits: Vec<(i64, &'a Operation)>,

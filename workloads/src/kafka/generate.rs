@@ -13,7 +13,7 @@ const LOGS_PER_FINAL_POLL: usize = 8;
 pub(super) struct LogGenerator {
     keys: ActiveKeys,
     streams: WorkerStreams,
-    /// For each worker and log, the offset from which it polls next.
+    /// The offset of the next poll, by worker and log.
     cursors: HashMap<usize, HashMap<String, i64>>,
     /// The known offsets of each log, and whether a poll has returned them.
     offsets: BTreeMap<String, BTreeMap<i64, bool>>,
@@ -76,8 +76,8 @@ impl Generator for LogGenerator {
         }
     }
 
-    /// Polls every log from its start, and from each offset that no poll has returned: a poll may return a single
-    /// message.
+    /// Polls every log from its start, and from each offset that no poll has returned yet. One poll is not
+    /// enough, because it may return just one message.
     fn final_reads(&self) -> Vec<Invocation> {
         let mut rounds: BTreeMap<usize, Vec<(String, Value)>> = BTreeMap::new();
         for (log, offsets) in &self.offsets {

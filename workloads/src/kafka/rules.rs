@@ -1,13 +1,14 @@
 //! Judges logs. Offsets may have gaps, and a poll may lag by any amount. The rules for each log:
 //!
-//! 1. The offsets of a poll grow, from the one that it asked for. So do the offsets of one client's sends.
+//! 1. The offsets in a poll increase, and none is below the requested offset. The offsets of one client's sends
+//!    increase too.
 //! 2. An offset has one message, and a message has one offset.
 //! 3. A poll skips no message that any client knows of.
 //! 4. A consumer that starts at the committed offset skips only messages that were committed.
 //! 5. Every message comes from a send that may have happened.
 //!
-//! Only the first broken rule is reported. A counterexample leaves out most sends, so it also breaks the last rule.
-//! A message that no poll returns may be lost or late, and makes the verdict unknown.
+//! Only the first broken rule is reported. A counterexample leaves out most sends, so it would otherwise also be
+//! reported for rule 5. A message that no poll returns may be lost or late, and makes the verdict unknown.
 
 use super::decode::{LogHistory, LogOperations, Placement};
 use crate::promise::{

@@ -6,8 +6,9 @@ use history::Outcome;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-/// Finds a write that took effect although the lock had gone to a greater token. Such a write may have begun in time,
-/// and may have no answer. A read shows it: the value appears after another one was seen with a greater token.
+/// Finds a write that took effect after the lock had passed to a holder with a greater token. The write may have begun
+/// while its token was valid, and may have no answer. The evidence is therefore a read that returns the written value
+/// after a different value was seen under a greater token.
 pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
     // The write of each value; `None` if the value was written more than once.
     let mut writes = HashMap::new();
@@ -24,7 +25,8 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
         .filter_map(|one| Some((one.token_in_force()?, value_after(one)?, one)))
         .collect();
     states.sort_by_key(|(.., one)| Reverse(one.recorded.end));
-    // For each lock, the two values that were seen with the greatest tokens. One of them differs from any read.
+    // For each lock, the two values that were seen with the greatest tokens. Two are enough: whatever a read returns,
+    // at least one of them differs from it.
     let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
     for read in operations.iter().filter(|one| one.function == LockFunction::Read) {
         while let Some(state) = states.pop_if(|(.., one)| precedes(one.recorded, read.recorded)) {
@@ -66,7 +68,7 @@ fn value_after(operation: &LockOperation<'_>) -> Option<Option<u64>> {
     }
 }
 
-/// Finds a token that was in force before any acquire can have got it.
+/// Finds a token that was in use before any acquire could have obtained it.
 pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
     // The first acquire of each token. An acquire of unknown outcome may have got any token, and is listed under `None`.
     let mut acquires = HashMap::new();

@@ -1,7 +1,7 @@
 //! Draws the operations of clients that use locks.
 //!
 //! A client gets a lease, acquires a lock and writes a few times. Then it releases the lock, revokes the lease, or lets
-//! the lease expire. Later it sometimes uses the old token again, as a client does that was paused.
+//! the lease expire. Later it sometimes uses the old token again, as a paused client would.
 
 use crate::keys::ActiveKeys;
 use crate::random::{Random, WorkerStreams};
@@ -11,7 +11,7 @@ use std::collections::HashMap;
 
 /// The time to live of a lease. It is longer than an election, so that leases have to survive one.
 const TTL_MS: u64 = 1500;
-/// One of this many holders lets its lease expire.
+/// One in this many holders lets its lease expire.
 const HOLDERS_PER_EXPIRY: u64 = 12;
 
 pub(super) fn grant() -> Invocation {
@@ -22,15 +22,15 @@ pub(super) fn read(lock: &str) -> Invocation {
     Invocation::on_key("read", lock, Value::Null)
 }
 
-/// What a client believes that it has.
+/// The lease and the lock that a client believes it holds.
 #[derive(Debug, Default)]
 struct LockClient {
     lease: Option<u64>,
-    /// The lock that it holds, with the token.
+    /// The lock that the client holds, with the token.
     held: Option<(String, u64)>,
-    /// The lock that it held before, with the token.
+    /// The lock that the client held before, with the token.
     stale: Option<(String, u64)>,
-    /// Whether it only writes until its lease has expired.
+    /// Whether the client is letting its lease expire, and only writes until then.
     awaits_expiry: bool,
 }
 
@@ -118,7 +118,8 @@ impl Generator for LockGenerator {
             }
             ("release", Completion::Ok(Value::Bool(true))) if is_current => client.lose_lock(),
             ("write", Completion::Info { .. }) => self.keys.count_unknown(lock),
-            // After an error, the lease may still hold a lock. Renewing it would keep that lock from all clients.
+            // After an error, the lease may still hold a lock. Abandon the lease, because renewing it would block that
+            // lock for all clients.
             ("release", _) | ("write", Completion::Ok(Value::Bool(false))) if is_current => {
                 client.lose_lease()
             }

@@ -22,9 +22,9 @@ pub(super) enum LockFunction {
     Revoke { lease: u64 },
     /// Returns the token, or null if the lock is held.
     Acquire { lease: u64 },
-    /// Writes the guarded value if the lock is held with the token, and returns whether it was.
+    /// Writes the guarded value if the lock is held with the token. Returns whether the write was accepted.
     Write { token: u64, value: u64 },
-    /// Frees the lock if it is held with the token, and returns whether it was.
+    /// Frees the lock if it is held with the token. Returns whether the release was accepted.
     Release { token: u64 },
     /// Returns the token of the holder and the guarded value: `{"token":7,"value":3}`.
     Read,

@@ -8,8 +8,8 @@
 //! 2. A tenure or lease that was over is never in force again. So tokens grow, and a lock has one holder at a time.
 //! 3. A tenure or lease lasts for its time to live, unless a client may have ended it.
 //!
-//! A lease may last longer than asked, because a new leader counts its time again. So an overdue lock is no
-//! violation, but makes the verdict unknown if no other lock expired. A refused acquire proves nothing.
+//! A lease may last longer than asked, because a new leader restarts its timer. So an overdue lock is not a violation.
+//! It makes the verdict unknown if no other lock expired. A refused acquire proves nothing.
 
 use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
 use crate::promise::{
@@ -18,9 +18,10 @@ use crate::promise::{
 use history::Outcome;
 use std::collections::BTreeMap;
 
-/// The share of a time to live that must pass on the clients' clock. The clocks of nodes may run fast by the rest.
+/// The percentage of its time to live that a lease must last on the clients' clock. The remainder allows for node
+/// clocks that run fast.
 const CERTAIN_PERCENT: u64 = 90;
-/// A lock that is held for this many times to live without a renewal is overdue.
+/// A lock is overdue once it is held without a renewal for this multiple of its time to live.
 const OVERDUE_TTLS: u64 = 6;
 const NANOS_PER_MS: u64 = 1_000_000;
 
@@ -31,9 +32,9 @@ type Evidence<'a> = Option<&'a LockOperation<'a>>;
 struct Lifetime<'a> {
     /// The acquire or the grant.
     creation: Evidence<'a>,
-    /// Of the operations that found it in force, the one that began last.
+    /// The latest-starting operation that found the tenure or lease in force.
     last_in_force: Evidence<'a>,
-    /// Of the operations after which it was over, the one that ended first.
+    /// The earliest-ending operation that shows the tenure or lease to be over.
     first_over: Evidence<'a>,
     /// The first release or revoke that may have happened.
     first_ending: Evidence<'a>,
@@ -54,7 +55,7 @@ impl<'a> Lifetime<'a> {
         earlier
     }
 
-    /// Records an operation that is answered with whether the tenure or lease was in force.
+    /// Records an operation whose answer says whether the tenure or lease was in force.
     fn record_use(&mut self, operation: &'a LockOperation<'a>) {
         if operation.answered(true) {
             self.last_in_force = Some(operation);
@@ -82,7 +83,7 @@ impl<'a> Lifetime<'a> {
         self.creation.is_some_and(|creation| precedes(creation.recorded, operation.recorded))
     }
 
-    /// Returns whether a client may have ended it before `operation` completed.
+    /// Returns whether a client may have ended the tenure or lease before `operation` completed.
     fn may_be_ended_by(&self, operation: &LockOperation<'_>) -> bool {
         self.first_ending.is_some_and(|ending| !precedes(operation.recorded, ending.recorded))
     }
@@ -103,7 +104,8 @@ struct LockHistory<'a> {
 }
 
 impl<'a> LockHistory<'a> {
-    /// Returns the tenures with their tokens and leases. Adds what other tenures, leases and reads show about their ends.
+    /// Returns the tenures with their tokens and leases. Later tenures, ended leases and reads of a free lock are added
+    /// as evidence that a tenure was over.
     fn resolve(
         &self,
         leases: &BTreeMap<u64, Lifetime<'a>>,
@@ -192,7 +194,7 @@ impl<'a> Lifetimes<'a> {
     }
 }
 
-/// Judges the operations by the rules of this module, and reports the violation that was complete first.
+/// Judges the operations by the rules of this module, and reports the violation whose evidence was complete first.
 pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     let mut impossible = ImpossibleAnswers::default();
     let mut lifetimes = Lifetimes::default();

@@ -1,4 +1,4 @@
-//! One small history for each rule of locks with leases, and one that just keeps it.
+//! Tests each rule of locks with leases with two small histories: one breaks the rule, and one barely satisfies it.
 
 use crate::promise::tests::{At, Line, judge, judge_at};
 

@@ -19,8 +19,8 @@ pub(super) struct Collected {
     pub(super) rewrites: Rewrites,
 }
 
-/// The keys whose initial value was both read and written, with that value and the place of its first writer. A read
-/// of such a value may have returned the initial version or the written one.
+/// The keys whose initial value was both read and written, with that value and the position of its first writer. A
+/// read of such a value may have returned the initial version or the written one.
 pub(super) type Rewrites = BTreeMap<(KeyId, ValueId), usize>;
 
 /// Which version a read returned, if its value is both the initial value and a written one.
@@ -61,7 +61,7 @@ pub(super) fn collect_with(
     Ok(collector.finish())
 }
 
-/// The start or the end of an operation, which is identified by its place.
+/// The start or the end of an operation, which is identified by its position in the history.
 enum Event {
     Invoke(usize),
     Complete(usize),
@@ -135,8 +135,8 @@ impl<'a> Collector<'a> {
             let problem = "the nemesis performs no operations".to_owned();
             return Err(DecodeError::new(operation, problem));
         };
-        // At equal times, all transactions begin before one ends. Only transactions of the same process keep their
-        // order.
+        // At equal times, all transactions begin before any of them ends. Only transactions of the same process keep
+        // their order.
         if let Some(previous) = self.latest.insert(process, place)
             && self.history.operations[previous].end == Some(operation.start)
             && answer(&self.history.operations[previous]).is_some()

@@ -108,8 +108,8 @@ fn key(name: &Value) -> Cow<'_, str> {
     }
 }
 
-/// Returns the name of a key in the whole history. Keys with the same name are different if their operations have
-/// different keys, as with `--independent`.
+/// Returns the name of a key in the whole history. The name includes the operation's outer key, if it has one, as with
+/// `--independent`.
 pub(super) fn full_key<'a>(outer: Option<&str>, key: &'a str) -> Cow<'a, str> {
     match outer.filter(|outer| *outer != key) {
         Some(outer) => Cow::Owned(format!("{outer}, {key}")),
@@ -117,7 +117,7 @@ pub(super) fn full_key<'a>(outer: Option<&str>, key: &'a str) -> Cow<'a, str> {
     }
 }
 
-/// Returns the text of the string `"4"` for the number `4`, and the reverse.
+/// Converts the text of the number `4` to that of the string `"4"`, and vice versa.
 pub(super) fn other_spelling(text: &str) -> String {
     match text.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
         Some(bare) => bare.to_owned(),

@@ -1,9 +1,9 @@
 //! Reduces a history to the transactions that prove a violation.
 //!
 //! The reads of these transactions may also show values of other transactions. Without their writers, such values would
-//! look as if no transaction had written them, which is a different violation. So these values are removed: from a
-//! list, only the element, and from a register, the whole read. A legal execution stays legal without a transaction and
-//! its values, so a history that is still illegal afterwards was illegal before.
+//! look as if no transaction had written them, which is a different violation. So these values are removed: a read of a
+//! list loses only the element, and a read of a register is dropped. Removing a transaction and its values keeps a
+//! legal execution legal. So if the excerpt is illegal, the original history is illegal too.
 
 use super::decode::{self, Access, full_key};
 use crate::Datum;
@@ -55,7 +55,8 @@ fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashS
     found
 }
 
-/// Removes values from the reads of an operation. Returns false if the whole operation was such a read.
+/// Removes values from the reads of an operation. Returns false if the operation consisted only of a read that was
+/// removed.
 fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyValue>) -> bool {
     let is_removed = |key: &str, value: &Value| {
         let key = full_key(operation.key.as_deref(), key).into_owned();

@@ -94,8 +94,8 @@ impl Explainer<'_> {
         sentences
     }
 
-    /// Explains the order of two appends by a read that shows only the first. If the second was lost, that order
-    /// contradicts the times, and needs its evidence.
+    /// Explains the order of two appends by a read that shows only the first. If the second append was lost, this
+    /// order contradicts real time, so the explanation must name the read.
     fn unseen_append(
         &self,
         anomaly: &Anomaly,

@@ -98,7 +98,7 @@ pub(super) struct Findings<'a> {
     pub(super) names: &'a Names,
     /// The memory limit of the check, in bytes.
     pub(super) limit_bytes: u64,
-    /// One of the [`Rewrites`](super::collect::Rewrites), which explains the levels that they leave unknown.
+    /// An example from the [`Rewrites`](super::collect::Rewrites), used to explain why a level is unknown.
     pub(super) rewritten_initial: Option<(KeyId, ValueId)>,
     /// Returns the operation of a transaction.
     pub(super) operation: &'a dyn Fn(TxnId) -> Option<&'a Operation>,

@@ -8,10 +8,10 @@ use crate::{Caller, Completion, Generator, Invocation, Settings};
 use history::NodeId;
 use serde_json::{Value, json};
 
-/// The first key of the work phase. Each node has one of the keys below it for its recovery.
+/// The first key of the work phase. Lower keys are reserved for the recovery phase, one per node.
 const FIRST_KEY: u64 = 10;
 const MOST_STEPS: u64 = 4;
-/// A key gets up to 2 to the power of this many writes.
+/// The base-2 logarithm of the maximum number of writes to a key.
 const MOST_WRITES_LOG2: u64 = 6;
 /// How many keys a final read covers.
 const KEYS_PER_FINAL_READ: usize = 16;
@@ -32,7 +32,7 @@ fn read_all(end: u64) -> Vec<Invocation> {
     reads.chunks(KEYS_PER_FINAL_READ).map(|steps| transaction(steps.to_vec())).collect()
 }
 
-/// Returns a transaction that writes the key of a node with the step `write`, and one that reads it.
+/// Returns two transactions: one writes the node's own key with the step `write`, and the other reads that key.
 pub(super) fn recovery(write: &str, node: NodeId, attempt: u64) -> Vec<Invocation> {
     let key = u64::from(node.0);
     vec![transaction(vec![read(key), json!([write, key, attempt])]), transaction(vec![read(key)])]
@@ -57,7 +57,7 @@ impl MixedTransactions {
     }
 }
 
-/// Returns an index below `count`. Low indexes are more likely, so that transactions meet there.
+/// Returns an index below `count`. Low indexes are more likely, so that transactions contend for them.
 fn skewed(random: &mut Random, count: usize) -> usize {
     random.below(count as u64).min(random.below(count as u64)) as usize
 }
@@ -70,7 +70,8 @@ impl Generator for MixedTransactions {
             let place = skewed(random, self.active.len());
             let (key, writes_left) = self.active[place];
             let writes = !caller.reads_only && random.below(2) == 0;
-            // A register shows the order of its versions only if each writer reads the version before its own.
+            // The version order of a register can only be inferred if each writer first reads the version that it
+            // overwrites.
             if !writes || self.write == "w" && !steps.iter().any(|step| step[1] == key) {
                 steps.push(read(key));
             }

@@ -65,8 +65,8 @@ pub(super) fn judge(
 
 /// Checks registers whose initial value was also written, so that a read of this value fits two versions.
 ///
-/// A level is violated if the history violates it without these reads. A level holds if it holds under one attribution
-/// of the reads to the versions. All other levels are unknown.
+/// A level is violated if the history violates it without these reads. A level holds if it holds under at least one
+/// attribution of the reads to the versions. All other levels are unknown.
 fn check_rewritten(
     history: &History,
     rewrites: &Rewrites,
@@ -118,7 +118,7 @@ pub(super) fn judge_streamed<R: Read + Send>(
     let question = Question::new(streamed.workload().default_promise(), &streamed.header);
     let levels = question.levels();
     let report = check(&streamed.transactions, &levels, options.limits, options.stop);
-    // With the general reader, other initial values are tried, and a search decides repeated appends.
+    // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
     let needs_more = |anomaly: &Anomaly| {
         anomaly.kind == AnomalyKind::UnwrittenValue && streamed.workload() != Transactions::Append
     };

@@ -47,7 +47,8 @@ fn store_step((f, key, value): &RecordedStep) -> StoreStep {
     }
 }
 
-/// Chooses the way. If the store allows both, the first written value decides, so that the choice follows from the seed.
+/// Returns whether to run the transaction directly instead of optimistically. If the store allows both, the first
+/// written value decides, so the seed determines the choice.
 fn is_direct(steps: &[RecordedStep], has_append: bool) -> bool {
     let writes = || steps.iter().filter(|(f, ..)| f != "r");
     let mut written = BTreeSet::new();

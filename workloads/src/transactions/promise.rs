@@ -19,7 +19,7 @@ impl Promise {
     /// Returns the promise of a model with this name, one of [`history::CONSISTENCY_MODELS`].
     pub(super) fn from_name(name: &str) -> Self {
         let (sufficient, necessary) = match name {
-            // For transactions, these models are the serializable levels with the same order.
+            // For transactions, each of these models equals the serializable level with the same ordering guarantee.
             "linearizable" => (Level::StrictSerializable, Some(Level::StrictSerializable)),
             "sequential" => {
                 (Level::StrongSessionSerializable, Some(Level::StrongSessionSerializable))

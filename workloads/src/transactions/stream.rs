@@ -31,7 +31,7 @@ use recorder::Recorder;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::Read;
 
-/// Transactions that were read without their operations.
+/// Transactions in the checker's compact form, without the operations of the history.
 pub struct StreamedTransactions {
     workload: Transactions,
     format: Format,
@@ -193,7 +193,8 @@ impl Reading {
     }
 
     /// Begins the transactions of several events with equal times. Transactions of the same process keep their order,
-    /// so the earlier one is already completed here. [`Self::handle`] completes it again, with its operations.
+    /// so the earlier transaction is marked as completed here. [`Self::handle`] completes it again, with its
+    /// operations.
     fn begin_together(&mut self, group: &[(EventLine<'_>, &str)]) -> Option<()> {
         let mut begun = HashMap::new();
         for (event, _) in group {

@@ -9,7 +9,8 @@
 //! 4. A write that began after a revision was known has a greater revision.
 //! 5. Every change comes from a write that may have happened.
 //!
-//! Only the first broken rule is reported. A counterexample leaves out most writes, so it also breaks the last rule.
+//! Only the first broken rule is reported. A counterexample leaves out most writes, so it would otherwise also be
+//! reported for rule 5.
 
 use crate::DecodeError;
 use crate::decode::{answer, unknown_function};
@@ -26,7 +27,7 @@ pub(super) const FUNCTIONS: &[&str] = &["write", "watch"];
 /// A key and the text of a value, which identify a write.
 type WriteId<'a> = (&'a str, String);
 
-/// The statement of a writer or watcher that a write has a revision.
+/// A write's revision, as reported by the writer or a watcher.
 struct Sighting<'a> {
     revision: u64,
     write: WriteId<'a>,
@@ -34,7 +35,7 @@ struct Sighting<'a> {
 }
 
 impl Sighting<'_> {
-    /// Describes the statement: `c1 on n2 wrote k1 = 7 at revision 5`.
+    /// Describes the sighting: `c1 on n2 wrote k1 = 7 at revision 5`.
     fn text(&self) -> String {
         let verb = if self.by.f == "write" { "wrote" } else { "was sent" };
         let write = truncated(format!("{} = {}", self.write.0, self.write.1));
@@ -176,7 +177,7 @@ impl<'a> WatchHistory<'a> {
 
     /// Checks rule 4.
     fn check_real_time(&self, log: &BTreeMap<u64, &Sighting<'a>>) -> Result<(), PromiseViolation> {
-        // For each revision: of the writes up to it, the one that began last.
+        // For each revision, the latest-starting write at or below that revision.
         let mut latest_up_to = HashMap::new();
         let mut latest = None;
         for (revision, change) in log {

@@ -1,4 +1,5 @@
-//! Runs every workload that has a program for stores on the store in memory. A new workload is included by itself.
+//! Runs every workload that has a store program against the in-memory store. New workloads are included
+//! automatically.
 
 use crate::store::{Defect, MemoryClient, StoreState};
 use checker::{Judgement, Limits, Ruling};

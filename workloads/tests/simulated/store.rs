@@ -88,7 +88,7 @@ pub(crate) struct MemoryClient {
 }
 
 impl MemoryClient {
-    /// Carries a request or an answer. Other clients run in the meantime.
+    /// Simulates the transit of a request or an answer. Other clients run in the meantime.
     async fn carry(&mut self) -> Result<(), ClientError> {
         std::future::poll_fn(|_| {
             if self.rng.next_u32().is_multiple_of(2) { Poll::Pending } else { Poll::Ready(()) }

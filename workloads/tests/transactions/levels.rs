@@ -38,7 +38,8 @@ fn the_promise_of_the_header_decides() {
     }
 }
 
-/// The checker does not know these models, only a weaker and a stronger level.
+/// The checker does not support these models directly. It checks a weaker and a stronger level
+/// instead.
 #[test]
 fn between_two_levels_the_verdict_is_unknown() {
     let skewed = history("append", ",\"consistency\":\"cursor-stability\"", &WRITE_SKEW);

@@ -11,7 +11,7 @@ use history::{History, read_jsonl};
 use std::fmt::Write;
 use workloads::{IsolationJudgement, JudgeOptions, by_name};
 
-/// A transaction: its process, start and end, what it asked and what it was answered.
+/// A transaction: its process, start and end, its request and its answer.
 type Txn = (u64, u64, u64, &'static str, &'static str);
 
 /// Writes transactions that all succeeded as a history.

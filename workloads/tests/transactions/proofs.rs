@@ -5,7 +5,7 @@ use crate::{Txn, history, judge};
 use checker::{Limits, Ruling};
 use workloads::{JudgeOptions, by_name};
 
-/// A transaction that saw half of another, among others that do not matter.
+/// A transaction that saw only half of another transaction's writes, plus unrelated transactions.
 const HALF_SEEN: [Txn; 5] = [
     (0, 0, 1, r#"[["append","z",7]]"#, r#"[["append","z",7]]"#),
     (1, 2, 9, r#"[["append","x",1],["append","y",1]]"#, r#"[["append","x",1],["append","y",1]]"#),
@@ -34,7 +34,8 @@ fn a_cycle_is_explained_in_the_operations_of_the_history() {
     assert_eq!(whys, [(writer, reader, "wr x"), (reader, writer, "rw y")]);
 }
 
-/// Whatever is found in random histories of a faulty store is found again in the transactions that prove it.
+/// Every violation in random histories of a faulty store is found again when its counterexample is judged
+/// alone.
 #[test]
 fn proofs_stand_alone() {
     let mut found = std::collections::BTreeSet::new();
@@ -61,7 +62,8 @@ fn proofs_stand_alone() {
     assert!(found.len() >= 10, "too few kinds of violations: {found:#?}");
 }
 
-/// Under the outer key `a`, no transaction appended 1. The append under `b` must not remove it from the read.
+/// Under the outer key `a`, no transaction appended 1. The excerpt must keep the 1 in the read, although it
+/// omits an append of 1 under `b`.
 #[test]
 fn an_excerpt_keeps_independent_keys_apart() {
     let transactions = [

@@ -1,4 +1,5 @@
-//! The fast reader gives the same verdict as the general one, or leaves the file to it.
+//! The fast reader gives the same verdict as the general one, or leaves the file to the general
+//! reader.
 
 use crate::judge;
 use crate::recorded::{Recorded, Store};

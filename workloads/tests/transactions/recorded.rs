@@ -5,7 +5,7 @@ use std::fmt::Write;
 /// How the store treats transactions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Store {
-    /// One after the other.
+    /// Transactions run one after the other.
     Correct,
     /// Some reads return an old state, and some failed transactions take effect.
     Faulty,

@@ -18,10 +18,10 @@ struct MergeNode {
 
 /// Returns whether the orders can be merged into one that respects the times and every process.
 ///
-/// Takes the operations one after another. An operation can be taken once all operations are taken
-/// that come before it in the order of its key, in its process, or in time. Taking an operation
-/// never blocks another one, so the merge fails only if the given orders contradict each other.
-/// Other legal orders of the same keys may still be compatible.
+/// Takes the operations one after another. An operation can be taken once all its predecessors are
+/// taken: those on its key, in its process, and in real time. Taking an operation never blocks
+/// another one, so the merge fails only if the given orders contradict each other. Other legal
+/// orders of the same keys may still be compatible.
 pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     let mut nodes = vec![MergeNode::default(); operations.len()];
     let mut ends = Vec::new();

@@ -123,8 +123,8 @@ impl<'a> Cursor<'a> {
             // Lists that were read are long, and most contain only numbers.
             if depth == 3 {
                 let end = find(self.0, b']')?;
-                // In any other list, a bracket may be part of a string. A list that only begins with numbers is
-                // refused when it is read.
+                // In any other list, a bracket may be part of a string. A list that starts with numbers and
+                // continues with other values is refused later, when its elements are read.
                 if !self.0.starts_with(['"', '[']) {
                     self.0 = &self.0[end..];
                 }
