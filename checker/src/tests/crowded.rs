@@ -1,12 +1,15 @@
-//! Tests a hundred clients on one register. In such histories, the search makes wrong choices that
-//! fail only much later. So the algorithm for registers decides them: it chooses the write that
-//! each read observed.
+//! Tests a hundred clients on one object. In such histories, the search makes wrong choices that
+//! fail only much later, so the fast algorithms must decide them.
 
 use super::draw::{Draw, Family};
 use super::options;
+use super::set::busy::{Busy, busy};
 use super::simulate::{Calls, simulate};
 use crate::specs::register::{Op, Register, Ret};
-use crate::{Answer, Call, Judgement, Limits, Options, Ruling, linearizable};
+use crate::specs::{set, string};
+use crate::{
+    Answer, Budget, Call, Finding, Judgement, Limits, Options, Ruling, Spec, linearizable,
+};
 
 type Wide = Register<u64>;
 
@@ -71,4 +74,33 @@ fn stale_reads_beside_deletes_are_proven() {
         let operations = judgement.violations[0].operations.len();
         assert!(operations <= 6, "seed {seed}: {operations} operations");
     }
+}
+
+const BUSY: Busy = Busy { clients: CLIENTS, operations: 2_000, unknown_percent: 5, seed: 1 };
+
+/// Returns whether the algorithm of the data type finds a legal order within this many steps.
+fn finds_order<S: Spec>(initial: &S, steps: u64, operation: fn(u64, &mut Draw) -> S::Op) -> bool {
+    let mut budget = Budget::new(Limits { steps, ..Limits::default() }, &|| false);
+    let found = initial.specialised(&busy(initial, BUSY, operation), false, &mut budget);
+    matches!(found, Ok(Finding::Legal { .. }))
+}
+
+#[test]
+fn a_set_of_few_elements_that_come_and_go_is_decided() {
+    assert!(finds_order(&set::Set([].into()), 100_000_000, |_, draw| match draw.below(3) {
+        0 => set::Op::Read,
+        1 => set::Op::Add(draw.below(20)),
+        _ => set::Op::Remove(draw.below(20)),
+    }));
+}
+
+#[test]
+fn a_string_of_few_texts_and_rare_writes_is_decided() {
+    assert!(finds_order(&string::Text(String::new()), 30_000_000, |_, draw| {
+        match draw.below(10) {
+            0 => string::Op::Write(draw.below(5).to_string()),
+            1..6 => string::Op::Append(draw.below(5).to_string()),
+            _ => string::Op::Read,
+        }
+    }));
 }

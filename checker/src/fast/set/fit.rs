@@ -35,6 +35,10 @@ const LEAST_ROUNDS: usize = 40;
 const CALLS_PER_ROUND: usize = 8;
 /// The maximum number of rounds.
 const MOST_ROUNDS: usize = 600;
+/// If these rounds end without an order or a proof, the search goes on for this many times as long.
+const EXTENSION: usize = 4;
+/// The highest price of a call after a reset. Without any price, scarce calls would be overused again.
+const KEPT_PRICE: u32 = 200;
 /// After this many rounds, the search looks for a proof that the history is illegal, among the
 /// elements that disagree with some read.
 const PROOF_ROUND: usize = 15;
@@ -95,7 +99,7 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
     let rounds = (LEAST_ROUNDS + history.calls.len() / CALLS_PER_ROUND).min(MOST_ROUNDS);
     let every: Vec<u32> = (0..fitting.elements.len() as u32).collect();
     let mut open = every.clone();
-    for round in 1..=rounds {
+    for round in 1..=rounds * EXTENSION {
         fitting.sort(budget)?;
         fitting.find_runs(budget)?;
         for &element in &open {
@@ -286,17 +290,21 @@ impl<'a> Fitting<'a> {
         Ok(disagreeing)
     }
 
-    /// Resets the weights of all reads and elements, and the prices of all calls.
+    /// Resets the weights of all reads and elements, and lowers the prices of all calls.
     fn reset_weights(&mut self) {
         self.reads.iter_mut().for_each(|read| read.weight = READ_WEIGHT);
         for element in &mut self.elements {
             element.weight = ELEMENT_WEIGHT;
-            element.requirements.iter_mut().for_each(|requirement| requirement.price = 0);
+            element
+                .requirements
+                .iter_mut()
+                .for_each(|requirement| requirement.price = requirement.price.min(KEPT_PRICE));
         }
     }
 
     /// Moves the reads that disagree with some element to the moment where the fewest elements
-    /// disagree. If `some` is set, moves only about half of them.
+    /// disagree. If `some` is set, moves only about half of them, and also the reads that agree.
+    /// Those would otherwise hold the phases of the elements in place.
     fn move_reads(&mut self, some: bool, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let mut changes: Vec<(Time, u32, bool)> = Vec::new();
         for (element, of_element) in (0..).zip(&self.elements) {
@@ -306,11 +314,11 @@ impl<'a> Fitting<'a> {
         budget.spend(changes.len() as u64)?;
         changes.sort_by(|a, b| a.0.total_cmp(&b.0));
         for read in 0..self.reads.len() as u32 {
-            if self.reads[read as usize].wrong > 0 {
-                self.reads[read as usize].weight += READ_WEIGHT;
-                if !some || self.random.below(2) == 0 {
-                    self.reads[read as usize].at = self.best_time(read, &changes, budget)?;
-                }
+            let is_wrong = self.reads[read as usize].wrong > 0;
+            self.reads[read as usize].weight += READ_WEIGHT * u64::from(is_wrong);
+            let moves = if some { !is_wrong || self.random.below(2) == 0 } else { is_wrong };
+            if moves {
+                self.reads[read as usize].at = self.best_time(read, &changes, budget)?;
             }
         }
         Ok(())

@@ -36,14 +36,14 @@ use epochs::Epochs;
 const BYTES_PER_CALL: u64 = 400;
 /// The search may take this many steps for each call of the history. Most orders are found in a
 /// tenth of that.
-const STEPS_PER_CALL: u64 = 4_000;
+const STEPS_PER_CALL: u64 = 20_000;
 /// For each attempt to explain a read, how many explanations are compared for each prefix of its
 /// string. An explanation is a write and appends that make up the string. A later attempt is made
 /// only if the earlier ones found nothing.
-const WIDTHS: [usize; 3] = [8, 64, 512];
-/// The weights above which a read skips the first and the second attempt in `WIDTHS`. The weight of
-/// a read grows each time it displaces other reads.
-const WEIGHTS: [u64; 2] = [4, 30];
+const WIDTHS: [usize; 4] = [8, 16, 32, 512];
+/// The weights above which a read skips the first attempts in `WIDTHS`. The weight of a read grows
+/// each time it displaces other reads. Many narrow attempts find an order sooner than few wide ones.
+const WEIGHTS: [u64; 3] = [10, 100, 1_000];
 
 /// Returns a legal order of the calls, if one is found. The string must be empty initially.
 pub(crate) fn find(

@@ -69,6 +69,10 @@ impl Epochs<'_> {
                 }
             }
         }
+        if whole.iter().any(|one| one.rank.displaced == 0) {
+            // The read fits into an epoch without further appends.
+            partial.clear();
+        }
         while let Some((length, mut begun)) = partial.pop_first() {
             if length == shown.len() {
                 whole.append(&mut begun);
