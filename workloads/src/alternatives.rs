@@ -10,8 +10,7 @@
 //! - **A weaker consistency model**, if the header names one.
 //!
 //! If neither of the first two is enough, both are tried together. Anything that the file or the caller states is taken
-//! as given. Transactions are always judged by the consistency model of their workload, and locks are always free at
-//! first.
+//! as given. Transactions are always judged by the promised isolation level, and locks are always free at first.
 //!
 //! This module only runs after an invalid verdict, and under the same limits.
 

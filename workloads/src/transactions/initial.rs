@@ -32,7 +32,7 @@ pub(crate) fn unwritten_values(operations: &[Operation]) -> Option<BTreeMap<Stri
     let mut values = BTreeMap::new();
     for (((_, key), value), _) in reads {
         let value: Value = serde_json::from_str(&value.to_string()).ok()?;
-        if *values.entry(key).or_insert_with(|| value.clone()) != value {
+        if *values.entry(key.into_owned()).or_insert_with(|| value.clone()) != value {
             return None;
         }
     }

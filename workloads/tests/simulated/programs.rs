@@ -166,3 +166,22 @@ fn each_defect_is_found_before_the_end_by_the_workloads_for_it() {
         }
     }
 }
+
+#[test]
+fn most_planted_violations_are_caught_in_every_workload() {
+    let options =
+        JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
+    for workload in workloads::all().iter().filter(|workload| workload.on_store().is_some()) {
+        let history = SimulatedRun::play(*workload, 1, None).history();
+        let counts = workloads::plant_violations(*workload, &history, &options);
+        let planted: u64 = counts.iter().map(|kind| kind.planted).sum();
+        let caught: u64 = counts.iter().map(|kind| kind.caught).sum();
+        // The sum of these counters is only read at the end, where unknown adds explain any small difference.
+        let is_weak = matches!(workload.name(), "g-counter" | "pn-counter");
+        assert!(
+            planted > 0 && (is_weak || caught * 2 >= planted),
+            "{}: {counts:?}",
+            workload.name()
+        );
+    }
+}

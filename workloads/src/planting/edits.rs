@@ -1,0 +1,241 @@
+//! The kinds of planted violations, and how each one changes the answers of a history.
+
+use super::answers::{AnswerPart, AnswerSource};
+use crate::promise::{answer_and_end, precedes};
+use crate::random::Random;
+use history::{History, Operation};
+use serde_json::Value;
+
+/// How many earlier answers or operations are searched for one that fits.
+const SEARCHED: usize = 2_000;
+
+/// A new value for a part of an answer.
+#[derive(Clone, PartialEq)]
+pub(super) struct Edit<'a> {
+    pub(super) operation: &'a Operation,
+    pub(super) pointer: &'a str,
+    pub(super) value: Value,
+}
+
+/// A place for a violation: one of the answers about an object.
+#[derive(Clone, Copy)]
+pub(super) struct Site<'a> {
+    pub(super) history: &'a History,
+    pub(super) answers: &'a [AnswerPart<'a>],
+    pub(super) at: usize,
+}
+
+/// The changes of one violation, or `None` if it does not fit the site.
+type Edits<'a> = Option<Vec<Edit<'a>>>;
+/// The name of a kind of violation, and the function that plants it.
+type ViolationKind = (&'static str, for<'a> fn(&Site<'a>, &mut Random) -> Edits<'a>);
+
+const LOST: &str = "lost write";
+const STALE: &str = "stale read";
+const REORDERED: &str = "reordered pair";
+const DOUBLED: &str = "doubled element";
+
+const REGISTER: &[ViolationKind] =
+    &[(LOST, lose_value), (STALE, stale_read), (REORDERED, swap_answers)];
+const SUM: &[ViolationKind] = &[(LOST, lose_amount), (DOUBLED, double_amount)];
+/// A log may lag, so only the first three kinds apply to it.
+const LIST: &[ViolationKind] = &[
+    (LOST, lose_element),
+    (REORDERED, swap_elements),
+    (DOUBLED, double_element),
+    (STALE, stale_read),
+];
+/// For promises that allow old and reordered answers.
+const ANY: &[ViolationKind] = &[("invented value", invent_value)];
+
+/// Returns where the answers of a workload show the state, and the violations that its promise forbids.
+pub(super) fn kinds(
+    workload: &str,
+    consistency: Option<&str>,
+) -> (AnswerSource, &'static [ViolationKind]) {
+    use AnswerSource::{Fields, FinalReads, Items, Transactions, Whole};
+    let is_strict = matches!(consistency, None | Some("strict-serializable" | "linearizable"));
+    match workload {
+        "counter" => {
+            (Whole("read"), &[(LOST, lose_amount), (STALE, stale_read), (DOUBLED, double_amount)])
+        }
+        "g-counter" | "pn-counter" => (FinalReads, SUM),
+        "bank" | "bank-overdraft" => (Fields("read"), SUM),
+        "set" => {
+            (Whole("read"), &[(LOST, lose_member), (STALE, stale_read), (DOUBLED, double_element)])
+        }
+        "g-set" | "broadcast" => (FinalReads, &LIST[..1]),
+        "queue" => (
+            Items("dequeue"),
+            &[(LOST, lose_item), (REORDERED, swap_items), (DOUBLED, repeat_answer)],
+        ),
+        "unordered-queue" => (Items("dequeue"), &[(LOST, lose_item), (DOUBLED, repeat_answer)]),
+        "lock" => (Items("acquire"), &[(REORDERED, swap_answers), (DOUBLED, repeat_answer)]),
+        "unique-ids" => (Items("generate"), &[(DOUBLED, repeat_answer)]),
+        "echo" => (Items("echo"), &[(REORDERED, swap_answers)]),
+        "watch" => (Fields("watch"), &LIST[..3]),
+        "kafka" => (Fields("poll"), &LIST[..3]),
+        "append" => (Transactions, if is_strict { LIST } else { &LIST[..3] }),
+        "rw-register" if is_strict => (Transactions, REGISTER),
+        "rw-register" | "long-fork" | "causal" => (Transactions, ANY),
+        _ => (Whole("read"), REGISTER),
+    }
+}
+
+impl<'a> Site<'a> {
+    fn value(&self) -> &'a Value {
+        self.answers[self.at].value
+    }
+
+    fn operation(&self) -> &'a Operation {
+        self.answers[self.at].operation
+    }
+
+    fn edit(&self, value: Value) -> Edit<'a> {
+        Edit { operation: self.operation(), pointer: &self.answers[self.at].pointer, value }
+    }
+
+    /// Returns the answers that had arrived before this one was requested, the latest first.
+    fn earlier(self) -> impl Iterator<Item = Self> {
+        let sites = (0..self.at).rev().take(SEARCHED).map(move |at| Self { at, ..self });
+        sites.filter(move |site| precedes(site.operation(), self.operation()))
+    }
+
+    /// Returns the latest of the earlier answers that differs from this one.
+    fn previous(self) -> Option<Self> {
+        self.earlier().find(|site| site.value() != self.value())
+    }
+
+    /// Returns this answer and all later ones.
+    fn onwards(self) -> impl Iterator<Item = Self> {
+        (self.at..self.answers.len()).map(move |at| Self { at, ..self })
+    }
+
+    /// Returns the operations on this key that had succeeded before this answer was requested, the latest first.
+    fn acknowledged(self) -> impl Iterator<Item = &'a Operation> {
+        let (all, own) = (&self.history.operations, self.operation());
+        let before = all[..all.partition_point(|one| one.index < own.index)].iter().rev();
+        before.take(SEARCHED).filter(move |one| one.key == own.key && precedes(one, own))
+    }
+
+    /// Returns the acknowledged operation that stored the value of this answer.
+    fn writer(self) -> Option<&'a Operation> {
+        let value = self.value();
+        let key_pointer =
+            self.answers[self.at].pointer.strip_suffix("/2").map(|step| format!("{step}/1"));
+        let key = key_pointer.and_then(|at| answer_and_end(self.operation())?.0.pointer(&at));
+        self.acknowledged().find(|one| match one.f.as_str() {
+            "write" | "enqueue" => one.input == *value,
+            "cas" => one.input[1] == *value,
+            "txn" => (one.input.as_array().into_iter().flatten())
+                .any(|step| step[0] == "w" && Some(&step[1]) == key && step[2] == *value),
+            _ => false,
+        })
+    }
+}
+
+/// An acknowledged write has no effect: the reads that showed its value show the previous one.
+fn lose_value<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
+    let writer = site.writer()?;
+    // A transaction may have read the previous value itself.
+    let old = site
+        .previous()
+        .filter(|old| old.operation().index == writer.index || precedes(old.operation(), writer))?;
+    let same =
+        old.onwards().skip(1).take_while(|one| one.at < site.at || one.value() == site.value());
+    Some(
+        same.filter(|one| one.value() == site.value())
+            .map(|one| one.edit(old.value().clone()))
+            .collect(),
+    )
+}
+
+/// A read returns a state although an earlier read has shown the next one.
+fn stale_read<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
+    let old = site.earlier().next()?.previous()?.value();
+    (old != site.value()).then(|| vec![site.edit(old.clone())])
+}
+
+fn swap_answers<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
+    let other = site.previous()?;
+    Some(vec![other.edit(site.value().clone()), site.edit(other.value().clone())])
+}
+
+fn repeat_answer<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
+    Some(vec![site.edit(site.previous()?.value().clone())])
+}
+
+fn invent_value<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    site.previous()?;
+    Some(vec![site.edit((site.value().as_i64()? ^ (1 << (40 + random.below(2)))).into())])
+}
+
+/// A dequeue finds nothing in place of an acknowledged item.
+fn lose_item<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
+    site.writer().map(|_| vec![site.edit(Value::Null)])
+}
+
+/// Two items that were enqueued one after the other come out in the opposite order.
+fn swap_items<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    precedes(site.previous()?.writer()?, site.writer()?).then(|| swap_answers(site, random))?
+}
+
+fn lose_amount<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    shift_sums(site, random, i64::checked_sub)
+}
+
+fn double_amount<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    shift_sums(site, random, i64::checked_add)
+}
+
+/// Changes this sum and all later ones by the amount of a recent add or transfer.
+fn shift_sums<'a>(
+    site: &Site<'a>,
+    random: &mut Random,
+    shift: fn(i64, i64) -> Option<i64>,
+) -> Edits<'a> {
+    let amounts =
+        site.acknowledged().filter_map(|one| one.input.as_i64().or(one.input["amount"].as_i64()));
+    let amount = amounts.filter(|amount| *amount != 0).nth(random.below(8) as usize)?;
+    site.onwards().map(|one| Some(one.edit(shift(one.value().as_i64()?, amount)?.into()))).collect()
+}
+
+/// Changes a list at a random position that has at least `after` elements behind it.
+fn change_list<'a>(
+    site: &Site<'a>,
+    random: &mut Random,
+    after: usize,
+    change: fn(&mut Vec<Value>, usize),
+) -> Edits<'a> {
+    let mut list = site.value().as_array().filter(|list| list.len() > after)?.clone();
+    let at = random.below((list.len() - after) as u64) as usize;
+    change(&mut list, at);
+    Some(vec![site.edit(list.into())])
+}
+
+/// An element disappears from the middle of a list. At either end, its absence could be legal.
+fn lose_element<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    change_list(site, random, 2, |list, at| drop(list.remove(at + 1)))
+}
+
+fn swap_elements<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    change_list(site, random, 1, |list, at| list.swap(at, at + 1))
+}
+
+fn double_element<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
+    change_list(site, random, 0, |list, at| list.insert(at, list[at].clone()))
+}
+
+/// The element of an acknowledged add is missing from this read of a set and from all later ones.
+fn lose_member<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
+    let members = site.value().as_array()?;
+    let lost =
+        &site.acknowledged().find(|one| one.f == "add" && members.contains(&one.input))?.input;
+    let without =
+        |one: Site<'a>| {
+            Some(one.edit(
+                one.value().as_array()?.iter().filter(|item| *item != lost).cloned().collect(),
+            ))
+        };
+    Some(site.onwards().filter_map(without).collect())
+}
