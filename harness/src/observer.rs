@@ -36,7 +36,7 @@ const PERIOD_EXACT: Duration = Duration::from_millis(32);
 const PERIOD_WATCHED: Duration = Duration::from_millis(8);
 /// How long nodes are asked more often after the last call of
 /// [`ClusterView::watch_leader_changes`].
-const WATCH_DURATION: Duration = Duration::from_millis(100);
+const WATCH_DURATION: Duration = Duration::from_millis(130);
 /// How long a node may take to answer.
 const LIMIT: Duration = Duration::from_millis(250);
 /// The shortest time between two written samples of a node if only its log indexes changed.

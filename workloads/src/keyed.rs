@@ -7,6 +7,8 @@
 //! Some compare-and-sets expect a value that their worker has seen being replaced. If every value is written only once,
 //! these operations must fail, so a store that reports a wrong success is found at once.
 //!
+//! Workers that only read prefer the key that was changed last, because a node that lags lacks the newest change first.
+//!
 //! If the system does not support compare-and-set or delete, the generator stops using it. The other functions keep
 //! their proportions.
 
@@ -54,6 +56,8 @@ pub(crate) struct KeyedGenerator {
 
 /// How many compare-and-sets expect a value that is certainly gone, in percent.
 const OLD_VALUE_PERCENT: u64 = 15;
+/// How often a worker that only reads chooses the key that was changed last.
+const LAST_CHANGE_PERCENT: u64 = 75;
 
 /// The state that all workers share.
 struct SharedState {
@@ -61,11 +65,19 @@ struct SharedState {
     values: Values,
     keys: ActiveKeys,
     written: i64,
+    /// The key of the last change that was acknowledged.
+    last_changed: Option<String>,
 }
 
 impl KeyedGenerator {
     pub(crate) fn new(settings: &Settings, weights: FunctionWeights, values: Values) -> Self {
-        let shared = SharedState { weights, values, keys: ActiveKeys::new(settings), written: 0 };
+        let shared = SharedState {
+            weights,
+            values,
+            keys: ActiveKeys::new(settings),
+            written: 0,
+            last_changed: None,
+        };
         Self { seed: settings.seed, workers: BTreeMap::new(), shared }
     }
 }
@@ -111,7 +123,12 @@ impl SharedState {
         let old_value = worker.old_value.clone().filter(is_active);
         let is_old = drawn == 2 && worker.draw.below(100) < OLD_VALUE_PERCENT;
         match (drawn, old_value.filter(|_| is_old).or(known_value)) {
-            _ if reads_only => read_of(key),
+            _ if reads_only => {
+                let last = self.last_changed.clone().filter(|key| self.keys.is_active(key));
+                read_of(
+                    last.filter(|_| worker.draw.below(100) < LAST_CHANGE_PERCENT).unwrap_or(key),
+                )
+            }
             (1, _) => {
                 let value = self.value(&mut worker.draw);
                 Invocation { f: "write", key: Some(key), value: json!(value) }
@@ -157,6 +174,9 @@ impl Generator for KeyedGenerator {
         }
         if matches!(completion, Completion::Fail { error } if is_unsupported(error)) {
             self.exclude(invocation.f);
+        }
+        if matches!(completion, Completion::Ok(_)) && invocation.f != "read" {
+            self.shared.last_changed = Some(key.clone());
         }
         let Some(worker) = self.workers.get_mut(&caller.worker) else { return };
         match completion {
@@ -288,6 +308,15 @@ mod tests {
     fn a_caller_that_reads_only_reads() {
         let mut generator = generator(1, Values::Unique);
         assert!((0..200).all(|_| generator.next(&caller(0)).f == "read"));
+    }
+
+    #[test]
+    fn a_reader_prefers_the_key_that_was_changed_last() {
+        let mut generator = generator(1, Values::Unique);
+        let write = Invocation { f: "write", ..generator.next(&caller(1)) };
+        generator.complete(&caller(1), &write, &Completion::Ok(json!(1)));
+        let same = (0..40).filter(|_| generator.next(&caller(0)).key == write.key).count();
+        assert!((26..40).contains(&same), "{same}");
     }
 
     #[test]

@@ -236,8 +236,8 @@ impl Store {
                 let answer = if is_cas { Answer::Swapped } else { Answer::Done };
                 return Applied { answer, replayed: true };
             }
-            // The time to live counts from the last renewal, and the client counts it from this
-            // answer. A retried command therefore renews the lease again.
+            // The time to live counts from the last renewal, and the client counts it from sending
+            // this retry. A retried command therefore renews the lease again.
             Lookup::Applied(Answer::Leased { lease, .. }) => {
                 let answer = self.execute(index, revision, Action::RenewLease { lease });
                 return Applied { answer, replayed: true };

@@ -32,6 +32,8 @@ impl Driver {
             durable_vote: self.hard_states.durable.vote.unwrap_or(0),
             commit_term: raft.term_at(raft.commit()).unwrap_or(0),
             last: raft.last().index,
+            last_term: raft.last().term,
+            vote: raft.hard_state().vote.unwrap_or(0),
             wal: Some(WalStatus {
                 segments: load(&metrics.segments),
                 bytes: load(&metrics.bytes),

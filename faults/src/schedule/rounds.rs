@@ -31,6 +31,8 @@ const ROUND_STREAM: u64 = 105;
 const MAX_ROUNDS: usize = 2000;
 /// The number of rounds in a deck for each kind of random sequence (`storm` and `leaders-in-a-row`).
 const RANDOM_ROUNDS: usize = 5;
+/// How many times a deck holds each of [`recipes::RACES`].
+const RACE_ROUNDS: usize = 4;
 
 /// A few faults that belong together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +66,11 @@ impl RoundKind {
     /// other rounds. It is also low for single classes, because the nemesis plays those in any case.
     fn early_percent(self) -> u64 {
         match self {
-            Self::Recipe(recipe) if recipes::RECIPES.contains(recipe) => 100,
+            Self::Recipe(recipe)
+                if recipes::RECIPES.contains(recipe) || recipes::RACES.contains(recipe) =>
+            {
+                100
+            }
             Self::Recipe(_) | Self::Storm | Self::LeadersInARow => 40,
             Self::Class(_) => 15,
         }
@@ -94,7 +100,12 @@ pub fn rounds(settings: &Settings, election: Duration) -> Result<Vec<Round>, Sch
 
 fn deck(classes: &[&'static dyn Fault]) -> Vec<RoundKind> {
     let has = |class: &str| classes.iter().any(|fault| fault.name() == class);
-    let recipes = RECIPES.iter().chain(recipes::RECIPES).filter(|recipe| recipe.is_possible(has));
+    let races = std::iter::repeat_n(recipes::RACES, RACE_ROUNDS).flatten();
+    let recipes = RECIPES
+        .iter()
+        .chain(recipes::RECIPES)
+        .chain(races)
+        .filter(|recipe| recipe.is_possible(has));
     let mut deck: Vec<RoundKind> = recipes.map(RoundKind::Recipe).collect();
     deck.extend(classes.iter().map(|fault| RoundKind::Class(*fault)));
     deck.extend([RoundKind::Storm, RoundKind::LeadersInARow].repeat(RANDOM_ROUNDS));

@@ -56,6 +56,8 @@ impl SafetyMonitor {
         let violation = self
             .second_leader(state)
             .or_else(|| lost_data(before.as_ref()?, state))
+            .or_else(|| inconsistency(state))
+            .or_else(|| change_within_term(before.as_ref()?, state))
             .or_else(|| self.states.values().find_map(|other| disagreement(state, other)))
             .or_else(|| {
                 let mut earlier = self.claims.iter_mut().filter(|claim| claim.arrival <= asked);
@@ -159,6 +161,36 @@ fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
     (now.stored_vote != Some(vote)).then(|| {
         format!("{member} had a vote for {vote} in term {term} on disk, and later {later}")
     })
+}
+
+/// Finds a contradiction within one answer.
+fn inconsistency(state: &RaftState) -> Option<String> {
+    let RaftState { member, term, commit, commit_term, last, last_term, .. } = *state;
+    if last_term < commit_term {
+        return Some(format!(
+            "the log of {member} has entry {last} of term {last_term} after entry {commit} of term {commit_term}"
+        ));
+    }
+    let vote =
+        state.stored_vote.filter(|vote| state.stored_term == term && state.vote != Some(*vote))?;
+    Some(format!("{member} has a vote for {vote} in term {term} on disk, but does not keep to it"))
+}
+
+/// Compares two answers of one member in the same term.
+fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
+    let RaftState { member, term, commit, commit_term, .. } = *now;
+    if before.term != term {
+        return None;
+    }
+    if before.leads() && now.leads() && commit > before.commit && (1..term).contains(&commit_term) {
+        return Some(format!(
+            "{member} led term {term}, and committed entry {commit} of term {commit_term} before any of its own"
+        ));
+    }
+    // A log that ends with an entry of this term is a prefix of the leader's log, so nothing in it can conflict.
+    let matched = before.last_term == term && before.is_synced;
+    (matched && now.truncations > before.truncations)
+        .then(|| format!("{member} removed entries in term {term}, although its log agreed with that of the leader"))
 }
 
 /// Compares what two members consider committed.

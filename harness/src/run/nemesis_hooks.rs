@@ -133,6 +133,14 @@ impl RunObserver for NemesisHooks {
     }
 
     fn record(&self, fault: &str, value: Value) {
+        let is_round = self.lock().next_announcement.is_some();
+        if is_round
+            && value["phase"] == "start"
+            && (value["target"] == "leader" || fault == "transfer")
+        {
+            // An election is likely, and `worker::handover` must learn of the new leader at once.
+            let _ = self.view.watch_leader_changes();
+        }
         self.emit_event(fault, &value);
         if let Err(error) = self.recorder.nemesis(fault, value) {
             self.lock().failure.get_or_insert(error.to_string());

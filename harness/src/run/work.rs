@@ -7,7 +7,7 @@ use crate::deploy::RealEnvironment;
 use crate::event::{self, Event, Phase};
 use crate::exit::Failure;
 use crate::recorder::RecordError;
-use crate::worker::{Pace, Worker, makes_single_attempts, roles};
+use crate::worker::{Pace, Worker, WorkerContext, handover, makes_single_attempts, roles};
 use faults::{Nemesis, PlayedSchedule};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -141,6 +141,10 @@ fn spawn_workers(
             context,
         };
         workers.spawn(worker.run(stopped.clone()));
+    }
+    if !plan.rounds.is_empty() && run.workload.is_key_value() {
+        let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
+        workers.spawn(handover::follow(context, run.view.watch(), stopped.clone()));
     }
     workers
 }

@@ -107,6 +107,14 @@ pub struct RaftState {
     pub stored: u64,
     /// The last index of the log.
     pub last: u64,
+    /// The term of the last entry.
+    pub last_term: u64,
+    /// How often the process has removed entries from the end of its log.
+    pub truncations: u64,
+    /// Whether the whole log is on stable storage.
+    pub is_synced: bool,
+    /// The vote in the current term.
+    pub vote: Option<Member>,
     /// The voters of the latest configuration in the log, sorted. During a change, the new voters.
     pub voters: Vec<Member>,
     /// The index as of which the node knows this configuration.

@@ -1,12 +1,15 @@
 //! Tests a worker with scripted clients.
 
 use super::*;
+use crate::recorder::Recorder;
 use crate::seed::Seed;
 use history::{Event, Kind};
+use history::{NodeId, Process};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvOperation, Settings};
+use workloads::{Invocation, KvClient};
 
 /// A client that never answers every third operation, and answers the others at once.
 struct Flaky {

@@ -1,7 +1,7 @@
 //! The recipes that only rounds use. Most of them leave no majority for a moment. A schedule with fixed times allows
 //! only a single fault, and not a combination, to do that.
 
-use crate::network::shape::PartitionShape::{Isolate, OneWayIn, OneWayOut};
+use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
 use crate::target::Target::{All, Follower, Followers, Leader};
 
@@ -206,6 +206,38 @@ pub(super) static RECIPES: &[Recipe] = &[
         steps: &[
             divide(Isolate, Leader, NOW, (800, 1200)),
             step("membership", Follower, After(10, 50), BRIEF),
+        ],
+    },
+];
+
+/// Short recipes that must hit a window of a few milliseconds. A deck holds each of them several times.
+pub(super) static RACES: &[Recipe] = &[
+    Recipe {
+        name: "successor-unnoticed",
+        about: "a leader hands over, and does not hear that its successor already takes writes",
+        start: Start::End,
+        steps: &[
+            divide(OneWayIn, Leader, NOW, (300, 400)),
+            step("transfer", Follower, After(1, 1), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "last-answers-held",
+        about: "a leader gets the answers to its last heartbeats just before the others replace it",
+        start: Start::End,
+        steps: &[
+            divide(OneWayIn, Leader, NOW, (250, 250)),
+            divide(OneWayOut, Leader, After(20, 70), (560, 560)).same_as(0),
+            divide(OneWayIn, Leader, After(274, 274), (360, 360)).same_as(0),
+        ],
+    },
+    Recipe {
+        name: "long-log-campaigns",
+        about: "a deposed leader returns with a long uncommitted log, while its successor has committed only a little",
+        start: Start::End,
+        steps: &[
+            divide(Halves, Leader, NOW, (480, 700)),
+            divide(Isolate, Leader, After(5, 60), (600, 700)).before_heal_of(0),
         ],
     },
 ];

@@ -21,6 +21,10 @@ fn at(node: u16, index: u64) -> RaftState {
         commit_term: 2,
         stored: index,
         last: index,
+        last_term: 2,
+        truncations: 0,
+        is_synced: true,
+        vote: Some(n(1)),
         voters: vec![n(1), n(2), n(3)],
         configured: 0,
     }
@@ -29,7 +33,15 @@ fn at(node: u16, index: u64) -> RaftState {
 /// Returns the answer of n2 as the leader of term 3.
 fn successor(index: u64) -> RaftState {
     let own = Some(n(2));
-    RaftState { term: 3, leader: own, stored_term: 3, stored_vote: own, ..at(2, index) }
+    RaftState {
+        term: 3,
+        leader: own,
+        stored_term: 3,
+        stored_vote: own,
+        vote: own,
+        last_term: 3,
+        ..at(2, index)
+    }
 }
 
 /// Returns the first violation, or "", if each node is asked after the previous one has answered.
@@ -89,4 +101,31 @@ fn nodes_agree_on_committed_entries_and_voters() {
     let changed = || RaftState { configured: 6, voters: vec![n(1), n(2)], ..at(1, 9) };
     assert!(violation(&[changed(), at(2, 6)]).contains("different voters"));
     assert_eq!(violation(&[changed(), at(2, 5)]), "");
+}
+
+#[test]
+fn a_node_keeps_to_its_vote_and_its_terms_grow() {
+    assert!(violation(&[RaftState { vote: None, ..at(2, 5) }]).ends_with("does not keep to it"));
+    assert_eq!(violation(&[RaftState { vote: None, term: 3, ..at(2, 5) }]), "");
+    assert!(
+        violation(&[RaftState { last: 6, last_term: 1, ..at(2, 5) }])
+            .contains("6 of term 1 after entry 5")
+    );
+}
+
+#[test]
+fn only_a_log_that_may_differ_from_the_leader_is_truncated() {
+    let truncated = || RaftState { truncations: 1, ..at(2, 6) };
+    assert!(violation(&[at(2, 5), truncated()]).starts_with("n2 removed entries in term 2"));
+    assert_eq!(
+        violation(&[RaftState { last_term: 1, commit_term: 1, ..at(2, 5) }, truncated()]),
+        ""
+    );
+    assert_eq!(violation(&[at(2, 5), RaftState { term: 3, ..truncated() }]), "");
+}
+
+#[test]
+fn a_leader_commits_an_entry_of_its_own_term_first() {
+    assert!(violation(&[successor(5), successor(6)]).ends_with("before any of its own"));
+    assert_eq!(violation(&[successor(5), RaftState { commit_term: 3, ..successor(6) }]), "");
 }

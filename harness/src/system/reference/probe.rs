@@ -111,6 +111,10 @@ fn raft_state(response: &StatusResponse) -> Option<RaftState> {
         commit_term: response.commit_term,
         stored: response.durable.max(snapshot),
         last: response.last,
+        last_term: response.last_term,
+        truncations: response.truncations,
+        is_synced: response.durable >= response.last,
+        vote: decode_id(response.vote),
         voters: response.voters.iter().map(|id| decode_id(*id)).collect::<Option<_>>()?,
         configured: response.configured,
     })

@@ -1,0 +1,94 @@
+//! Performs operations with a client, and records them under a process number.
+
+use super::role::ClientRole;
+use crate::recorder::{RecordError, Recorder};
+use history::{NodeId, Process};
+use std::sync::Arc;
+use std::time::Duration;
+use workloads::{Completion, Invocation, KvClient, Workload};
+
+/// How long the harness waits for a client beyond the deadline that the client was given.
+const GRACE: Duration = Duration::from_millis(500);
+
+/// Creates clients for a system under test.
+pub trait Clients: Send + Sync {
+    /// Creates a client with its own session, either for `node` only or for the current leader. A client with
+    /// `reader` set only reads during the whole work phase, and may use reads by lease.
+    fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;
+}
+
+/// What all workers of a run share.
+#[derive(Clone)]
+pub struct WorkerContext {
+    /// Says how operations are performed.
+    pub workload: &'static dyn Workload,
+    /// Records every event.
+    pub recorder: Arc<Recorder>,
+    /// Creates the clients.
+    pub clients: Arc<dyn Clients>,
+    /// The time limit of one operation, including retries.
+    pub deadline: Duration,
+}
+
+/// A client with its process number, which performs operations one after the other.
+pub struct Session {
+    context: WorkerContext,
+    node: Option<NodeId>,
+    reader: bool,
+    single_attempts: bool,
+    process: Process,
+    client: Box<dyn KvClient>,
+}
+
+impl Session {
+    /// Starts a new process with a new client, either for `node` only or for the current leader.
+    #[must_use]
+    pub fn open(context: WorkerContext, node: Option<NodeId>) -> Self {
+        Self::start(context, node, false)
+    }
+
+    /// Starts a new process with a new client for `role`.
+    #[must_use]
+    pub fn of(context: WorkerContext, role: ClientRole) -> Self {
+        Self::start(context, role.node(), role.reads_only())
+    }
+
+    fn start(context: WorkerContext, node: Option<NodeId>, reader: bool) -> Self {
+        let process = context.recorder.new_process();
+        let client = context.clients.client(node, reader);
+        Self { context, node, reader, single_attempts: false, process, client }
+    }
+
+    /// Makes a single attempt for each further operation that may change something.
+    #[must_use]
+    pub fn with_single_attempts(mut self) -> Self {
+        self.single_attempts = true;
+        self.client.stop_retrying();
+        self
+    }
+
+    /// Performs and records one operation. After an unknown outcome, the next operation belongs to a new process.
+    ///
+    /// # Errors
+    /// When the operation could not be recorded.
+    pub async fn perform(&mut self, invocation: &Invocation) -> Result<Completion, RecordError> {
+        let asked = self.node.or_else(|| self.client.node());
+        let operation = self.context.recorder.invoke(self.process, invocation, asked)?;
+        let deadline = self.context.deadline;
+        let answer =
+            workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
+        let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
+            Ok(completion) => completion,
+            Err(_) => Completion::Info { error: "timeout".to_owned() },
+        };
+        let node = self.client.node().or(asked);
+        if self.context.recorder.complete(operation, &completion, node)?.retired {
+            self.process = self.context.recorder.new_process();
+            self.client = self.context.clients.client(self.node, self.reader);
+            if self.single_attempts {
+                self.client.stop_retrying();
+            }
+        }
+        Ok(completion)
+    }
+}
