@@ -218,6 +218,14 @@ impl<'a> Player<'a> {
             cut: &receipt.cut,
             stopped,
         };
+        if matches!(entry.target, Target::Node(_)) && receipt.nodes.is_empty() {
+            let reason = receipt.note.clone().unwrap_or_default();
+            return Some(self.end(
+                entry.id,
+                None,
+                Ok(Proof { effective: false, reason, evidence: Value::Null }),
+            ));
+        }
         let injected = with_time_limit(INJECT_LIMIT, "the injection", fault.inject(&context)).await;
         let mut failure =
             injected.as_ref().err().map(|error| format!("could not be injected: {error}"));
@@ -261,8 +269,9 @@ impl<'a> Player<'a> {
             .chain(self.unrecovered().iter().copied())
             .collect();
         let nodes = self.environment.nodes();
-        let has_no_choice =
-            entry.same_as.is_some() || entry.target == Target::All || down.len() == nodes.len();
+        let has_no_choice = entry.same_as.is_some()
+            || matches!(entry.target, Target::All | Target::Node(_))
+            || down.len() == nodes.len();
         if has_no_choice && fault.reaches_dead() {
             down.clear();
         }
@@ -275,7 +284,9 @@ impl<'a> Player<'a> {
             .unwrap_or_else(|| resolve(entry.target, &nodes, leader, &down, &mut random));
         hit.insert(entry.id, resolved.nodes.clone());
         let mut receipt = Receipt::begin(entry, self.environment.now());
-        receipt.cut = fault.cut(entry, &nodes, &resolved.nodes);
+        if !resolved.nodes.is_empty() {
+            receipt.cut = fault.cut(entry, &nodes, &resolved.nodes);
+        }
         receipt.nodes = resolved.nodes;
         receipt.event_seen = event_seen;
         receipt.note = resolved.note;

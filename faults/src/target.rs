@@ -9,7 +9,7 @@ use std::fmt;
 
 /// A symbolic name for one or more nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
+#[serde(into = "String", try_from = "String")]
 pub enum Target {
     /// A random node.
     One,
@@ -27,10 +27,12 @@ pub enum Target {
     Majority,
     /// Every node.
     All,
+    /// This node, whatever its role is.
+    Node(NodeId),
 }
 
 impl Target {
-    /// Every target.
+    /// Every target that names no particular node.
     pub const ALL: [Self; 8] = [
         Self::One,
         Self::Leader,
@@ -42,7 +44,7 @@ impl Target {
         Self::All,
     ];
 
-    /// Returns the name of the target, as written in files and on screen.
+    /// Returns the name of the target, as written in files and on screen, or `node` for a particular node.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -54,6 +56,7 @@ impl Target {
             Self::LeaderMinority => "leader-minority",
             Self::Majority => "majority",
             Self::All => "all",
+            Self::Node(_) => "node",
         }
     }
 
@@ -61,7 +64,7 @@ impl Target {
     #[must_use]
     pub fn size(self, nodes: usize) -> usize {
         match self {
-            Self::One | Self::Leader | Self::Follower => 1,
+            Self::One | Self::Leader | Self::Follower | Self::Node(_) => 1,
             Self::Minority | Self::LeaderMinority | Self::Followers => minority(nodes),
             Self::Majority => nodes / 2 + 1,
             Self::All => nodes,
@@ -79,7 +82,28 @@ impl Target {
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        match self {
+            Self::Node(node) => node.fmt(f),
+            _ => f.write_str(self.name()),
+        }
+    }
+}
+
+impl From<Target> for String {
+    fn from(target: Target) -> Self {
+        target.to_string()
+    }
+}
+
+impl TryFrom<String> for Target {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let role = Self::ALL.into_iter().find(|target| target.name() == text);
+        role.or_else(|| text.parse().ok().map(Self::Node)).ok_or_else(|| {
+            let known = Self::ALL.map(Self::name).join(", ");
+            format!("unknown target `{text}`; write {known}, or a node such as n2")
+        })
     }
 }
 
@@ -126,6 +150,10 @@ pub fn resolve(
             note = Some("no leader was known: any node".to_owned());
         }
     }
+    if let Target::Node(node) = target {
+        free.retain(|other| *other == node);
+        note = free.is_empty().then(|| format!("{node} was already down"));
+    }
     free.truncate(target.size(nodes.len()));
     free.sort_unstable();
     Resolved { nodes: free, note }
@@ -150,6 +178,18 @@ mod tests {
     use crate::random::Random;
     use history::NodeId;
     use std::collections::BTreeSet;
+
+    #[test]
+    fn a_named_node_is_never_replaced_by_another() {
+        let (nodes, target) = ([1, 2, 3].map(NodeId), Target::try_from("n2".to_owned()).unwrap());
+        for seed in 0..10 {
+            let hit = |down| {
+                resolve(target, &nodes, None, &[NodeId(down)].into(), &mut Random::new(seed, 1))
+                    .nodes
+            };
+            assert_eq!((hit(1), hit(2)), (vec![NodeId(2)], vec![]));
+        }
+    }
 
     #[test]
     fn a_follower_is_never_the_leader_as_last_observed() {
