@@ -16,11 +16,11 @@ mod streamed;
 pub mod verb;
 
 pub use input::STDIN;
-pub(crate) use load::locate;
 pub use load::{CheckInput, original_directory, read_plan};
+pub(crate) use load::{locate, read_cluster_events};
 
 use crate::duration;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::results::{RunFolder, write_json};
 use crate::system::{self, NodeSettings, written};
 use crate::verdict::{
@@ -28,7 +28,7 @@ use crate::verdict::{
     Violation,
 };
 use crate::{event::Phase, results::Observed};
-use checker::{Limits, Order};
+use checker::{Halt, Limits, Order};
 use history::{Format, History, Nanos, Outcome};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -64,6 +64,8 @@ pub struct CheckOptions {
     pub independent: bool,
     /// Whether to return a legal order of the operations of each valid key.
     pub certify: bool,
+    /// Whether to plant violations into copies of a valid history. This has its own time limit of the same length.
+    pub prove: bool,
     /// The time limit of the search. The verdict is unknown for keys that are undecided by then.
     pub budget: Duration,
     /// The memory limit of the whole process, including the history, in bytes.
@@ -82,6 +84,7 @@ impl Default for CheckOptions {
             format: None,
             independent: false,
             certify: false,
+            prove: false,
             budget: Duration::from_secs(60),
             memory_bytes: 2 << 30,
             cancelled: Arc::default(),
@@ -107,12 +110,23 @@ pub struct CheckOutput {
 pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Failure> {
     match streamed::judge(path, options) {
         Some(output) => Ok(output),
-        None => judge_input(CheckInput::from_file(path, options)?, options),
+        None => read_and_judge(path, options, &|_| ()),
     }
 }
 
-/// Judges a history that has been read.
-fn judge_input(recorded: CheckInput, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+/// Judges a file with the general reader. Calls `on_read` between reading and judging.
+fn read_and_judge(
+    path: &Path,
+    options: &CheckOptions,
+    on_read: &dyn Fn(&CheckInput),
+) -> Result<CheckOutput, Failure> {
+    let recorded = match CheckInput::from_file(path, options) {
+        Err(failure) if failure.exit == Exit::Unknown => {
+            return streamed::unread(path, "history", options, Halt::Bytes).ok_or(failure);
+        }
+        read => read?,
+    };
+    on_read(&recorded);
     let (document, orders) = judge(&recorded, options)?;
     Ok(CheckOutput { recorded, document, orders })
 }
@@ -262,6 +276,10 @@ pub fn judge(
         None => Coverage::default(),
     };
     checks.extend(recorded.revisions.as_deref().map(verdict::revisions));
+    if options.prove && checks[0].verdict == Ruling::Valid {
+        let stop = stop(options);
+        checks.push(verdict::planted(workload, facts.history, &judge_options(options, &stop)));
+    }
     name_known_bugs(&mut checks, recorded, &facts);
     let document = VerdictDocument {
         format: VerdictDocument::FORMAT,

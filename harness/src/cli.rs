@@ -4,14 +4,16 @@
 //! together. Every invalid argument becomes a [`Failure`](crate::exit::Failure) with one sentence, often a hint, and
 //! exit code 254.
 
+mod batch;
 mod parse;
 mod report;
 mod text;
 mod values;
 
+pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
 pub use parse::parse;
 pub use report::{ReportArgs, ReportKind, ServeArgs};
-pub use values::FormatArg;
+pub use values::{FormatArg, OutputArgs};
 
 use crate::duration;
 use crate::seed::Seed;
@@ -47,6 +49,14 @@ pub enum Verb {
     Run(Box<RunArgs>),
     /// Check recorded histories, or a run again
     Check(CheckArgs),
+    /// Reduce a failed run to a few faults that fail again and again
+    Shrink(ShrinkArgs),
+    /// Execute a plan of many runs, and group their failures on one page
+    Nightly(NightlyArgs),
+    /// Join the shards of a night
+    Merge(MergeArgs),
+    /// Measure how often and how fast the seeded bugs are found
+    Hunt(HuntArgs),
     /// List workloads, faults, systems, bugs or runs
     List(ListArgs),
     /// Simulate the reference cluster with faults, reproducibly from a seed
@@ -57,6 +67,8 @@ pub enum Verb {
     Serve(ServeArgs),
     /// Show a page of the manual, or the help of a command
     Help(HelpArgs),
+    /// Print shell completions or the man page
+    Generate(GenerateArgs),
     /// Run one node of the reference cluster
     Node(crate::node::Args),
     /// Read, write, watch, lock and measure a running cluster
@@ -154,7 +166,7 @@ pub struct RunArgs {
     /// Whether nodes hold a pre-vote before an election, for systems that let you choose [default: true]
     #[arg(long, hide_short_help = true, value_name = "BOOL")]
     pub pre_vote: Option<bool>,
-    /// Inject the faults of this file (TOML, or a plan.json) instead of random ones
+    /// Inject the faults of this file (TOML or JSON) instead of random ones
     #[arg(long, value_name = "FILE", conflicts_with_all = ["replay", "faults"])]
     pub schedule: Option<PathBuf>,
     /// Repeat the plan of an earlier run; timing will differ
@@ -169,6 +181,9 @@ pub struct RunArgs {
     /// End a run as soon as a violation is found
     #[arg(long)]
     pub fail_fast: bool,
+    /// If the history is valid, plant violations into copies and count how many are caught
+    #[arg(long, hide_short_help = true)]
+    pub prove: bool,
     /// The folder for run folders
     #[arg(long, value_name = "DIR", default_value = "results")]
     pub results: PathBuf,
@@ -178,19 +193,6 @@ pub struct RunArgs {
     /// Arguments for every node, for a system that takes some
     #[arg(last = true, value_name = "ARGS")]
     pub arguments: Vec<String>,
-}
-
-/// What a command that judges prints; the same for `run`, `check` and `simulate`.
-#[derive(Clone, Copy, Debug, Default, Args)]
-pub struct OutputArgs {
-    /// Print exactly the verdict document on stdout
-    ///
-    /// With several runs or files, each document is one line.
-    #[arg(long)]
-    pub json: bool,
-    /// No progress on stderr, only errors
-    #[arg(long, short)]
-    pub quiet: bool,
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
@@ -267,6 +269,9 @@ pub struct CheckArgs {
     /// Write a legal order of each key's operations to this file, if the history is valid
     #[arg(long, value_name = "FILE")]
     pub certificate: Option<PathBuf>,
+    /// If the history is valid, plant violations into copies and count how many are caught
+    #[arg(long)]
+    pub prove: bool,
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
@@ -291,6 +296,28 @@ pub struct HelpArgs {
     /// A page, such as `guide`, or a command; without it, all pages are listed
     #[arg(value_name = "TOPIC")]
     pub topic: Option<String>,
+}
+
+/// `harness generate`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct GenerateArgs {
+    /// What to print
+    #[arg(value_name = "WHAT")]
+    pub what: GeneratedFile,
+}
+
+/// What `harness generate` prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum GeneratedFile {
+    /// Completions for Bash
+    Bash,
+    /// Completions for Zsh
+    Zsh,
+    /// Completions for fish
+    Fish,
+    /// The man page
+    Man,
 }
 
 /// `harness simulate`.

@@ -4,6 +4,7 @@
 //! that is also a file in the run folder ([`results`]), so `check` and `run --replay` can start from disk. The binary
 //! only parses arguments, calls the command and turns its outcome into an exit code ([`exit`]).
 
+mod batch;
 pub mod check;
 pub mod cli;
 pub mod client;
@@ -15,10 +16,13 @@ pub mod event;
 pub mod exit;
 pub mod export;
 pub mod fatal_error;
+pub mod generate;
 pub mod guardian;
 mod histogram;
+pub mod hunt;
 pub mod list;
 pub mod manual;
+pub mod night;
 pub mod node;
 pub mod observer;
 pub mod plan;
@@ -29,6 +33,7 @@ pub mod run;
 pub mod seed;
 pub mod series;
 pub mod serve;
+pub mod shrink;
 pub mod simulate;
 pub mod stall;
 pub mod system;

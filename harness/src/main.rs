@@ -32,6 +32,11 @@ fn dispatch(cli: Cli) -> Result<Exit, Failure> {
     match cli.verb {
         Verb::Run(args) => series::execute(&args),
         Verb::Check(args) => check::verb::execute(&args),
+        Verb::Shrink(args) => harness::shrink::execute(&args),
+        Verb::Nightly(args) => harness::night::execute(&args),
+        Verb::Merge(args) => harness::night::merge(&args),
+        Verb::Hunt(args) => harness::hunt::execute(&args),
+        Verb::Generate(args) => harness::generate::execute(&args),
         Verb::Report(args) => harness::export::execute(&args),
         Verb::Serve(args) => harness::serve::execute(&args),
         Verb::List(args) => list_verb(&args),

@@ -19,8 +19,9 @@ macro_rules! pages {
 }
 
 /// Every page, in the order in which a new user needs them.
-const PAGES: [Page; 9] = pages! {
-    "guide": "a run from start to report, exit codes, CI";
+const PAGES: [Page; 10] = pages! {
+    "guide": "a run from start to report, shrinking a failure, exit codes";
+    "ci": "GitHub, GitLab and cron; nights of many runs";
     "faults": "what can go wrong, and how to write a schedule";
     "histories": "formats, workloads and the promises that are judged";
     "systems": "etcd, Maelstrom nodes and a system of your own";

@@ -11,8 +11,13 @@ mod machine;
 mod resolve;
 mod rounds;
 mod schedule_file;
+mod schedule_text;
+mod settings_file;
 mod single_node;
 mod workload;
+
+pub(crate) use schedule_text::schedule_text;
+pub(crate) use settings_file::{line_of, read_settings};
 
 use crate::duration::as_text;
 use crate::seed::Seed;
@@ -29,7 +34,7 @@ use workloads::Workload;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// The format version, 2.
+    /// The format version.
     pub plan: u32,
     /// The system under test.
     pub system: String,
@@ -212,7 +217,7 @@ impl Plan {
     }
 
     /// Returns the schedule, and those of all rounds.
-    fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
+    pub(crate) fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
         std::iter::once(&self.schedule).chain(self.rounds.iter().map(|round| &round.schedule))
     }
 

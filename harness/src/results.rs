@@ -12,5 +12,6 @@ mod observation;
 mod revision;
 
 pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
+pub(crate) use folder::{point_latest, write_text};
 pub use observation::{ExitCause, Observation, ObservationHeader, Observed, read_lines};
 pub use revision::{Revision, RevisionHeader};

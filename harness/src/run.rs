@@ -69,6 +69,8 @@ const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
 pub struct Options {
     /// Whether the run ends at the first violation.
     pub fail_fast: bool,
+    /// Whether violations are planted into copies of a valid history.
+    pub prove: bool,
     /// The time limit of the search.
     pub budget: Duration,
     /// The memory limit of the search, in bytes.
@@ -108,9 +110,8 @@ pub fn execute(
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
     let origin = Instant::now();
-    write_json(&folder.plan_json(), plan).map_err(unwritable)?;
-    write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))
-        .map_err(unwritable)?;
+    write_json(&folder.plan_json(), plan)?;
+    write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
     let executable = Path::new("/proc/self/exe");
     let start = if plan.has_disk_faults() { Guardian::start_with_disks } else { Guardian::start };
     let guardian = start(executable)
@@ -313,10 +314,6 @@ async fn settle_and_read(
         observed.into_iter().for_each(|one| run.journal.observe(one));
     }
     run.check_files()
-}
-
-fn unwritable(error: crate::results::ResultsError) -> Failure {
-    Failure::environment(error.to_string())
 }
 
 /// Writes a verdict document with the error to the run folder, if possible.

@@ -46,10 +46,8 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
         })?;
         let mut plan = read_plan(&folder)?;
         plan.base_directory = check::original_directory(&folder);
-        plan.check().map_err(|failure| Failure {
-            message: format!("cannot play {} again: {}", path.display(), failure.message),
-            ..failure
-        })?;
+        plan.check()
+            .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
         return Ok(plan);
     }
     let seed = match args.seed {
@@ -141,7 +139,7 @@ fn execute_numbered(
     let plan = if number == 0 || args.replay.is_some() {
         first.clone()
     } else if args.schedule.is_some() {
-        Plan { seed, ..first.clone() }
+        first.with_seed(seed)
     } else {
         Plan::resolve(args, seed)?
     };
@@ -183,8 +181,12 @@ fn execute_one(
     let folder = create_folder(args, plan).inspect_err(|failure| {
         show_failed(args, &check::error_document("", failure));
     })?;
-    let options =
-        run::Options { fail_fast: args.fail_fast, budget: BUDGET, memory_bytes: MEMORY_BYTES };
+    let options = run::Options {
+        fail_fast: args.fail_fast,
+        prove: args.prove,
+        budget: BUDGET,
+        memory_bytes: MEMORY_BYTES,
+    };
     let sink: Arc<dyn Sink> = Arc::clone(&screen) as Arc<dyn Sink>;
     let ended = run::execute(plan, &folder, &options, sink, signals);
     screen.finish();

@@ -140,6 +140,14 @@ pub fn to_stderr(text: &str) {
     let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
+/// Prints a status line on stderr, unless `quiet` is set.
+pub(crate) fn announce(quiet: bool, word: &str, text: &str) {
+    if !quiet {
+        let line = format!("{word:>12} {}", crate::text::printable(text));
+        to_stderr(&(Style::stderr().unbroken_in_pipes().status(&line) + "\n"));
+    }
+}
+
 /// Prints an expected error: one sentence, its details and its hints.
 pub fn failure(failure: &Failure) {
     to_stderr(&render_failure(failure, &Style::stderr()));

@@ -14,6 +14,7 @@ mod document;
 pub(crate) mod explanation;
 mod facts;
 mod injection;
+mod planted;
 mod power;
 mod protocol;
 mod recovery;
@@ -34,6 +35,7 @@ pub use document::{
 };
 pub use facts::{Facts, Injection};
 pub use injection::{detail, injections};
+pub use planted::planted;
 pub use power::{power, unsuccessful};
 pub use protocol::protocol;
 pub use recovery::recovery;

@@ -5,7 +5,8 @@
 //! first, up to a limit.
 
 use super::CheckOptions;
-use crate::exit::Failure;
+use super::limited::LimitedReader;
+use crate::exit::{Exit, Failure};
 use flate2::read::MultiGzDecoder;
 use history::{
     ForeignOptions, Format, History, HistoryError, Name, Outcome, Unrecognised, read_foreign,
@@ -35,7 +36,8 @@ pub(super) fn name(path: &Path) -> String {
 /// Reads the history at `path`, in the format and with the settings of `options`.
 ///
 /// # Errors
-/// When the file cannot be read or is not a history.
+/// When the file cannot be read or is not a history. The exit code is unknown if the history does not fit into the
+/// memory limit.
 pub(super) fn read(path: &Path, options: &CheckOptions) -> Result<History, Failure> {
     let refused = |e: Error| {
         let failure = Failure::usage(format!("cannot read {}: {e}", name(path)));
@@ -71,15 +73,20 @@ pub(super) fn read(path: &Path, options: &CheckOptions) -> Result<History, Failu
         let problem = format!("{} has its keys in `key` fields", name(path));
         return Err(Failure::usage(format!("{problem}; `--independent` is for other formats")));
     }
-    let mut history = if format == Format::Jsonl {
-        let whole = Cursor::new(beginning).chain(input);
+    let mut input = LimitedReader::new(input, options.memory_bytes, &|| false);
+    let read = if format == Format::Jsonl {
+        let whole = Cursor::new(beginning).chain(&mut input);
         let threads = crate::check::threads();
-        history::read_jsonl_parallel(whole, threads)
+        Ok(history::read_jsonl_parallel(whole, threads))
     } else {
-        let bytes = read_rest(path, beginning, &mut input, size)?;
-        read_foreign(&bytes, &foreign_options(format, options))
+        read_rest(path, beginning, &mut input, size)
+            .map(|bytes| read_foreign(&bytes, &foreign_options(format, options)))
+    };
+    if input.halt.is_some() {
+        let failure = Failure::usage(format!("{} does not fit into `--memory`", name(path)));
+        return Err(Failure { exit: Exit::Unknown, ..failure });
     }
-    .map_err(|error| malformed(path, &error))?;
+    let mut history = read?.map_err(|error| malformed(path, &error))?;
     override_with(&mut history, options);
     Ok(history)
 }

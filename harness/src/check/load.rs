@@ -92,6 +92,15 @@ impl CheckInput {
     }
 }
 
+/// Reads the receipts and observations of a run without its history. An unreadable file counts as empty.
+pub(crate) fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Observation>) {
+    let notes = &mut Vec::new();
+    (
+        lines::<IgnoredAny, _>(&folder.faults(), notes),
+        lines::<ObservationHeader, _>(&folder.cluster(), notes),
+    )
+}
+
 /// The history files that Jepsen or Maelstrom leaves in a folder, the most precise first.
 const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 

@@ -22,7 +22,8 @@ const SMALLEST_BYTES: u64 = 1 << 20;
 
 /// Judges the history at `path`. Returns `None` if the general reader must read the file.
 pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> {
-    let is_supported = !options.independent && options.initial.is_none() && !options.certify;
+    let is_supported =
+        !options.independent && options.initial.is_none() && !options.certify && !options.prove;
     if !is_supported || path.metadata().ok()?.len() < SMALLEST_BYTES {
         return None;
     }
@@ -32,7 +33,7 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
     let mut input = LimitedReader::new(input, options.memory_bytes, &stop);
     let Some(transactions) = StreamedTransactions::read(&mut input, format, workload, consistency)
     else {
-        return unread(path, options, input.halt?);
+        return unread(path, "isolation", options, input.halt?);
     };
     let started = Instant::now();
     let again = || input::open_plain(path, options.format).map(|opened| opened.input);
@@ -80,7 +81,12 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
 }
 
 /// Returns the verdict on a file that was not read to its end, because a limit was reached.
-fn unread(path: &Path, options: &CheckOptions, halt: Halt) -> Option<CheckOutput> {
+pub(super) fn unread(
+    path: &Path,
+    check: &str,
+    options: &CheckOptions,
+    halt: Halt,
+) -> Option<CheckOutput> {
     let (reason, hint) = match halt {
         Halt::Bytes => (
             format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
@@ -89,7 +95,7 @@ fn unread(path: &Path, options: &CheckOptions, halt: Halt) -> Option<CheckOutput
         _ => (stop_reason(options), "allow more time: `harness check … --budget 10m`"),
     };
     let message = format!("{reason} before the whole file was read");
-    let mut check = Check::new("isolation", Ruling::Unknown, message);
+    let mut check = Check::new(check, Ruling::Unknown, message);
     check.hints.push(hint.to_owned());
     let name = input::name(path);
     let document = VerdictDocument {
@@ -98,8 +104,7 @@ fn unread(path: &Path, options: &CheckOptions, halt: Halt) -> Option<CheckOutput
         checks: vec![check],
         ..VerdictDocument::provisional(&name)
     };
-    let history =
-        History::from_events(Header::new("transactions"), Vec::new(), Order::Time).ok()?;
+    let history = History::from_events(Header::new("unread"), Vec::new(), Order::Time).ok()?;
     Some(CheckOutput {
         recorded: CheckInput::of_history(name, history),
         document,

@@ -44,6 +44,7 @@ fn check_options(args: &CheckArgs) -> CheckOptions {
         format: args.format.0,
         independent: args.independent,
         certify: args.certificate.is_some(),
+        prove: args.prove,
         budget: args.budget,
         memory_bytes: args.memory,
         ..CheckOptions::default()
@@ -121,9 +122,10 @@ fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context
     } else if let Some(output) = super::streamed::judge(&path, &options) {
         (output, summary::Context::default())
     } else {
-        let recorded = CheckInput::from_file(&path, &options)?;
-        show_size(&recorded, &progress);
-        (super::judge_input(recorded, &options)?, summary::Context::default())
+        (
+            super::read_and_judge(&path, &options, &|recorded| show_size(recorded, &progress))?,
+            summary::Context::default(),
+        )
     };
     context.workload.clone_from(&judged.recorded.history.header.workload);
     context.report_arguments =

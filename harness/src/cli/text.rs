@@ -17,6 +17,7 @@ Examples:
   harness run --workload kv --faults partition          a first verdict within a minute
   harness run --bug local-read --faults partition,kill,pause --fail-fast --seed 8
                                                         a cluster with a bug, to see it caught
+  harness shrink results/latest                         make that failure small and repeatable
   harness check results/latest                          judge what was recorded again
   harness check history.edn                             judge a history from elsewhere";
 

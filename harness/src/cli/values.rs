@@ -1,7 +1,21 @@
-//! Parses the values of flags that `check` and `report` share.
+//! The flags and values that several commands share.
 
 use crate::duration;
+use clap::Args;
 use std::time::Duration;
+
+/// What a command that judges prints.
+#[derive(Clone, Copy, Debug, Default, Args)]
+pub struct OutputArgs {
+    /// Print exactly the verdict document on stdout
+    ///
+    /// With several runs or files, each document is one line.
+    #[arg(long)]
+    pub json: bool,
+    /// No progress on stderr, only errors
+    #[arg(long, short)]
+    pub quiet: bool,
+}
 
 /// The format of a history. `None` means that the format is detected from the contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -41,6 +41,16 @@ impl Failure {
         self
     }
 
+    /// Puts a context in front of the message, such as the file that has the mistake.
+    pub(crate) fn within(self, context: &str) -> Self {
+        Self { message: format!("{context}: {}", self.message), ..self }
+    }
+
+    /// Returns whether this is an error of [`Self::unknown_name`].
+    pub(crate) fn is_unknown_name(&self) -> bool {
+        self.message.starts_with("unknown ")
+    }
+
     /// Adds lines of detail.
     #[must_use]
     pub fn details(mut self, lines: impl IntoIterator<Item = String>) -> Self {

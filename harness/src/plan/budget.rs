@@ -12,6 +12,24 @@ use std::time::Duration;
 
 /// Checks that the schedule stays within `budget` at every moment. The error says which entries do not.
 pub(super) fn check(schedule: &Schedule, nodes: usize, budget: &Budget) -> Result<(), String> {
+    check_overlaps(schedule, nodes, budget, false)
+}
+
+/// Checks a schedule that waits for a healthy cluster. It may leave no majority if the system survives that.
+pub(super) fn check_round(
+    schedule: &Schedule,
+    nodes: usize,
+    budget: &Budget,
+) -> Result<(), String> {
+    check_overlaps(schedule, nodes, budget, budget.survives_outage(nodes))
+}
+
+fn check_overlaps(
+    schedule: &Schedule,
+    nodes: usize,
+    budget: &Budget,
+    allows_outage: bool,
+) -> Result<(), String> {
     // The used part of the budget only grows when a fault starts, so it is enough to check these
     // moments.
     let mut entries: Vec<&Entry> = schedule.entries.iter().collect();
@@ -28,6 +46,9 @@ pub(super) fn check(schedule: &Schedule, nodes: usize, budget: &Budget) -> Resul
             return Err(format!(
                 "only one {class} may be in effect at a time (entries {first}, {second})"
             ));
+        }
+        if allows_outage {
+            continue;
         }
         let loads: Vec<Load> = active.iter().map(|entry| load(entry, nodes, budget)).collect();
         let ids: Vec<String> = active.iter().map(|entry| entry.id.to_string()).collect();

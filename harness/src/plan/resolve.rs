@@ -1,6 +1,7 @@
 //! Turns the command line into a plan, in which every default and every random choice is decided.
 
 use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
+use super::schedule_file::WrittenSchedule;
 use super::workload::{find_consistency, find_operations, find_workload};
 use super::{
     ClientCounts, Omitted, Plan, budget, choice, machine, rounds, schedule_file, single_node,
@@ -162,11 +163,12 @@ impl Plan {
             Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
                 .hint("`harness help faults` shows how one is written; a run's plan holds one under `schedule`")
         };
-        let text = std::fs::read_to_string(path).map_err(|e| refuse(e.to_string()))?;
+        let text = super::read_settings(path).map_err(refuse)?;
         // A schedule written by hand is TOML, which does not begin with a brace.
         let is_json = text.trim_start().starts_with('{');
-        let schedule: Schedule = if is_json {
-            serde_json::from_str(&text).map_err(|e| refuse(e.to_string()))?
+        let WrittenSchedule { schedule, repeats } = if is_json {
+            let schedule = serde_json::from_str(&text).map_err(|e| refuse(e.to_string()))?;
+            WrittenSchedule { schedule, repeats: false }
         } else {
             schedule_file::parse(&text).map_err(refuse)?
         };
@@ -175,7 +177,13 @@ impl Plan {
         self.omitted.clear();
         self.swarm.clear();
         self.intensities.clear();
-        self.schedule = schedule;
+        if repeats {
+            budget::check_round(&schedule, usize::from(self.nodes), &self.fault_budget)
+                .map_err(refuse)?;
+            self.repeat_in_rounds(&schedule);
+        } else {
+            self.schedule = schedule;
+        }
         self.check_schedule()
             .map_err(|failure| Failure { hints: failure.hints, ..refuse(failure.message) })
     }
@@ -210,15 +218,19 @@ impl Plan {
         let claimed = claimed_budget(system, self.nodes, self.lease_drift_ppm);
         let nodes = usize::from(self.nodes);
         for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
+            if matches!(entry.target, faults::Target::Node(node) if !(1..=self.nodes).contains(&node.0))
+            {
+                let (id, node) = (entry.id, entry.target);
+                return Err(Failure::usage(format!(
+                    "entry {id}: there is no {node}; the nodes are n1 to n{nodes}"
+                )));
+            }
             find_fault(&entry.fault, "--schedule")?
                 .check(entry, nodes, &claimed)
                 .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
         }
-        if !self.rounds.is_empty() && !claimed.survives_outage(nodes) {
-            let name = system.name();
-            return Err(Failure::usage(format!(
-                "`rounds` may leave no majority, which `{name}` does not claim to survive"
-            )));
+        for round in self.rounds.iter().filter(|_| !claimed.survives_outage(nodes)) {
+            budget::check(&round.schedule, nodes, &claimed).map_err(Failure::usage)?;
         }
         budget::check(&self.schedule, nodes, &claimed).map_err(Failure::usage)
     }

@@ -6,7 +6,9 @@
 use super::{Plan, choice};
 use crate::cli::RunArgs;
 use crate::exit::Failure;
+use crate::seed::Seed;
 use crate::system::{System, Timing};
+use faults::{Round, Schedule};
 use std::time::Duration;
 
 /// The minimum length of a run, in election timeouts, that leaves time for one round per class.
@@ -20,6 +22,8 @@ pub(super) const USUAL_RATE: u32 = 500;
 const RATE: u32 = 300;
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
+/// How many times a schedule from a file is repeated before its random choices repeat too.
+const VARIANTS: u64 = 16;
 
 /// Returns the timing of the nodes if the run is played in rounds. `given` is the timing of the command line.
 pub(super) fn timing(
@@ -39,6 +43,29 @@ pub(super) fn timing(
 }
 
 impl Plan {
+    /// Plays a schedule from a file as a round, again and again. The seed varies its random choices.
+    pub(super) fn repeat_in_rounds(&mut self, schedule: &Schedule) {
+        let round = |number| {
+            let mut schedule = schedule.clone();
+            for entry in &mut schedule.entries {
+                // JSON readers keep only 53 bits of a number.
+                entry.seed = self.seed.derive(&format!("round {number} entry {}", entry.id)) >> 11;
+            }
+            Round { name: "schedule".to_owned(), schedule }
+        };
+        self.rounds = (0..VARIANTS).map(round).collect();
+        self.deadline = self.deadline.min(self.attempt * ATTEMPTS);
+    }
+
+    /// Returns the plan of the same schedule file with another seed.
+    pub(crate) fn with_seed(&self, seed: Seed) -> Self {
+        let mut plan = Self { seed, ..self.clone() };
+        if let Some(round) = self.rounds.first() {
+            plan.repeat_in_rounds(&round.schedule);
+        }
+        plan
+    }
+
     /// Draws the rounds, and adapts the settings that the command line does not specify.
     pub(super) fn draw_rounds(
         &mut self,

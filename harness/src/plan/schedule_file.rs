@@ -10,6 +10,8 @@
 //! for = "3s"
 //! ```
 //!
+//! With `on = "healthy"` in place of `at`, the whole file is played again whenever the cluster has recovered.
+//!
 //! A file without entries is a schedule without faults. `how.NAME = …` sets the options that some classes define.
 //! `id` and `seed` default to values that follow from the position in the file, so the same file always gives the
 //! same schedule.
@@ -17,6 +19,7 @@
 //! Every error names its line and says what to do. This module does not check that the schedule
 //! fits the system, its budget and the length of the run. The plan checks that for every schedule.
 
+use super::settings_file::line_of;
 use crate::duration;
 use faults::{Entry, Heal, PartitionShape, Schedule, Target, Trigger, registry};
 use serde::Deserialize;
@@ -54,29 +57,40 @@ struct FileEntry {
     seed: Option<u64>,
 }
 
+/// The content of a file.
+#[derive(Debug, PartialEq)]
+pub(super) struct WrittenSchedule {
+    pub(super) schedule: Schedule,
+    /// Whether the times count from each moment at which the cluster is healthy, and not from the start.
+    pub(super) repeats: bool,
+}
+
 /// Parses a schedule.
 ///
 /// # Errors
 /// The error names the line, and the number of the entry if there is one.
-pub(super) fn parse(text: &str) -> Result<Schedule, String> {
+pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
     let file: ScheduleFile = toml::from_str(text).map_err(|error| {
         let line = error.span().map_or(1, |span| line_of(text, span.start));
         format!("line {line}: {}", error.message())
     })?;
+    let repeats = file
+        .entry
+        .iter()
+        .any(|table| table.get_ref().get("on").and_then(toml::Value::as_str) == Some("healthy"));
     let mut entries = Vec::new();
     for (table, number) in file.entry.into_iter().zip(1..) {
         let line = line_of(text, table.span().start);
         let entry = FileEntry::deserialize(table.into_inner())
             .map_err(|error| error.message().to_owned())
-            .and_then(|written| entry(written, number));
+            .and_then(|written| match written.at {
+ Some(_) if repeats => Err("a schedule with on = \"healthy\" has no fixed times; replace `at` by `on` and `after`".to_owned()),
+ _ => entry(written, number),
+});
         entries.push(entry.map_err(|why| format!("line {line}, entry {number}: {why}"))?);
     }
     entries.sort_by_key(|entry| entry.trigger.earliest());
-    Ok(Schedule { entries })
-}
-
-fn line_of(text: &str, offset: usize) -> usize {
-    text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
+    Ok(WrittenSchedule { schedule: Schedule { entries }, repeats })
 }
 
 fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {
@@ -122,6 +136,12 @@ fn trigger(written: &FileEntry) -> Result<Trigger, String> {
         (Some(_), None) => {
             Err("`from`, `after` and `until` belong to `on`; leave them out beside `at`".to_owned())
         }
+        (None, Some("healthy")) if from.is_none() && until.is_none() => {
+            Ok(Trigger::At { time: given("after", after, Duration::ZERO)? })
+        }
+        (None, Some("healthy")) => {
+            Err("`from` and `until` belong to \"leader-change\"; leave them out".to_owned())
+        }
         (None, Some("leader-change")) => {
             let armed = given("from", from, Duration::ZERO)?;
             let after = given("after", after, Duration::ZERO)?;
@@ -132,7 +152,7 @@ fn trigger(written: &FileEntry) -> Result<Trigger, String> {
             Ok(Trigger::OnLeaderChange { armed, after, latest })
         }
         (None, Some(other)) => {
-            Err(format!("unknown event `{other}` in `on`; the one event is \"leader-change\""))
+            Err(format!("unknown event `{other}` in `on`; write \"healthy\" or \"leader-change\""))
         }
         (Some(_), Some(_)) => Err("it has both `at` and `on`; take one away".to_owned()),
         (None, None) => {
@@ -176,8 +196,8 @@ mod tests {
             for = "700ms"
             how.some = ["word", 1]
         "#;
-        let schedule = parse(text).unwrap();
-        assert_eq!(schedule, parse(text).unwrap(), "one file is one schedule");
+        let schedule = parse(text).unwrap().schedule;
+        assert_eq!(schedule, parse(text).unwrap().schedule, "one file is one schedule");
         let [cut, kill] = &schedule.entries[..] else { panic!("{schedule:?}") };
         let ms = Duration::from_millis;
         let armed = Trigger::OnLeaderChange { armed: ms(2000), after: ms(20), latest: ms(7000) };
@@ -186,7 +206,7 @@ mod tests {
         assert_eq!((kill.id, kill.trigger), (2, Trigger::At { time: ms(2000) }));
         assert_eq!((kill.target, kill.shape, kill.heal), (Target::Leader, None, None));
         assert_eq!(kill.how, serde_json::json!({"some": ["word", 1]}));
-        assert_eq!(parse("# nothing\n").unwrap().entries, []);
+        assert_eq!(parse("# nothing\n").unwrap().schedule.entries, []);
     }
 
     #[test]

@@ -14,11 +14,11 @@ pub(crate) fn markdown(page: &Page) -> String {
         Some(violation) => blocks.extend(proof(violation)),
         None => blocks.extend(page.paragraph.iter().map(|sentence| escape(sentence))),
     }
-    let rows = page.checks.iter().map(|check| {
-        format!("\n| {} | {} | {} |", escape(&check.name), check.verdict, escape(&check.message))
-    });
-    blocks
-        .push(format!("| check | verdict | finding |\n|---|---|---|{}", rows.collect::<String>()));
+    let rows = page
+        .checks
+        .iter()
+        .map(|check| [check.name.clone(), check.verdict.to_string(), check.message.clone()]);
+    blocks.push(table(["check", "verdict", "finding"], rows));
     blocks.extend(page.notes.iter().map(|note| format!("Note: {}", escape(note))));
     let settings: String =
         page.facts.iter().map(|fact| format!(" · {}: {}", fact.name, fact.value)).collect();
@@ -37,7 +37,20 @@ fn proof(violation: &ViolationPanel) -> [String; 2] {
     [format!("```text\n{drawing}\n```"), sentences.join("\n")]
 }
 
-fn escape(text: &str) -> String {
+/// Returns a table of plain texts, or nothing if there are no rows.
+pub(crate) fn table<const N: usize>(
+    heads: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> String {
+    let rows: String =
+        rows.map(|row| format!("\n| {} |", row.map(|cell| escape(&cell)).join(" | "))).collect();
+    if rows.is_empty() {
+        return rows;
+    }
+    format!("| {} |\n|{}{rows}", heads.join(" | "), "---|".repeat(N))
+}
+
+pub(crate) fn escape(text: &str) -> String {
     let escaped = |c| "\\`*_[]<>|&~#$".contains(c).then_some('\\').into_iter().chain([c]);
     printable(text).chars().flat_map(escaped).collect()
 }

@@ -57,7 +57,7 @@ pub(crate) fn table<const N: usize>(
 }
 
 /// Returns a paragraph for each text.
-pub(super) fn paragraphs(class: &str, texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+pub(crate) fn paragraphs(class: &str, texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     texts
         .into_iter()
         .map(|text| format!("<p class=\"{class}\">{}</p>\n", escape(text.as_ref())))

@@ -15,7 +15,7 @@ mod details;
 mod failure;
 mod html;
 mod load;
-mod markdown;
+pub(crate) mod markdown;
 pub(crate) mod markup;
 mod measure;
 mod operations;

@@ -1,10 +1,11 @@
 //! Creates, finds and fills run folders.
 
+use crate::exit::Failure;
 use crate::seed::Seed;
 use history::NodeId;
 use serde::Serialize;
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// The maximum number of runs of one workload and seed that start within one second.
@@ -40,6 +41,12 @@ impl ResultsError {
     }
 }
 
+impl From<ResultsError> for Failure {
+    fn from(error: ResultsError) -> Self {
+        Self::environment(error.to_string())
+    }
+}
+
 impl RunFolder {
     /// Creates a new folder in `results`, which is created if necessary, and points `latest` at it.
     ///
@@ -68,7 +75,7 @@ impl RunFolder {
             }
         };
         let folder = Self { root };
-        folder.point_latest(results)?;
+        point_latest(results, &folder.name())?;
         Ok(folder)
     }
 
@@ -90,18 +97,6 @@ impl RunFolder {
     pub fn is_run(path: &Path) -> bool {
         let folder = Self { root: path.to_owned() };
         folder.plan_json().is_file() || folder.history().is_file()
-    }
-
-    /// Replaces the link `latest` atomically, so that a reader always finds it.
-    fn point_latest(&self, results: &Path) -> Result<(), ResultsError> {
-        let latest = results.join("latest");
-        let fresh = results.join(format!(".latest-{}", self.name()));
-        std::os::unix::fs::symlink(self.name(), &fresh)
-            .and_then(|()| fs::rename(&fresh, &latest))
-            .map_err(|e| {
-                let _ = fs::remove_file(&fresh);
-                ResultsError::io("link", &latest)(e)
-            })
     }
 
     /// Returns the name of the folder, such as `20261120-152419-kv-7`.
@@ -180,6 +175,21 @@ impl RunFolder {
         self.root.join("report.html")
     }
 
+    /// Returns the path of the schedule that `harness shrink` has found.
+    pub(crate) fn shrunk_schedule(&self) -> PathBuf {
+        self.root.join("shrunk.toml")
+    }
+
+    /// Returns the path of the same schedule in words.
+    pub(crate) fn shrunk_steps(&self) -> PathBuf {
+        self.shrunk_schedule().with_extension("md")
+    }
+
+    /// Returns the path of the folder for the runs of `harness shrink`.
+    pub(crate) fn shrink_trials(&self) -> PathBuf {
+        self.root.join("shrink")
+    }
+
     /// Returns the path of the folder of one node.
     #[must_use]
     pub fn node(&self, node: NodeId) -> PathBuf {
@@ -245,18 +255,34 @@ impl RunFolder {
     }
 }
 
+/// Replaces the link `latest` atomically, so that a reader always finds it.
+pub(crate) fn point_latest(results: &Path, name: &str) -> Result<(), ResultsError> {
+    let latest = results.join("latest");
+    let fresh = results.join(format!(".latest-{name}"));
+    std::os::unix::fs::symlink(name, &fresh).and_then(|()| fs::rename(&fresh, &latest)).map_err(
+        |e| {
+            let _ = fs::remove_file(&fresh);
+            ResultsError::io("link", &latest)(e)
+        },
+    )
+}
+
 /// Writes a JSON document atomically: a reader sees the old document or the new one.
 ///
 /// # Errors
 /// When the file cannot be written.
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), ResultsError> {
-    let mut bytes = serde_json::to_vec_pretty(value)
+    let text = serde_json::to_string_pretty(value)
         .map_err(io::Error::from)
         .map_err(ResultsError::io("write", path))?;
-    bytes.push(b'\n');
-    let fresh = path.with_extension("json.partial");
-    fs::File::create(&fresh)
-        .and_then(|mut file| file.write_all(&bytes))
+    write_text(path, &(text + "\n"))
+}
+
+/// Writes a text file atomically.
+pub(crate) fn write_text(path: &Path, text: &str) -> Result<(), ResultsError> {
+    let mut fresh = path.as_os_str().to_owned();
+    fresh.push(".partial");
+    fs::write(&fresh, text)
         .and_then(|()| fs::rename(&fresh, path))
         .map_err(ResultsError::io("write", path))
 }

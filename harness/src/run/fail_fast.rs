@@ -3,7 +3,7 @@
 //! [`watch_nodes`] notices a node that crashed and an answer that does not fit its operation. [`watch`] judges the
 //! history while it is recorded.
 //!
-//! The online judge handles every event once and keeps only what may still matter, so it takes little CPU time from
+//! For most workloads, the judge handles every event once and keeps only what may still matter, so it takes little CPU time from
 //! the nodes. A violation is found a fraction of a second after the last answer that proves it. The judge has no
 //! false alarms, but it does not explain a violation. Keys that are too hard for it are left to the check at the end,
 //! which judges everything again.

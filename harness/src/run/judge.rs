@@ -95,6 +95,7 @@ async fn run_check(
 ) -> Result<(CheckInput, VerdictDocument), Failure> {
     let cancelled = Arc::new(AtomicBool::new(false));
     let options = CheckOptions {
+        prove: run.options.prove,
         budget: run.options.budget,
         memory_bytes: run.options.memory_bytes,
         cancelled: Arc::clone(&cancelled),

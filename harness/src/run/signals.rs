@@ -51,7 +51,7 @@ impl Signals {
     }
 
     /// Completes when `wanted` signals have arrived.
-    pub(super) fn reached(&self, wanted: u32) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn reached(&self, wanted: u32) -> impl Future<Output = ()> + Send + use<> {
         let mut count = self.count.clone();
         async move {
             if count.wait_for(|count| *count >= wanted).await.is_err() {

@@ -1,11 +1,11 @@
 //! Starts a run: opens the files, starts the nodes behind their proxies, and starts everything that observes them.
 
+use super::Options;
 use super::audits::Audits;
 use super::client_notes::RunNotes;
 use super::context::RunContext;
 use super::nemesis_hooks::NemesisHooks;
 use super::signals::Signals;
-use super::{Options, unwritable};
 use crate::deploy::{Deployment, DeploymentRecord, NodePaths, Settings};
 use crate::event::{Event, Phase, Sink};
 use crate::exit::Failure;
@@ -63,7 +63,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let deployment = deploy(guardian, settings, Arc::clone(&recorder)).await?;
     super::context::record_node_events(&deployment, Arc::clone(&journal));
     let record = DeploymentRecord { directory: plan.directory(), ..deployment.record() };
-    write_json(&folder.deployment_json(), &record).map_err(unwritable)?;
+    write_json(&folder.deployment_json(), &record)?;
 
     let direct = Arc::new(DirectNodes(deployment.clone()));
     // If the system has no leaders, no node is asked for its status.
@@ -204,7 +204,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
     let shim = std::path::absolute(folder.clock_shim()).map_err(lost)?;
     let mut paths = BTreeMap::new();
     for node in nodes {
-        folder.create_node(*node).map_err(unwritable)?;
+        folder.create_node(*node)?;
         let of = NodePaths::of(folder, *node).map_err(lost)?;
         paths.insert(*node, of);
     }

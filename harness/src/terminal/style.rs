@@ -64,7 +64,7 @@ impl Style {
     }
 
     /// Returns a command after a status word. If it is too long, its lines end with `\`, so that it can be pasted.
-    pub(super) fn command(&self, word: &str, command: &str) -> String {
+    pub(crate) fn command(&self, word: &str, command: &str) -> String {
         let text = wrap::hanging(&format!("{word:>12} "), &self.path(command), self.width() - 2);
         text.replace('\n', " \\\n")
     }

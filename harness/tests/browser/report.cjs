@@ -181,6 +181,19 @@ test("the rate of a filtered sample is an estimate and says so", () => {
   });
 });
 
+test("the page of a night leads from a cause to its proof", async () => {
+  fs.writeFileSync(path.join(folder, "plan.toml"), "[[runs]]\nbug = 'cas-at-leader'\nfaults = 'none'\nkeys = 1\nrate = 2000\nfail-fast = true");
+  for (let night = 0; night < 2; night++) assert.equal(spawnSync(HARNESS, ["nightly", "plan.toml"], { cwd: folder }).status, 1);
+  await visit("file://" + path.join(folder, "results/nights/latest/index.html"), async (tab) => {
+    await assertOnScreen(tab, "text=1 earlier night");
+    await assertReadable(tab);
+    await tab.setViewportSize(PHONE);
+    await assertReadable(tab);
+    await tab.locator("a").first().click();
+    await tab.waitForSelector(".drawing svg");
+  });
+});
+
 test("the list of runs can be searched and filtered", async (context) => {
   const server = spawn(HARNESS, ["serve", RUNS, "--port", "0"]);
   context.after(() => server.kill());

@@ -199,3 +199,20 @@ fn nobody_is_accused_on_an_assumption() {
         assert_eq!(left.code, code, "{flags}: {left:?}");
     }
 }
+
+#[test]
+fn reading_stops_at_the_memory_limit() {
+    let (place, value) = (Place::new(), "x".repeat(10_000));
+    let event = |n| {
+        format!(
+            r#"{{"index":{n},"time":{n},"process":{n},"type":"invoke","f":"write","value":"{value}"}}"#
+        ) + "\n"
+    };
+    place.file(
+        "h.jsonl",
+        "{\"history\":1,\"workload\":\"register\"}\n".to_owned()
+            + &(0..3_000).map(event).collect::<String>(),
+    );
+    let left = place.harness("check h.jsonl --memory 4MiB");
+    assert!(left.code == 2 && left.stdout.contains("before the whole file was read"), "{left:?}");
+}

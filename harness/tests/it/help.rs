@@ -46,3 +46,14 @@ fn the_hidden_verb_stays_hidden() {
     let left = Place::new().harness("--help");
     assert!(!left.stdout.contains("guardian"), "{}", left.stdout);
 }
+
+#[test]
+fn completions_and_the_man_page_have_the_flags_of_the_visible_commands() {
+    for what in ["bash", "zsh", "fish", "man"] {
+        let text = Place::new().harness(&format!("generate {what}")).stdout;
+        assert!(
+            text.contains("shard") && text.contains("certificate") && !text.contains("guardian"),
+            "{what}"
+        );
+    }
+}

@@ -18,6 +18,7 @@ mod help;
 mod known;
 mod maelstrom;
 mod namespaces;
+mod nightly;
 mod node_errors;
 mod plan;
 mod postgres;

@@ -1,0 +1,33 @@
+# A night in four shards, for .gitlab-ci.yml. The image holds harness and the system under test.
+default:
+  image: registry.example.com/my-system-with-harness
+
+shard:
+  parallel: 4
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "schedule"
+  script:
+    - harness nightly nightly.toml --shard "$CI_NODE_INDEX/$CI_NODE_TOTAL" --seed "${CI_PIPELINE_IID}000" --results shards
+  # The job `merge` fails on a bad verdict.
+  allow_failure: true
+  artifacts:
+    when: always
+    paths: [shards/]
+    expire_in: 1 day
+
+merge:
+  needs: [shard]
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "schedule"
+  script:
+    - harness merge shards --results nights
+  # The journals of earlier nights show which causes are new.
+  cache:
+    key: nights
+    when: always
+    paths: [nights/2*/journal.jsonl]
+  artifacts:
+    when: always
+    paths: [nights/]
+    reports:
+      junit: nights/2*/junit.xml

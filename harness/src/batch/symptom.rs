@@ -1,0 +1,134 @@
+//! Describes how a run failed, without the keys, values, nodes and times that differ between two runs of one bug.
+
+use crate::results::{ExitCause, Observation, Observed};
+use crate::text::label;
+use crate::verdict::explanation::promise;
+use crate::verdict::{Check, OutcomeKind, Ruling, VerdictDocument, Violation};
+use history::Nanos;
+use serde::{Deserialize, Serialize};
+
+/// One way in which a check did not pass.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Symptom {
+    /// The name of the check.
+    pub(crate) check: String,
+    /// The promise that was broken; empty if the check is not invalid.
+    pub(crate) promise: String,
+    /// What happened, in words that are the same for every run with this symptom.
+    pub(crate) kind: String,
+}
+
+/// Returns the symptoms of the checks that decided the verdict. A valid run has none.
+pub(crate) fn symptoms(document: &VerdictDocument, workload: &str) -> Vec<Symptom> {
+    let decides =
+        |check: &&Check| check.verdict == document.verdict && check.verdict != Ruling::Valid;
+    let symptom = |check: &Check| {
+        let (promise, kind) = match check.verdict {
+            Ruling::Invalid => (promise(check, workload), kind(check)),
+            _ => (String::new(), without_details(&check.message)),
+        };
+        Symptom { check: check.name.clone(), promise, kind }
+    };
+    document.checks.iter().filter(decides).map(symptom).collect()
+}
+
+fn kind(check: &Check) -> String {
+    let message = check.message.as_str();
+    match (check.name.as_str(), check.violations.first()) {
+        ("linearizable", Some(first)) if !first.blocked.is_empty() => wrong_order(first).to_owned(),
+        ("isolation", Some(first)) if !first.cycle.is_empty() => {
+            "transactions depend on each other in a cycle".to_owned()
+        }
+        ("isolation", _) => "a transaction read what its isolation level forbids".to_owned(),
+        ("recovery", _) if message.contains("catch up") => "a node did not catch up".to_owned(),
+        ("recovery", _) if message.contains("replaced") => {
+            "a change of members did not complete".to_owned()
+        }
+        ("recovery", _) => "clients were not served after the last fault".to_owned(),
+        ("replicas", _) if message.contains("but holds other") => {
+            "nodes hold different states after the same entries".to_owned()
+        }
+        // The node's own error follows the colon.
+        ("crashes", _) => without_details(message),
+        _ => without_details(message.split([':', ';']).next().unwrap_or_default()),
+    }
+}
+
+/// Classifies a counterexample of linearizability. Which operation happens to notice a wrong state is a matter of
+/// chance, so this does not depend on it.
+fn wrong_order(violation: &Violation) -> &'static str {
+    let mut failed = violation.operations.iter().filter(|row| row.outcome == OutcomeKind::Fail);
+    if failed.any(|row| row.error.as_deref() != Some(workloads::MISMATCH)) {
+        "a change that was refused took effect"
+    } else if violation.operations.len() == 1 && violation.earlier.is_none() {
+        "an answer shows a state that no operation produced"
+    } else {
+        "an answer contradicts operations that had taken effect"
+    }
+}
+
+/// Removes everything in brackets, and replaces numbers, names with digits and lists of them by `…`.
+fn without_details(message: &str) -> String {
+    // A node that has replaced another one is called `n2, life 2`.
+    let message = &*message.replace(", life ", "-");
+    let counted = message.strip_suffix(" more").and_then(|rest| rest.rsplit_once(", and "));
+    let mut depth = 0_usize;
+    let is_outside = |c: &char| {
+        depth += usize::from("([{".contains(*c));
+        let is_outside = depth == 0;
+        depth = depth.saturating_sub(usize::from(")]}".contains(*c)));
+        is_outside
+    };
+    let text: String =
+        counted.map_or(message, |(first, _)| first).chars().filter(is_outside).collect();
+    let mut words: Vec<&str> = Vec::new();
+    for word in text.split_whitespace() {
+        let is_detail = word.contains(|c: char| c.is_ascii_digit());
+        let continues = matches!(word.trim_end_matches([',', ':']), "" | "and" | "s" | "ms" | "µs");
+        if words.last() != Some(&"…") || !(is_detail || continues) {
+            words.push(if is_detail { "…" } else { word });
+        }
+    }
+    label(&words.join(" "), 200)
+}
+
+/// Returns the time by which a run had failed, or `None` if only its end shows the failure.
+pub(crate) fn failure_time(
+    document: &VerdictDocument,
+    observations: &[Observation],
+) -> Option<Nanos> {
+    let answers = document.violations().filter_map(|violation| {
+        let answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
+        answered.filter_map(|row| row.completed).max()
+    });
+    let seen = observations.iter().filter(|one| {
+        // States are written down only if they differ, and at the end of the run.
+        matches!(
+            one.what,
+            Observed::Unsafe { .. }
+                | Observed::Replica { .. }
+                | Observed::Exit { cause: ExitCause::Unexplained, .. }
+        )
+    });
+    answers.chain(seen.map(|one| one.time)).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_details_of_a_message_are_ignored() {
+        let of = |name, message| kind(&Check::new(name, Ruling::Invalid, message));
+        let crash = of("crashes", "n1 ended by itself at 1.5 s (exit 1): entry 7 is missing");
+        assert_eq!(
+            crash,
+            of("crashes", "n4 ended by itself at 22.0 s (exit 1): entry 90 is missing, and 2 more")
+        );
+        assert_ne!(crash, of("crashes", "n1 ended by itself at 1.5 s (exit 1): out of memory"));
+        assert_eq!(
+            of("replicas", "term 3 has two leaders, n1 and n2 (seen at 2.0 s)"),
+            "term … has two leaders, …"
+        );
+    }
+}

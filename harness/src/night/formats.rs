@@ -1,0 +1,128 @@
+//! The summary of a night for a terminal, for the page of a CI job (Markdown), and for test dashboards (JUnit XML).
+
+use super::causes::CauseRow;
+use super::journal::RUNS;
+use super::summary::{NightSummary, TREND_COLUMNS};
+use crate::report::markdown::{escape as escape_markdown, table};
+use crate::terminal::status::count;
+use crate::terminal::style::Style;
+use crate::text::{escape, printable};
+use crate::verdict::Ruling;
+use std::path::Path;
+
+/// How many causes the terminal and Markdown show. GitHub refuses a job summary above 1 MiB.
+const SHOWN: usize = 100;
+
+fn omitted(summary: &NightSummary<'_>) -> Option<String> {
+    (summary.causes.len() > SHOWN)
+        .then(|| format!("The page has {} more rows.", summary.causes.len() - SHOWN))
+}
+
+pub(super) fn terminal(
+    summary: &NightSummary<'_>,
+    folder: &Path,
+    page: &str,
+    style: &Style,
+) -> String {
+    let verdict = |ruling: Ruling| {
+        style.ruling(ruling, &format!("{:>12}", ruling.to_string().to_uppercase()))
+    };
+    let mut lines = vec![style.plain("────────────")];
+    for row in summary.causes.iter().take(SHOWN) {
+        let (cause, example) = (row.cause, row.runs[0]);
+        let (runs, fault) = (count(row.runs.len() as u64, "run"), cause.fault_text());
+        let text = format!(
+            "{}: {} · fault: {fault} · {runs} · {}",
+            cause.system,
+            cause.symptom.kind,
+            row.age()
+        );
+        lines.push(style.labelled(&verdict(cause.verdict), &printable(&text)));
+        lines.push(style.labelled("Example", &printable(&example.headline)));
+        if !example.folder.is_empty() {
+            let path = folder.join(RUNS).join(&example.folder);
+            lines.push(style.labelled("", &style.path(&printable(&path.to_string_lossy()))));
+        }
+        lines.push(String::new());
+    }
+    lines.extend(omitted(summary));
+    lines.extend(summary.gaps.iter().map(|gap| style.labelled("Not tested", &printable(gap))));
+    lines.push(style.labelled(&verdict(summary.verdict), &summary.headline()));
+    lines.push(style.labelled("", &summary.counts()));
+    lines.push(style.labelled("Page", &style.path(&folder.join(page).to_string_lossy())));
+    lines.join("\n") + "\n"
+}
+
+pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
+    let causes = summary.causes.iter().take(SHOWN).map(|row| {
+        let (cause, example) = (row.cause, row.runs[0]);
+        [
+            row.age(),
+            cause.verdict.to_string(),
+            cause.system.to_owned(),
+            cause.symptom.kind.clone(),
+            cause.fault_text().to_owned(),
+            row.runs.len().to_string(),
+            format!("{} ({RUNS}/{})", example.headline, example.folder),
+        ]
+    });
+    let gone = summary.gone.iter().take(SHOWN).map(|row| format!("Not seen again: {}.", name(row)));
+    let notes =
+        summary.gaps.iter().take(SHOWN).map(|gap| format!("Not tested: {gap}.")).chain(gone);
+    let mut blocks = vec![
+        format!("### {}: {}", summary.verdict.to_string().to_uppercase(), summary.headline()),
+        format!("{} of {}", summary.counts(), escape_markdown(&summary.name)),
+        table(["seen", "verdict", "system", "what went wrong", "fault", "runs", "example"], causes),
+    ];
+    blocks.extend(omitted(summary).into_iter().chain(notes).map(|note| escape_markdown(&note)));
+    blocks.push(table(
+        TREND_COLUMNS,
+        summary.trend().into_iter().map(|row| row.map(|(text, _)| text)),
+    ));
+    blocks.retain(|block| !block.is_empty());
+    blocks.join("\n\n") + "\n"
+}
+
+/// Returns a name for a cause that is the same in every night.
+fn name(CauseRow { cause, .. }: &CauseRow<'_>) -> String {
+    let fault = cause.fault.map(|fault| format!(" after {fault}")).unwrap_or_default();
+    format!("{}: {}{fault}", cause.system, cause.symptom.kind)
+}
+
+/// Returns a suite with a failure for each cause of invalid runs, an error for every other cause and for each gap, and
+/// a passed test for each command whose runs were all valid.
+pub(super) fn junit(summary: &NightSummary<'_>) -> String {
+    let case = |name: &str, result: &str| {
+        format!(
+            "<testcase classname=\"harness.nightly\" name=\"{}\">{result}</testcase>\n",
+            escape(name)
+        )
+    };
+    let mut cases = Vec::new();
+    for row in &summary.causes {
+        let tag = if row.cause.verdict == Ruling::Invalid { "failure" } else { "error" };
+        let runs: String =
+            row.runs.iter().map(|run| format!("\n{RUNS}/{}", escape(&run.folder))).collect();
+        let (message, promise) =
+            (escape(&row.runs[0].headline), escape(&row.cause.symptom.promise));
+        cases.push(case(
+            &name(row),
+            &format!("<{tag} message=\"{message}\">{promise}{runs}</{tag}>"),
+        ));
+    }
+    cases.extend(summary.gaps.iter().map(|gap| case(gap, "<error message=\"not tested\"/>")));
+    let failures = summary.split_causes().0.len();
+    let errors = cases.len() - failures;
+    let passed = summary
+        .combinations
+        .iter()
+        .filter(|one| one.runs.iter().all(|run| run.verdict == Ruling::Valid));
+    cases.extend(passed.map(|one| case(&one.command, "")));
+    format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"{}\" tests=\"{}\" \
+         failures=\"{failures}\" errors=\"{errors}\">\n{}</testsuite>\n</testsuites>\n",
+        escape(&summary.name),
+        cases.len(),
+        cases.concat()
+    )
+}

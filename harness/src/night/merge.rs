@@ -1,0 +1,112 @@
+//! Joins the shards of a night in a folder of its own. The shards stay as they are.
+
+use super::journal::{
+    JournalLine, JournalWriter, NightHeader, NightJournal, RUNS, subfolders, unwritable,
+};
+use crate::cli::Shard;
+use crate::exit::Failure;
+use crate::terminal::announce;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// How many levels of folders are searched for shards.
+const DEPTH: usize = 4;
+
+pub(super) fn merge(
+    paths: &[PathBuf],
+    results: &Path,
+    quiet: bool,
+) -> Result<NightJournal, Failure> {
+    let shards = read_shards(paths)?;
+    let Some(first) = shards.values().map(|shard| &shard.header).min_by_key(|one| &one.started)
+    else {
+        return Err(Failure::usage("these folders contain no shard of a night").hint(
+            "name the `--results` folders of `harness nightly --shard I/N`, with N above 1",
+        ));
+    };
+    let count = first.shard.count;
+    let mut writer =
+        JournalWriter::create(results, NightHeader { shard: Shard::WHOLE, ..first.clone() })?;
+    let runs = writer.journal.folder.join(RUNS);
+    // The merged night has ended from the start, so that `harness nightly` never resumes it.
+    writer.append(JournalLine::End)?;
+    for number in 1..=count {
+        let Some(shard) = shards.get(&number) else {
+            writer.append(JournalLine::Gap(format!("shard {number}/{count} is missing")))?;
+            continue;
+        };
+        announce(quiet, "Merging", &shard.folder.display().to_string());
+        let unfinished =
+            (!shard.has_ended).then(|| format!("shard {number}/{count} did not finish"));
+        for gap in shard.gaps.iter().cloned().chain(unfinished) {
+            writer.append(JournalLine::Gap(gap))?;
+        }
+        for mut record in shard.runs.iter().cloned() {
+            let source = shard.folder.join(RUNS).join(&record.folder);
+            if record.folder.is_empty() || !source.is_dir() {
+                record.folder.clear();
+            } else {
+                // Runs of two shards may have started in the same second with the same seed.
+                record.folder += &format!("-shard-{number}");
+                link_tree(&source, &runs.join(&record.folder)).map_err(unwritable(&runs))?;
+            }
+            writer.append(JournalLine::Run(Box::new(record)))?;
+        }
+    }
+    Ok(writer.journal)
+}
+
+/// Reads the shards in and below `paths`, by their numbers.
+fn read_shards(paths: &[PathBuf]) -> Result<BTreeMap<usize, NightJournal>, Failure> {
+    let mut folders = BTreeSet::new();
+    for path in paths {
+        let unreadable = |e| Failure::usage(format!("cannot read {}: {e}", path.display()));
+        find_nights(fs::canonicalize(path).map_err(unreadable)?, DEPTH, &mut folders);
+    }
+    let mut shards: BTreeMap<usize, NightJournal> = BTreeMap::new();
+    for folder in folders {
+        let shard = NightJournal::read(&folder)?;
+        // An upload may turn the link `latest` into a second copy of a shard.
+        let is_copy =
+            |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;
+        if shard.header.shard == Shard::WHOLE || shards.values().any(is_copy) {
+            continue;
+        }
+        let conflicts = |other: &&NightJournal| {
+            !other.header.has_same_runs(&shard.header) || other.header.shard == shard.header.shard
+        };
+        if let Some(other) = shards.values().find(conflicts) {
+            let (one, other) = (folder.display(), other.folder.display());
+            return Err(Failure::usage(format!(
+                "{other} and {one} are not two parts of one night"
+            ))
+            .hint("name each shard once; all need the same plan, `--seed` and number of shards"));
+        }
+        shards.insert(shard.header.shard.number, shard);
+    }
+    Ok(shards)
+}
+
+fn find_nights(folder: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {
+    if NightJournal::is_in(&folder) {
+        found.insert(folder);
+    } else if depth > 0 {
+        subfolders(&folder).into_iter().for_each(|inner| find_nights(inner, depth - 1, found));
+    }
+}
+
+/// Copies the files and folders of a tree, with hard links where the file system allows them.
+fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
+    fs::create_dir_all(target)?;
+    for entry in fs::read_dir(source)? {
+        let entry = entry?;
+        let (kind, from, to) = (entry.file_type()?, entry.path(), target.join(entry.file_name()));
+        if kind.is_dir() {
+            link_tree(&from, &to)?;
+        } else if kind.is_file() && !to.exists() && fs::hard_link(&from, &to).is_err() {
+            fs::copy(&from, &to)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! The runs of a night, and which shard executes each.
+
+use crate::batch::RunCommand;
+use crate::cli::Shard;
+use crate::duration::as_text;
+use crate::exit::Failure;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The runs of a night. The same file gives the same plan on every machine.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NightPlan {
+    /// The name of the file without its extension. Nights with the same name are compared.
+    pub(crate) name: String,
+    /// The time within which the work phases of each shard end.
+    pub(crate) budget: Option<Duration>,
+    pub(crate) combinations: Vec<Combination>,
+}
+
+/// One command, which is run with consecutive seeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Combination {
+    pub(crate) command: RunCommand,
+    pub(crate) seeds: u64,
+    /// The length of the work phase of each run.
+    #[serde(with = "as_text")]
+    pub(crate) time: Duration,
+}
+
+impl Combination {
+    pub(crate) fn new(command: RunCommand, seeds: u64) -> Result<Self, Failure> {
+        Ok(Self { time: command.parse()?.time, command, seeds })
+    }
+}
+
+/// Identifies a run within a night. Runs start in this order, so every combination runs once before any runs twice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct RunId {
+    /// The distance of the run's seed from the first seed.
+    pub(crate) repetition: u64,
+    /// The position in [`NightPlan::combinations`].
+    pub(crate) combination: usize,
+}
+
+impl NightPlan {
+    /// Returns the runs of a shard in order. Each run goes to the shard that has the least work so far.
+    pub(crate) fn runs(&self, shard: Shard) -> Vec<RunId> {
+        let mut runs = Vec::new();
+        for (combination, one) in self.combinations.iter().enumerate() {
+            runs.extend((0..one.seeds).map(|repetition| RunId { repetition, combination }));
+        }
+        runs.sort_unstable();
+        let mut loads = vec![Duration::ZERO; shard.count];
+        runs.retain(|run| {
+            let least = (1..).zip(&mut loads).min_by_key(|(_, load)| **load);
+            least.is_some_and(|(number, load)| {
+                *load = load.saturating_add(self.combinations[run.combination].time);
+                number == shard.number
+            })
+        });
+        runs
+    }
+}

@@ -1,0 +1,26 @@
+//! Reads the small text files that users write by hand, such as schedules and the plans of nights.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+const LIMIT_BYTES: u64 = 64 << 20;
+
+/// Returns the text of a file in UTF-8 or UTF-16. The error says why it cannot be read.
+pub(crate) fn read_settings(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(LIMIT_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(|e| e.to_string())?;
+    if bytes.len() as u64 > LIMIT_BYTES {
+        return Err(format!("it is larger than {} MiB", LIMIT_BYTES >> 20));
+    }
+    let plain = history::to_plain(&bytes).map_err(|e| e.to_string())?;
+    let text = str::from_utf8(&plain).map_err(|_| "it is not UTF-8; save it in that encoding")?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// Returns the number of the line that contains this byte.
+pub(crate) fn line_of(text: &str, offset: usize) -> usize {
+    text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
+}

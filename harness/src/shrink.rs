@@ -1,0 +1,127 @@
+//! `harness shrink`: turns an invalid run into a small schedule that fails again and again.
+//!
+//! A plan does not fix how processes are scheduled, so the faults that caused a failure may not cause it next time. A
+//! shrunk schedule makes up for this in two ways. Its faults wait for events and aim at roles. And they are injected
+//! again whenever the cluster has recovered, so that one run has many chances.
+//!
+//! `episodes` reads the faults that the run had before its failure. `search` looks for some of them that fail by
+//! themselves, and then tries the smaller variants that `candidate` offers. `trials` runs each variant several times,
+//! with the same command that the user gets. `steps` tells the result in words.
+
+mod candidate;
+mod episodes;
+mod search;
+mod steps;
+mod trials;
+
+#[cfg(test)]
+mod tests;
+
+use crate::batch::{failure_time, symptoms};
+use crate::check;
+use crate::cli::ShrinkArgs;
+use crate::exit::{Exit, Failure};
+use crate::plan::{Plan, schedule_text};
+use crate::report::markdown::escape;
+use crate::results::{RunFolder, write_text};
+use crate::terminal::style::Style;
+use crate::terminal::{self, announce};
+use crate::text::printable;
+use crate::verdict::{Ruling, VerdictDocument, explanation};
+use candidate::Candidate;
+use search::{CONFIRMATIONS, Shrunk};
+use trials::RealTrials;
+
+/// Shrinks a run, and writes the schedule and its steps into the run's folder.
+///
+/// # Errors
+/// When the run is not invalid or cannot be repeated on this machine, or when its failure does not come back.
+pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
+    let folder =
+        RunFolder::open(&check::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;
+    let (plan, document) = read_run(&folder)
+        .map_err(|e| e.within(&format!("cannot shrink {}", args.run.display())))?;
+    announce(args.output.quiet, "Shrinking", &explanation::headline(&document));
+    let (mut receipts, observations) = check::read_cluster_events(&folder);
+    let failed = failure_time(&document, &observations);
+    receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
+    let original = Candidate::from_plan(&plan);
+    let starts = episodes::schedules(&plan, receipts, &observations);
+    let starts: Vec<Candidate> =
+        starts.into_iter().map(|faults| original.with_faults(faults)).collect();
+    let mut trials = RealTrials::new(&folder, symptoms(&document, &plan.workload), args)?;
+    let shrunk = search::shrink(&starts, &mut trials)?.ok_or_else(|| {
+        let failure = Failure::usage("the failure did not come back within the time limit")
+            .hint("a larger `--budget` or more `--jobs` allow more runs");
+        Failure { exit: Exit::Unknown, ..failure }
+    })?;
+    publish(&shrunk, &plan, &folder, trials.example.as_ref().unwrap_or(&document), args)
+}
+
+fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
+    let document = check::read_verdict(folder).filter(|document| !document.provisional);
+    let document = document
+        .ok_or_else(|| Failure::usage("it has no verdict").hint("`harness check RUN` judges it"))?;
+    if document.verdict != Ruling::Invalid {
+        return Err(Failure::usage(format!(
+            "its verdict is {}, so there is no violation to repeat",
+            document.verdict
+        )));
+    }
+    let mut plan = check::read_plan(folder)?;
+    plan.base_directory = check::original_directory(folder);
+    plan.check()?;
+    Ok((plan, document))
+}
+
+fn publish(
+    shrunk: &Shrunk,
+    plan: &Plan,
+    folder: &RunFolder,
+    example: &VerdictDocument,
+    args: &ShrinkArgs,
+) -> Result<Exit, Failure> {
+    let Shrunk { candidate, failures } = shrunk;
+    let path = folder.shrunk_schedule();
+    let here = std::env::current_dir().unwrap_or_default();
+    let shown = path.strip_prefix(here).unwrap_or(&path);
+    let command = candidate.command(shown).to_string();
+    let result = format!("Failed in {failures} of {CONFIRMATIONS} runs with {}", candidate.size());
+    let schedule = schedule_text(&candidate.faults);
+    write_text(&path, &format!("# {result}:\n# {}\n{schedule}", printable(&command)))?;
+    let steps = steps::steps(candidate, plan, example);
+    let numbered = || (1..).zip(&steps);
+    let list: String =
+        numbered().map(|(number, step)| format!("{number}. {}\n", escape(step))).collect();
+    let page =
+        format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {}\n", printable(&command));
+    write_text(&folder.shrunk_steps(), &page)?;
+    let text = if args.output.json {
+        let document = serde_json::json!({
+            "format": 1, "runs": CONFIRMATIONS, "failures": failures, "faults": candidate.faults.len(),
+            "schedule": path.to_string_lossy(), "command": command, "steps": steps, "example": example.run,
+        });
+        format!("{document:#}\n")
+    } else {
+        let style = Style::stdout();
+        let mut lines = vec![style.plain("────────────")];
+        lines.extend(
+            numbered()
+                .map(|(number, step)| style.labelled(&format!("{number}."), &printable(step))),
+        );
+        lines.push(String::new());
+        lines.push(
+            style.labelled(if shrunk.is_reliable() { "Shrunk" } else { "Unreliable" }, &result),
+        );
+        lines.push(
+            style.labelled("Steps", &style.path(&shown.with_extension("md").to_string_lossy())),
+        );
+        lines.push(style.command("Repeat", &command));
+        lines.extend(
+            (!shrunk.is_reliable())
+                .then(|| style.labelled("hint:", "a larger `--budget` allows longer runs")),
+        );
+        lines.join("\n") + "\n"
+    };
+    Ok(terminal::print(&text, if shrunk.is_reliable() { Exit::Valid } else { Exit::Unknown }))
+}

@@ -1,0 +1,109 @@
+//! Searches for a small candidate that fails reliably, although every run may pass or fail by chance.
+//!
+//! A variant is accepted if it fails in three of four short runs. Luck lets some weak variants through, so the result
+//! is confirmed by ten new and longer runs. If too few of them fail, the search takes back its last steps.
+
+use super::candidate::Candidate;
+use crate::exit::Failure;
+
+/// How many runs confirm the result, and how many of them must fail.
+pub(super) const CONFIRMATIONS: usize = 10;
+const RELIABLE: usize = 9;
+/// How much longer the confirming runs are. A failure in half of the short runs becomes one in 98 % of these.
+const CONFIRMATION_FACTOR: u32 = 6;
+/// The factors by which the runs get longer while no candidate fails.
+const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
+
+/// The kinds of variants, in the order in which they are tried.
+const STAGES: [fn(&Candidate) -> Vec<Candidate>; 5] = [
+    Candidate::fewer_faults,
+    Candidate::plainer_faults,
+    Candidate::fewer_clients,
+    Candidate::fewer_operations,
+    Candidate::fewer_nodes,
+];
+
+/// Runs candidates.
+pub(super) trait Trials {
+    /// Returns how many of `runs` runs repeat the failure. With `needed`, stops as soon as it is certain whether that
+    /// many do. May change how the candidate is run, if that makes the failure visible.
+    fn failures(
+        &mut self,
+        candidate: &mut Candidate,
+        runs: usize,
+        needed: Option<usize>,
+    ) -> Result<usize, Failure>;
+
+    /// Returns whether the time budget allows another trial.
+    fn has_time(&self) -> bool;
+}
+
+/// The result of a search.
+#[derive(Debug)]
+pub(super) struct Shrunk {
+    pub(super) candidate: Candidate,
+    /// How many of the [`CONFIRMATIONS`] failed.
+    pub(super) failures: usize,
+}
+
+impl Shrunk {
+    pub(super) fn is_reliable(&self) -> bool {
+        self.failures >= RELIABLE
+    }
+}
+
+/// Shrinks the first of `starts` that repeats the failure. Returns `None` if none does.
+pub(super) fn shrink(
+    starts: &[Candidate],
+    trials: &mut dyn Trials,
+) -> Result<Option<Shrunk>, Failure> {
+    let Some(mut best) = reproduce(starts, trials)? else { return Ok(None) };
+    let (mut accepted, mut rejected) = (vec![best.clone()], Vec::new());
+    for stage in STAGES {
+        while let Some(mut variant) =
+            stage(&best).into_iter().find(|one| trials.has_time() && !rejected.contains(one))
+        {
+            rejected.push(variant.clone());
+            if fails_often(&mut variant, trials)? {
+                accepted.push(variant.clone());
+                best = variant;
+            }
+        }
+    }
+    loop {
+        let mut candidate = best.longer(CONFIRMATION_FACTOR);
+        let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
+        accepted.truncate(accepted.len() * 2 / 3);
+        match accepted.last() {
+            Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),
+            _ => return Ok(Some(Shrunk { candidate, failures })),
+        }
+    }
+}
+
+fn fails_often(candidate: &mut Candidate, trials: &mut dyn Trials) -> Result<bool, Failure> {
+    Ok(trials.failures(candidate, 4, Some(3))? >= 3)
+}
+
+/// Returns a candidate that fails often, or else one that has failed at all.
+fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Candidate>, Failure> {
+    let mut rare = None;
+    let candidates = TIME_FACTORS
+        .into_iter()
+        .flat_map(|factor| starts.iter().map(move |start| start.longer(factor)));
+    for mut candidate in candidates {
+        if !trials.has_time() {
+            break;
+        }
+        if trials.failures(&mut candidate, 2, Some(1))? == 0 {
+            continue;
+        }
+        for mut longer in [1, 2, 4].map(|factor| candidate.longer(factor)) {
+            if trials.has_time() && fails_often(&mut longer, trials)? {
+                return Ok(Some(longer));
+            }
+        }
+        rare.get_or_insert(candidate);
+    }
+    Ok(rare)
+}

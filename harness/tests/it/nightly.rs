@@ -1,0 +1,134 @@
+//! Tests the commands that start many runs, and the scripts of the GitHub action, with real nodes.
+
+use crate::command::{Left, Place};
+use serde_json::{Value, json};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// The flags of a run that fails within moments, without any fault.
+const FAILING: &str = "--bug cas-at-leader --nodes 3 --keys 1 --rate 2000 --time 20s --fail-fast";
+
+fn document(left: &Left) -> Value {
+    serde_json::from_str(&left.stdout).unwrap_or_else(|_| panic!("{left:?}"))
+}
+
+#[test]
+fn a_killed_shard_resumes_and_is_merged_with_the_other() {
+    let place = Place::new();
+    place.file("plan.toml", "faults = 'none'\n[[runs]]\nnodes = 1\ntime = '1s'\nseeds = 6\n");
+    let shard = "nightly plan.toml --shard 1/2 --results shards/a";
+    let mut child = place.command(shard).stderr(Stdio::null()).spawn().unwrap();
+    let (journal, start) =
+        (place.directory.path().join("shards/a/latest/journal.jsonl"), Instant::now());
+    while !std::fs::read_to_string(&journal).is_ok_and(|text| text.contains("\"spent\""))
+        && start.elapsed().as_secs() < 60
+    {
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    let partial = place.harness("merge shards --json");
+    assert_eq!(partial.code, 2, "{partial:?}");
+    assert_eq!(
+        document(&partial)["gaps"],
+        json!(["shard 1/2 did not finish", "shard 2/2 is missing"])
+    );
+
+    assert!(place.harness(shard).stderr.contains("Resuming after"));
+    place.harness("nightly plan.toml --shard 0/2 --jobs 3 --results shards/b");
+    let night = document(&place.harness("merge shards --json"));
+    assert_eq!((&night["gaps"], &night["earlier"]), (&json!([]), &json!([])));
+    let runs = night["combinations"][0]["runs"].as_array().unwrap();
+    let seeds: Vec<&str> = runs.iter().map(|run| run["seed"].as_str().unwrap()).collect();
+    assert_eq!(seeds, ["1", "2", "3", "4", "5", "6"]);
+    let report = format!("runs/{}/report.html", runs[5]["folder"].as_str().unwrap());
+    assert!(place.read("results/nights/latest/index.html").contains(&report));
+    assert!(place.read(&format!("results/nights/latest/{report}")).contains("<h1>"));
+}
+
+#[test]
+fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
+    let place = Place::new();
+    let plan = |faults| {
+        format!(
+            "budget = '3s'\n[[runs]]\nnodes = 1\ntime = '2s'\nseeds = 9\nfaults = ['none', '{faults}']"
+        )
+    };
+    place.file("plan.toml", plan("partitoin"));
+    let left = place.harness("nightly plan.toml");
+    assert!(left.code == 254 && left.stderr.contains("did you mean `partition`?"), "{left:?}");
+    place.file("plan.toml", plan("partition"));
+    let left = place.harness("nightly plan.toml --json");
+    assert!(left.stderr.split_once("Running").unwrap().0.contains("cannot run"), "{left:?}");
+    assert_eq!((left.code, &document(&left)["not_run"]), (2, &json!(17)));
+}
+
+#[test]
+fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
+    let left = Place::new()
+        .harness("hunt --bugs snapshot-regress --faults none --time 1s --seeds 1 --json");
+    assert_eq!(left.code, 2, "no run without faults finds this bug: {left:?}");
+    let rows = &document(&left)["rows"];
+    for (row, bug) in [(&rows[0], json!("snapshot-regress")), (&rows[1], Value::Null)] {
+        assert_eq!((&row["bug"], &row["runs"], &row["invalid"]), (&bug, &json!(1), &json!(0)));
+    }
+}
+
+#[test]
+fn the_command_that_shrink_prints_fails_again() {
+    let place = Place::new();
+    assert_eq!(place.harness(&format!("run {FAILING} --faults kill")).code, 1);
+    let shrunk = document(&place.harness("shrink results/latest --budget 1s --json"));
+    assert_eq!(shrunk["faults"], 0);
+    assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
+    let again = place.harness(shrunk["command"].as_str().unwrap().trim_start_matches("harness "));
+    assert_eq!(again.code, 1, "{again:?}");
+}
+
+#[test]
+fn a_schedule_repeats_on_the_node_that_it_names_and_its_pass_is_proved() {
+    let place = Place::new();
+    let schedule = |node| {
+        format!("entry = [{{ on = 'healthy', fault = 'pause', target = '{node}', for = '50ms' }}]")
+    };
+    let run = || place.harness("run --schedule s.toml --nodes 3 --time 5s --prove --json");
+    place.file("s.toml", schedule("n4"));
+    assert!(run().stderr.contains("there is no n4"));
+    place.file("s.toml", schedule("n2"));
+    let verdict = document(&run());
+    let receipts = place.read("results/latest/faults.jsonl");
+    assert!(receipts.lines().count() > 2, "{receipts}");
+    assert!(receipts.lines().skip(1).all(|line| line.contains(r#""nodes":["n2"]"#)), "{receipts}");
+    let planted = verdict["checks"].as_array().unwrap().iter().find(|one| one["name"] == "planted");
+    assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
+    assert_eq!(place.harness("shrink results/latest").code, 254);
+}
+
+#[test]
+fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
+    let place = Place::new();
+    let folder = place.directory.path();
+    let programs = Path::new(env!("CARGO_BIN_EXE_harness")).parent().unwrap().display();
+    let step = |arguments: &str| {
+        let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.ci/action-run"));
+        command
+            .current_dir(folder)
+            .env("RUNNER_TEMP", folder)
+            .env("PATH", format!("{programs}:/usr/bin:/bin"));
+        command.envs([
+            ("GITHUB_OUTPUT", "output"),
+            ("GITHUB_STEP_SUMMARY", "summary"),
+            ("INPUT_FAULTS", "none"),
+        ]);
+        Left::of(command.env("INPUT_ARGUMENTS", arguments).output().unwrap())
+    };
+    let left = step(FAILING);
+    assert!(left.code == 1 && left.stdout.contains("::error title=linearizable"), "{left:?}");
+    let output = place.read("output");
+    let results =
+        output.strip_prefix("results=").unwrap().strip_suffix("\nverdict=invalid\n").unwrap();
+    assert_eq!(std::fs::read_dir(results).unwrap().count(), 1);
+    assert!(place.read("summary").contains("Broken promise"));
+    assert!(step("--bug \"$(echo x)\"").stderr.contains("unknown bug `$(echo x)`"));
+}
