@@ -5,10 +5,6 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
-    inputs:
-      seeds:
-        description: runs per combination
-        default: "10"
 permissions:
   contents: read
 jobs:
@@ -26,59 +22,34 @@ jobs:
     needs: build
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        workload: [kv, register]
-        faults: [none, partition, kill, pause, "partition,kill,pause"]
     steps:
+      - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
-        with: { name: harness }
-      - name: Run the correct cluster
-        # The run number moves the seeds, so that no two nights repeat each other; each folder's plan.json names its seed.
-        run: |
-          chmod +x harness
-          ./harness run --workload '${{ matrix.workload }}' --faults '${{ matrix.faults }}' --time 30s \
-            --seed "$(( ${{ github.run_number }} * 1000 ))" --count "${{ inputs.seeds || 10 }}"
+        with: { name: harness, path: bin }
+      - run: chmod +x bin/harness && sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # The run number moves the seeds, so that no two nights repeat each other.
+      - run: bin/harness nightly examples/ci/nightly.toml --jobs 4 --seed "${GITHUB_RUN_NUMBER}000"
+      - run: cat results/nights/latest/summary.md >> "$GITHUB_STEP_SUMMARY"
+        if: always()
       - uses: actions/upload-artifact@v4
         if: failure()
-        with:
-          name: correct-${{ matrix.workload }}-${{ strategy.job-index }}
-          path: results/
+        with: { name: night, path: results/nights/latest/ }
   bugs:
     needs: build
     runs-on: ubuntu-latest
     timeout-minutes: 60
-    strategy:
-      fail-fast: false
-      matrix:
-        bug:
-          - local-read
-          - follower-read
-          - ack-on-append
-          - quorum-minus-one
-          - no-election-restriction
-          - retry-double-apply
-          - cas-at-leader
     steps:
       - uses: actions/download-artifact@v4
         with: { name: harness }
-      - name: Find the planted bug in at least 8 of 10 seeds
+      - name: Find each planted bug in at least 8 of 10 seeds
         run: |
           chmod +x harness
-          found=0
-          for seed in $(seq 1 10); do
-            code=0
-            ./harness run --bug '${{ matrix.bug }}' --faults partition,kill,pause --time 60s --fail-fast --seed "$seed" || code=$?
-            [ "$code" = 1 ] && found=$((found + 1))
-          done
-          echo "found in $found of 10"
-          [ "$found" -ge 8 ]
+          ./harness hunt --faults partition,kill,pause --jobs 3 --json > hunt.json \
+            --bugs local-read,follower-read,ack-on-append,quorum-minus-one,no-election-restriction,retry-double-apply,cas-at-leader
+          jq --exit-status 'all(.rows[]; .bug == null or .invalid >= 8)' hunt.json
       - uses: actions/upload-artifact@v4
         if: failure()
-        with:
-          name: bug-${{ matrix.bug }}
-          path: results/
+        with: { name: hunt, path: results/nights/latest/ }
   simulated:
     needs: build
     runs-on: ubuntu-latest
