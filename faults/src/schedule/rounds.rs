@@ -66,11 +66,8 @@ impl RoundKind {
     /// other rounds. It is also low for single classes, because the nemesis plays those in any case.
     fn early_percent(self) -> u64 {
         match self {
-            Self::Recipe(recipe)
-                if recipes::RECIPES.contains(recipe) || recipes::RACES.contains(recipe) =>
-            {
-                100
-            }
+            Self::Recipe(recipe) if recipes::RECIPES.contains(recipe) => 100,
+            Self::Recipe(recipe) if recipes::RACES.contains(recipe) => 65,
             Self::Recipe(_) | Self::Storm | Self::LeadersInARow => 40,
             Self::Class(_) => 15,
         }

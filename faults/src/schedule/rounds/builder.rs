@@ -88,7 +88,7 @@ impl<'a> RoundBuilder<'a> {
             let Some(mut entry) = self.step_entry(step, trigger) else { return };
             entry.same_as = step.same_as.map(|earlier| self.entries[first + earlier].id);
             if entry.same_as.is_some() || entry.shape == Some(PartitionShape::OneWayIn) {
-                // The step holds back messages caused by an earlier step. The heal must deliver these messages instead
+                // The step holds back answers, or messages caused by an earlier step. The heal must deliver them instead
                 // of dropping them.
                 entry.heal = entry.heal.and(Some(Heal::Deliver));
             }

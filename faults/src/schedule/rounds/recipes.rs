@@ -121,26 +121,6 @@ pub(super) static RECIPES: &[Recipe] = &[
         ],
     },
     Recipe {
-        name: "deaf-leader-hands-over",
-        about: "a leader stops hearing the others just when it has told one of them to take over",
-        start: Start::AnyTime,
-        steps: &[
-            with(r#"{"latency_ms":40}"#, step("slow", Leader, NOW, (400, 400))),
-            step("transfer", Follower, After(100, 100), BRIEF),
-            divide(OneWayIn, Leader, After(200, 240), (500, 900)),
-        ],
-    },
-    Recipe {
-        name: "transfer-arrives-late",
-        about: "the target of a transfer campaigns only after the leader has given up and committed more",
-        start: Start::End,
-        steps: &[
-            with(r#"{"latency_ms":70}"#, step("slow", Follower, NOW, (400, 400))),
-            step("transfer", Follower, After(15, 15), BRIEF).same_as(0),
-            divide(Isolate, Follower, After(200, 260), (900, 1100)).same_as(0),
-        ],
-    },
-    Recipe {
         name: "short-logs-campaign",
         about: "all nodes restart while some lack the last entries, and no node knows that these are committed",
         start: Start::End,
@@ -199,15 +179,6 @@ pub(super) static RECIPES: &[Recipe] = &[
             divide(Isolate, Followers, After(500, 600), (800, 1200)),
         ],
     },
-    Recipe {
-        name: "change-is-overwritten",
-        about: "a leader that is cut off begins a membership change, which its successor overwrites",
-        start: Start::AnyTime,
-        steps: &[
-            divide(Isolate, Leader, NOW, (800, 1200)),
-            step("membership", Follower, After(10, 50), BRIEF),
-        ],
-    },
 ];
 
 /// Short recipes that must hit a window of a few milliseconds. A deck holds each of them several times.
@@ -238,6 +209,35 @@ pub(super) static RACES: &[Recipe] = &[
         steps: &[
             divide(Halves, Leader, NOW, (480, 700)),
             divide(Isolate, Leader, After(5, 60), (600, 700)).before_heal_of(0),
+        ],
+    },
+    Recipe {
+        name: "transfer-arrives-late",
+        about: "the target of a transfer campaigns only after the leader has given up and committed more",
+        start: Start::End,
+        steps: &[
+            step("pause", Follower, NOW, (700, 900)),
+            step("transfer", Follower, After(1, 2), BRIEF).same_as(0),
+        ],
+    },
+    Recipe {
+        name: "change-is-overwritten",
+        about: "a leader that is cut off begins a membership change, and returns before its successor repeats it",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Leader, NOW, (400, 700)),
+            step("membership", Follower, After(3, 3), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "recovery-is-recovered",
+        about: "nodes crash between two syncs of a snapshot, and again after they have repaired their files",
+        start: Start::End,
+        steps: &[
+            with(r#"{"ms":240}"#, step("disk-slow", Followers, NOW, (600, 600))),
+            step("snapshot", All, After(10, 100), BRIEF),
+            step("kill", Followers, After(350, 550), BRIEF).same_as(0),
+            step("kill", Followers, After(1200, 1300), BRIEF).same_as(0),
         ],
     },
 ];
