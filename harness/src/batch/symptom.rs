@@ -36,6 +36,13 @@ fn kind(check: &Check) -> String {
     let message = check.message.as_str();
     match (check.name.as_str(), check.violations.first()) {
         ("linearizable", Some(first)) if !first.blocked.is_empty() => wrong_order(first).to_owned(),
+        // A lock ends with its lease, and either may be noticed first.
+        ("linearizable", _) if message.contains("ended before its time") => {
+            "a lease ended before its time".to_owned()
+        }
+        ("linearizable", _) if message.contains("gave a wrong answer to") => {
+            "an answer does not fit its request".to_owned()
+        }
         ("isolation", Some(first)) if !first.cycle.is_empty() => {
             "transactions depend on each other in a cycle".to_owned()
         }
@@ -89,6 +96,13 @@ fn without_details(message: &str) -> String {
             words.push(if is_detail { "…" } else { word });
         }
     }
+    // One read with a wrong total and two reads with a wrong total are the same symptom.
+    if let (true, [_, noun, ..]) =
+        (message.starts_with(|c: char| c.is_ascii_digit()), &mut words[..])
+    {
+        *noun = noun.strip_suffix('s').unwrap_or(noun);
+        words.remove(0);
+    }
     label(&words.join(" "), 200)
 }
 
@@ -124,6 +138,10 @@ mod tests {
         assert_eq!(
             crash,
             of("crashes", "n4 ended by itself at 22.0 s (exit 1): entry 90 is missing, and 2 more")
+        );
+        assert_eq!(
+            of("balances", "1 read with a wrong total"),
+            of("balances", "12 reads with a wrong total")
         );
         assert_ne!(crash, of("crashes", "n1 ended by itself at 1.5 s (exit 1): out of memory"));
         assert_eq!(

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 /// The shortest work phase of a first trial.
 const LEAST_TIME: Duration = Duration::from_secs(6);
+/// A first trial repeats its faults six times if they fit into this time, and otherwise at least twice.
+const USUAL_TIME: Duration = Duration::from_secs(30);
 /// The time that a run keeps free of faults at its end.
 const QUIET_END: Duration = Duration::from_secs(2);
 
@@ -82,7 +84,7 @@ impl Candidate {
         }
     }
 
-    /// Replaces the faults. They are numbered anew and start at once, and the time suffices to play them twice.
+    /// Replaces the faults. They are numbered anew and start at once, and the time suffices to repeat them.
     pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
         let ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
         if let Some(first) = faults.first_mut() {
@@ -97,7 +99,9 @@ impl Candidate {
             entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
         }
         let length = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
-        let time = self.time.max(Duration::from_secs((length * 2 + QUIET_END).as_secs()));
+        let time = self.time.max(Duration::from_secs(
+            ((length * 6).min(USUAL_TIME).max(length * 2) + QUIET_END).as_secs(),
+        ));
         Self { faults, time, ..self.clone() }
     }
 

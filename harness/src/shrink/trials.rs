@@ -134,7 +134,8 @@ impl Trials for RealTrials<'_> {
         announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
         // Another symptom of the bug may have ended the runs before the wanted one could appear.
         if others > 0
-            && hits < needed.unwrap_or(runs)
+            && hits == 0
+            && needed.is_some()
             && candidate.fixed.flags.remove("fail-fast").is_some()
         {
             return self.failures(candidate, runs, needed);

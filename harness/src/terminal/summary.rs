@@ -261,6 +261,9 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     }
     if has_failed && let Some(path) = &context.replay {
         lines.push(style.command("Replay", &format!("harness run --replay {}", shell_word(path))));
+        if document.verdict == Ruling::Invalid {
+            lines.push(style.command("Shrink", &format!("harness shrink {}", shell_word(path))));
+        }
     }
     lines
 }
