@@ -73,9 +73,8 @@
 //!   outcome may as well have had no effect.
 //! - **Symmetry.** Of several calls of unknown outcome with the same operation, the one that
 //!   started first is used, because two of them can be swapped in any legal order.
-//! - **Covering.** If one configuration covers another, only the covering one is kept. The covering
-//!   configuration has linearized the same calls and possibly further pure calls, and has used no
-//!   additional call of unknown outcome (`frontier`).
+//! - **Covering.** Configuration A *covers* B if A has linearized the same calls, possibly further
+//!   pure calls, and no additional call of unknown outcome. Only A is kept (`frontier`).
 //!
 //! Calls of one process may touch: one starts at the time at which the other ends. Both are then
 //! open at once, but still ordered, so the second call has to wait for the first. The rules

@@ -108,7 +108,7 @@ const STEPS_PER_STEP: u64 = 3;
 const LEAST_STEPS: u64 = 1_500_000;
 /// Shrinking may take at most this many steps, which take some seconds.
 const MOST_STEPS: u64 = 100_000_000;
-/// This many words of a set are compared in one step.
+/// How many comparisons of bit set words count as one step of the budget.
 const WORDS_A_STEP: u64 = 16;
 
 /// If the calls in conflict depend on more calls than this, *shields* (see the module

@@ -38,7 +38,8 @@ const RECOVERY_ELEMENTS: u64 = 1_000_000_000;
 /// How many recovery elements are reserved for each node. A run has no time for more attempts.
 const RECOVERY_ATTEMPTS: u64 = 100_000;
 
-/// The workloads of this module. They only differ in the names of their functions.
+/// The set and broadcast workloads. They differ only in the name of the operation that adds an
+/// element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GrowingSet {
     Set,

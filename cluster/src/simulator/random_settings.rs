@@ -20,7 +20,7 @@ pub(super) struct RandomSettings {
     pub(super) late: u64,
     /// The maximum delay of a delayed message.
     pub(super) late_by: Time,
-    /// The usual maximum duration of a sync, for each disk.
+    /// For each disk, the maximum duration of a normal sync. Slow syncs take longer.
     pub(super) sync: [Time; ALL_NODES_MAX],
     /// The number of syncs per thousand that take much longer.
     pub(super) slow_syncs: u64,

@@ -49,8 +49,8 @@ fn cpu_of(stat: &str) -> Option<Duration> {
 /// Waits until every thread is stopped. Returns how long that took.
 ///
 /// # Errors
-/// Returns the last states of the threads if `limit` passed first. Empty if the process does not
-/// exist.
+/// Returns the last observed thread states if `limit` expires, or an empty list if the process
+/// does not exist.
 pub fn await_stopped(pid: i32, limit: Duration) -> Result<Duration, Vec<char>> {
     await_states(pid, limit, |states| states.iter().all(|state| *state == 'T'))
 }
@@ -58,8 +58,8 @@ pub fn await_stopped(pid: i32, limit: Duration) -> Result<Duration, Vec<char>> {
 /// Waits until no thread is stopped. Returns how long that took.
 ///
 /// # Errors
-/// Returns the last states of the threads if `limit` passed first. Empty if the process does not
-/// exist.
+/// Returns the last observed thread states if `limit` expires, or an empty list if the process
+/// does not exist.
 pub fn await_running(pid: i32, limit: Duration) -> Result<Duration, Vec<char>> {
     await_states(pid, limit, |states| states.iter().all(|state| *state != 'T'))
 }

@@ -86,7 +86,8 @@ fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<String> {
     let equal_to = |one: &Replica<'_>| -> Vec<&Replica<'_>> {
         replicas.iter().filter(|other| other.digests == one.digests).collect()
     };
-    // Of groups of the same size, the first one counts.
+    // On a tie, pick the first group. `max_by_key` returns the last maximum, so iterate in
+    // reverse.
     let groups = replicas.iter().rev().map(equal_to);
     let Some(most) = groups.max_by_key(Vec::len) else { return Vec::new() };
     let others = replicas.iter().filter(|one| one.digests != most[0].digests);

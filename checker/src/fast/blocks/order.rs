@@ -16,8 +16,8 @@ use crate::budget::Budget;
 use crate::key_history::StateId;
 use crate::problem::NONE;
 
-/// The reason to decline if a cas that found another value is illegal in this order, but may be
-/// legal in another one.
+/// The reason for declining when a failed cas fits nowhere in the chosen order of blocks. The cas
+/// may be legal in a different order.
 pub(super) const SEVERAL_ORDERS: &str =
     "a cas that found another value may need one of several orders of the rest";
 

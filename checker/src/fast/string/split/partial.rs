@@ -184,7 +184,8 @@ impl<'a> Sweep<'a> {
         };
         let (mut done, mut left): (Vec<Partial>, Vec<Partial>) =
             std::mem::take(&mut self.partials).into_iter().partition(is_done);
-        // The shortest come first, so that all partial solutions of the same length are compared.
+        // Extend the shortest partial solutions first, so that `keep_best` sees all solutions of
+        // one length together.
         while let Some(shortest) = left.iter().map(|partial| partial.length).min() {
             let (mut now, later) = left.into_iter().partition(|partial| partial.length == shortest);
             left = later;
