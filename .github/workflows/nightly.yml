@@ -49,7 +49,7 @@ jobs:
           jq --exit-status 'all(.rows[]; .bug == null or .invalid >= 8)' hunt.json
       - uses: actions/upload-artifact@v4
         if: failure()
-        with: { name: hunt, path: results/nights/latest/ }
+        with: { name: hunt, path: results/hunts/latest/ }
   simulated:
     needs: build
     runs-on: ubuntu-latest

@@ -49,6 +49,8 @@ pub enum Verb {
     Run(Box<RunArgs>),
     /// Check recorded histories, or a run again
     Check(CheckArgs),
+    /// List workloads, faults, systems, bugs or runs
+    List(ListArgs),
     /// Reduce a failed run to a few faults that fail again and again
     Shrink(ShrinkArgs),
     /// Execute a plan of many runs, and group their failures on one page
@@ -57,8 +59,6 @@ pub enum Verb {
     Merge(MergeArgs),
     /// Measure how often and how fast the seeded bugs are found
     Hunt(HuntArgs),
-    /// List workloads, faults, systems, bugs or runs
-    List(ListArgs),
     /// Simulate the reference cluster with faults, reproducibly from a seed
     Simulate(SimulateArgs),
     /// Write the page of a run or history, or export it
@@ -144,7 +144,7 @@ pub struct RunArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub attempt: Option<Duration>,
     /// Make one node slow for the whole run
-    #[arg(long, value_name = "NODE")]
+    #[arg(long, hide_short_help = true, value_name = "NODE")]
     pub slow_node: Option<NodeId>,
     /// Take a snapshot and compact the log after this many entries
     ///
@@ -181,8 +181,8 @@ pub struct RunArgs {
     /// End a run as soon as a violation is found
     #[arg(long)]
     pub fail_fast: bool,
-    /// If the history is valid, plant violations into copies and count how many are caught
-    #[arg(long, hide_short_help = true)]
+    /// Plant violations into a valid history, and count those caught
+    #[arg(long)]
     pub prove: bool,
     /// The folder for run folders
     #[arg(long, value_name = "DIR", default_value = "results")]

@@ -64,6 +64,9 @@ pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
         ];
         table(heads, rows.iter().map(HuntRow::cells)) + "\n"
     };
+    let missed: Vec<&str> =
+        rows.iter().filter(|row| row.invalid == 0).filter_map(|row| row.bug).collect();
+    terminal::announce(args.night.output.quiet || missed.is_empty(), "Missed", &missed.join(", "));
     let first = if signals.any() { Exit::Interrupted } else { Exit::Valid };
     Ok(terminal::print(&text, rows.iter().map(HuntRow::exit).fold(first, Exit::worse)))
 }

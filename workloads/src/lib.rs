@@ -59,7 +59,7 @@ pub use judge::{counterexample_header, judge};
 pub use mistakes::explain;
 pub use observations::{UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed};
 pub use online::{OnlineError, OnlineJudge};
-pub use planting::{PLANTED_VIOLATIONS, PlantedCounts, plant_violations};
+pub use planting::{PlantedCounts, plant_violations};
 pub use prefix_judge::online_judge;
 pub use registry::{all, by_name};
 pub use settings::Settings;

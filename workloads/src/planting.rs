@@ -18,7 +18,7 @@ use edits::{Edit, Site};
 use history::{History, Outcome};
 
 /// How many violations are planted if the history has enough places for them.
-pub const PLANTED_VIOLATIONS: u64 = 100;
+const PLANTED_VIOLATIONS: u64 = 100;
 /// How many random places are tried for a violation before its kind is given up.
 const ATTEMPTS: usize = 500;
 

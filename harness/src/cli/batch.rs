@@ -55,7 +55,7 @@ pub struct NightlyArgs {
     /// The systems, workloads and faults to run
     #[arg(value_name = "PLAN.toml")]
     pub plan: PathBuf,
-    /// Run only this part; count from 1 to N or from 0 to N-1
+    /// Run only this part; count from 1 to N or from 0 to N-1, all with the same `--seed`
     #[arg(long, value_name = "I/N", default_value = "1/1", value_parser = shard)]
     pub shard: Shard,
     /// The flags that `nightly` and `hunt` share.
@@ -66,7 +66,7 @@ pub struct NightlyArgs {
 /// How the runs of `nightly` and `hunt` are executed.
 #[derive(Clone, Debug, Args)]
 pub struct NightArgs {
-    /// The first seed; all shards need the same one
+    /// The seed of the first run of each combination
     #[arg(long, value_name = "SEED", default_value = "1")]
     pub seed: Seed,
     /// Runs at a time; each needs half a core to one core
@@ -99,7 +99,9 @@ pub struct MergeArgs {
 #[derive(Clone, Debug, Args)]
 #[command(
     before_help = "Examples:\n  harness hunt --bugs local-read,double-vote --seeds 5 --jobs 2",
-    after_help = "Exit codes: 0 every bug was found, 1 the correct cluster was accused, 2 a bug was missed.",
+    mut_arg("results", |flag| flag.default_value("results/hunts").help("The folder for the runs")),
+    after_help = "The column `triggered` counts the runs in which the bug changed what a node did.\n\
+        Exit codes: 0 every bug was found, 1 the correct cluster was accused, 2 a bug was missed.",
     help_template = text::TEMPLATE,
 )]
 pub struct HuntArgs {

@@ -77,11 +77,17 @@ fn read_shards(paths: &[PathBuf]) -> Result<BTreeMap<usize, NightJournal>, Failu
             !other.header.has_same_runs(&shard.header) || other.header.shard == shard.header.shard
         };
         if let Some(other) = shards.values().find(conflicts) {
+            let why = match (&other.header, &shard.header) {
+                (a, b) if a.plan != b.plan => "their plans differ",
+                (a, b) if a.seed != b.seed => "their `--seed` differs",
+                (a, b) if a.shard == b.shard => "they are the same shard",
+                _ => "their numbers of shards differ",
+            };
             let (one, other) = (folder.display(), other.folder.display());
             return Err(Failure::usage(format!(
-                "{other} and {one} are not two parts of one night"
+                "{other} and {one} are not two parts of one night: {why}"
             ))
-            .hint("name each shard once; all need the same plan, `--seed` and number of shards"));
+            .hint("`DIR/latest` names only the newest shard in a folder"));
         }
         shards.insert(shard.header.shard.number, shard);
     }

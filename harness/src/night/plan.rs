@@ -52,7 +52,9 @@ impl NightPlan {
         runs.sort_unstable();
         let mut loads = vec![Duration::ZERO; shard.count];
         runs.retain(|run| {
-            let least = (1..).zip(&mut loads).min_by_key(|(_, load)| **load);
+            // Ties go to another shard in each repetition, so that a lost shard takes no whole combination with it.
+            let turn = |number: usize| (number - 1 + run.repetition as usize) % shard.count;
+            let least = (1..).zip(&mut loads).min_by_key(|(number, load)| (**load, turn(*number)));
             least.is_some_and(|(number, load)| {
                 *load = load.saturating_add(self.combinations[run.combination].time);
                 number == shard.number

@@ -40,7 +40,11 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
     });
     let tables = defaults.remove("runs").and_then(|runs| runs.try_into::<Vec<Table>>().ok());
     let tables = tables.filter(|tables| !tables.is_empty());
-    let tables = tables.ok_or_else(|| Failure::usage("it has no `[[runs]]` table"))?;
+    let tables = tables.ok_or_else(|| {
+        Failure::usage(
+            "it has no `[[runs]]` table; write that heading, with both pairs of brackets",
+        )
+    })?;
     let mut combinations: Vec<Combination> = Vec::new();
     for (number, table) in (1..).zip(tables) {
         let keys = defaults.clone().into_iter().chain(table);
@@ -65,7 +69,7 @@ fn expand(mut table: Table) -> Result<Vec<Combination>, Failure> {
     let seeds = table.remove("seeds").map_or(Ok(1), Value::try_into).ok();
     let seeds = seeds.filter(|seeds| (1..=MAX_RUNS).contains(seeds)).ok_or_else(|| {
         Failure::usage(format!(
-            "`seeds` is the number of runs of each combination, 1 to {MAX_RUNS}"
+            "`seeds` is the number of runs of each combination, 1 to {MAX_RUNS} without quotes"
         ))
     })?;
     let arguments = table.remove("arguments").map_or(Ok(Vec::new()), Value::try_into);
@@ -99,6 +103,9 @@ fn is_switch(key: &str) -> Result<bool, Failure> {
     let flags: Vec<_> = flags.filter(|(name, _)| !RESERVED.contains(name)).collect();
     match flags.iter().find(|(name, _)| *name == key) {
         Some((_, action)) => Ok(!action.takes_values()),
+        None if matches!(key, "seed" | "jobs" | "results" | "shard") => Err(Failure::usage(
+            format!("`{key}` belongs on the command line: `harness nightly --{key}`"),
+        )),
         None if key == "budget" => {
             Err(Failure::usage("`budget` belongs above the first `[[runs]]`"))
         }

@@ -21,6 +21,12 @@ pub(crate) fn run(
     signals: &Signals,
 ) -> Result<NightJournal, Failure> {
     let quiet = args.output.quiet;
+    let total = plan.runs(Shard::WHOLE).len();
+    if total < shard.count {
+        let message =
+            format!("the plan has {} for {} shards", count(total as u64, "run"), shard.count);
+        return Err(Failure::usage(message).hint("use fewer shards or more `seeds`"));
+    }
     let mut waiting = plan.runs(shard);
     announce(
         quiet,

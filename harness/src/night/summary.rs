@@ -93,7 +93,10 @@ impl<'a> NightSummary<'a> {
         combinations.iter_mut().for_each(|one| one.runs.sort_by_key(|run| run.id));
         let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
         if !journal.has_ended {
-            gaps.push("the night was interrupted; the same command resumes it".to_owned());
+            gaps.push(format!(
+                "the night was interrupted; the same command with `--seed {}` resumes it",
+                journal.header.seed
+            ));
         }
         let firsts = planned.iter().filter(|run| run.repetition == 0);
         let untested = firsts.filter(|run| combinations[run.combination].runs.is_empty()).count();
@@ -152,7 +155,10 @@ impl<'a> NightSummary<'a> {
             (invalid, "invalid"),
             (unknown, "unknown"),
             (error, "with an error"),
-            (self.not_run as u64, "more planned"),
+            (
+                self.not_run as u64,
+                if self.gaps.is_empty() { "left out by the time budget" } else { "not run" },
+            ),
         ];
         let parts = parts
             .iter()

@@ -203,5 +203,5 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
         ["shard 2/3 did not finish", "shard 3/3 is missing"]
     );
     JournalWriter::create(shards.path(), NightHeader { seed: Seed(9), ..shard(3) }).unwrap();
-    assert!(merged().unwrap_err().message.ends_with("are not two parts of one night"));
+    assert!(merged().unwrap_err().message.ends_with("their `--seed` differs"));
 }

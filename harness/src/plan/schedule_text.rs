@@ -61,7 +61,10 @@ mod tests {
             assert!(read.repeats, "{written}");
             read.schedule.entries.sort_by_key(|entry| entry.id);
             for (read, drawn) in read.schedule.entries.into_iter().zip(round.schedule.entries) {
-                assert_eq!(Entry { seed: drawn.seed, ..read }, drawn);
+                assert_eq!(
+                    Entry { seed: drawn.seed, shape: drawn.shape.and(read.shape), ..read },
+                    drawn
+                );
             }
         }
     }

@@ -63,7 +63,10 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
 fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     let flag = |name, words: &str| Some(words.replace("{}", candidate.fixed.value(name)?));
     let settings = [
-        plan.version.as_ref().map(|version| format!("version {version}")),
+        plan.version
+            .as_ref()
+            .filter(|version| *version != "unknown")
+            .map(|version| format!("version {version}")),
         flag("bin", "the program {}"),
         (!plan.arguments.is_empty()).then(|| format!("the arguments {}", plan.arguments.join(" "))),
         flag("bug", "the seeded bug {}"),
@@ -93,11 +96,14 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
 }
 
 fn clients(candidate: &Candidate, plan: &Plan) -> String {
-    let about = workloads::by_name(&plan.workload).map_or("", |workload| workload.about());
+    let functions = workloads::by_name(&plan.workload)
+        .map(|workload| plan.functions(workload).join(", "))
+        .unwrap_or_default();
+    let workload = &plan.workload;
     let counts = ClientCounts::divide(candidate.clients, candidate.nodes);
     format!(
-        "Let {} send {} operations a second in all, on {} at a time, with a timeout of {} ({about}). Keep {} of them on \
-         fixed nodes, even if those are cut off from their peers; the others follow the leader.",
+        "Let {} send {} operations a second in all ({workload}: {functions}), on {} at a time, with a timeout of {}. Keep {} \
+         of them on fixed nodes; the others use any node that serves them.",
         count(candidate.clients as u64, "client"),
         candidate.rate,
         count(candidate.keys as u64, "key"),
@@ -118,7 +124,7 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     };
     let action =
         ACTIONS.iter().find(|(class, _)| *class == entry.fault).map_or("", |(_, action)| action);
-    let action = action.replace("LINKS", entry.shape.map_or("", links));
+    let action = action.replace("LINKS", links(entry.shape.unwrap_or(PartitionShape::Isolate)));
     let action =
         action.replace("NODES", &target(entry, nodes)).replace("TIME", &text(entry.duration));
     let heal = entry.heal.map_or("", |heal| match heal {

@@ -76,6 +76,7 @@ impl<'a> RealTrials<'a> {
             let ((), document) = pool.wait().ok_or_else(|| Failure {
                 exit: Exit::Interrupted,
                 ..Failure::usage("interrupted before a schedule was confirmed")
+                    .hint(format!("the last candidate was `{command}`"))
             })?;
             self.errors = if document.verdict == Ruling::Error { self.errors + 1 } else { 0 };
             if self.errors == MAX_ERRORS {
@@ -90,6 +91,12 @@ impl<'a> RealTrials<'a> {
                 (misses, others) =
                     (misses + 1, others + usize::from(document.verdict == Ruling::Invalid));
             }
+            let progress = format!("{}/{runs}", hits + misses);
+            announce(
+                self.args.output.quiet || needed.is_some(),
+                &progress,
+                &format!("{hits} failed so far"),
+            );
         }
         Ok([hits, misses, others])
     }
@@ -119,8 +126,15 @@ impl Trials for RealTrials<'_> {
             return Ok(0);
         }
         let quiet = self.args.output.quiet;
+        if needed.is_none() && !self.has_time() {
+            announce(
+                quiet,
+                "Warning",
+                "the `--budget` is used up, so the result may not be the smallest",
+            );
+        }
         let text = format!(
-            "{}, rate {}, up to {}",
+            "{}, rate {}, runs of up to {}",
             candidate.size(),
             candidate.rate,
             duration::text(candidate.time)

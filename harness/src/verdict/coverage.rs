@@ -89,6 +89,7 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
                 .to_owned(),
         );
     }
+    check.warnings.extend(never_killed(facts).filter(|_| !has_leaders));
     let lost_data = coverage.faults.get("power-loss").is_some_and(|class| class.effective > 0);
     if lost_data && !facts.own_clients {
         check.warnings.push(UNSEEN_SYNCS.to_owned());
@@ -99,6 +100,20 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
     });
     check.warnings.extend(notes);
     check
+}
+
+/// Names the nodes that every kill has missed. Without a known leader, one of them may be the node that holds the data.
+fn never_killed(facts: &Facts<'_>) -> Option<String> {
+    let kills = facts
+        .injections
+        .iter()
+        .filter(|one| matches!(one.fault.as_str(), "kill" | "crash" | "power-loss"));
+    let killed: Vec<&str> = kills.flat_map(|one| one.detail.split(' ')).collect();
+    let nodes = (1..=facts.nodes).map(|number| format!("n{number}"));
+    let spared: Vec<String> = nodes.filter(|node| !killed.contains(&node.as_str())).collect();
+    (!killed.is_empty() && !spared.is_empty()).then(|| {
+        format!("no kill hit {}; a longer `--time` reaches more nodes", spared.join(" or "))
+    })
 }
 
 /// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok during faults`.

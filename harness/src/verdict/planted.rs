@@ -3,7 +3,7 @@
 use super::{Check, Ruling};
 use history::{History, Outcome};
 use serde_json::{Map, json};
-use workloads::{JudgeOptions, PLANTED_VIOLATIONS, PlantedCounts, Workload};
+use workloads::{JudgeOptions, PlantedCounts, Workload};
 
 /// The fewest planted violations that show anything about a history.
 const LEAST_PLANTED: u64 = 20;
@@ -25,9 +25,9 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
         }
         "register" => "repeated values hide violations; `--workload kv` writes each value once".to_owned(),
         _ if unknown > 0 => format!(
-            "{unknown} operations of unknown outcome can explain wrong answers; a longer `--attempt` leaves fewer"
+            "{unknown} operations of unknown outcome can explain wrong answers; a run with a longer `--attempt` leaves fewer"
         ),
-        _ => "concurrent operations can explain wrong answers; fewer `--clients` or more `--keys` overlap less".to_owned(),
+        _ => "concurrent operations can explain wrong answers; a run with fewer `--clients` or more `--keys` has fewer".to_owned(),
     };
     judge_counts(&counts, advice, (options.stop)())
 }
@@ -43,10 +43,11 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
     }
     let mut check = Check::new("planted", Ruling::Unknown, message);
     if planted < LEAST_PLANTED && !is_stopped {
-        check.message =
-            format!("the history has places for only {planted} of {PLANTED_VIOLATIONS} violations");
+        check.message = format!(
+            "the history has places for only {planted} violations; {LEAST_PLANTED} are needed"
+        );
         check.hints.push(
-            "a longer `--time`, a higher `--rate` or fewer `--keys` show more changes".to_owned(),
+            "record more reads of changing values: `harness run` with a longer `--time` or fewer `--keys`".to_owned(),
         );
     } else if planted < LEAST_PLANTED || caught * 100 < planted * LEAST_PERCENT {
         check.hints.push(advice);
