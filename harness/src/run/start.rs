@@ -216,7 +216,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
             election: plan.election,
             segment_bytes: plan.segment_bytes,
             snapshot_every: plan.snapshot_every,
-            replaceable: plan.schedule.classes().contains(&"membership"),
+            replaceable: plan.schedules().any(|one| one.classes().contains(&"membership")),
             lease_drift_ppm: plan.lease_drift_ppm,
             pre_vote: plan.pre_vote,
             bug: plan.bug.clone(),
@@ -285,5 +285,19 @@ impl Clients for SystemClients {
             workload: self.workload,
         };
         self.system.client(&settings, &self.observers)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise all nodes reach a replacement through one proxy, and partitions cut the wrong links.
+    #[test]
+    fn nodes_get_a_link_to_each_replacement_in_rounds_too() {
+        let plan = crate::batch::RunCommand::default().with("faults", "all").resolve().unwrap();
+        let results = tempfile::tempdir().unwrap();
+        let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();
+        assert!(!plan.rounds.is_empty() && settings(&plan, &folder, &[]).unwrap().node.replaceable);
     }
 }
