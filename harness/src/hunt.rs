@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 #[derive(Serialize)]
 struct HuntRow<'a> {
     bug: Option<&'a str>,
-    /// The runs that were judged.
+    /// The runs that were judged. An unknown run has missed a bug, but says nothing about false alarms.
     runs: usize,
     invalid: usize,
     unknown: usize,
@@ -104,12 +104,13 @@ impl<'a> HuntRow<'a> {
     fn new(bug: Option<&'a str>, records: Vec<&RunRecord>) -> Self {
         let with = |verdict| records.iter().filter(move |run| run.verdict == verdict);
         let (invalid, errors) = (with(Ruling::Invalid).count(), with(Ruling::Error).count());
-        let runs = records.len() - errors;
+        let unknown = with(Ruling::Unknown).count();
+        let runs = records.len() - errors - if bug.is_none() { unknown } else { 0 };
         Self {
             bug,
             runs,
             invalid,
-            unknown: with(Ruling::Unknown).count(),
+            unknown,
             errors,
             triggered: records.iter().filter(|run| run.is_bug_triggered).count(),
             interval: statistics::interval(invalid, runs),
@@ -123,7 +124,10 @@ impl<'a> HuntRow<'a> {
     fn exit(&self) -> Exit {
         match (self.bug, self.invalid) {
             (None, 1..) => Exit::Invalid,
-            (_, 0) if self.bug.is_some() || self.runs == self.unknown => Exit::Unknown,
+            _ if self.errors > 0 && self.runs + self.unknown == 0 => Exit::Error,
+            (_, 0) if self.bug.is_some() || self.runs == 0 || self.unknown + self.errors > 0 => {
+                Exit::Unknown
+            }
             _ => Exit::Valid,
         }
     }

@@ -111,17 +111,17 @@ fn publish(
         );
         lines.push(String::new());
         lines.push(
-            style.labelled(if shrunk.is_reliable() { "Shrunk" } else { "Unreliable" }, &result),
+            style.labelled(if shrunk.is_complete() { "Shrunk" } else { "Unfinished" }, &result),
         );
         lines.push(
             style.labelled("Steps", &style.path(&shown.with_extension("md").to_string_lossy())),
         );
         lines.push(style.command("Repeat", &command));
         lines.extend(
-            (!shrunk.is_reliable())
-                .then(|| style.labelled("hint:", "a larger `--budget` allows longer runs")),
+            (!shrunk.is_complete())
+                .then(|| style.labelled("hint:", "a larger `--budget` allows more trials")),
         );
         lines.join("\n") + "\n"
     };
-    Ok(terminal::print(&text, if shrunk.is_reliable() { Exit::Valid } else { Exit::Unknown }))
+    Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))
 }

@@ -27,6 +27,7 @@ mod tests;
 
 pub use clients::clients;
 pub use coverage::coverage;
+pub(crate) use coverage::note_stalled_rounds;
 pub use crashes::crashes;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,

@@ -72,7 +72,11 @@ struct UntestedClasses<'a>(BTreeMap<&'a str, (u32, Vec<&'a Entry>)>);
 impl<'a> UntestedClasses<'a> {
     fn new(rounds: &'a [Round]) -> Self {
         let mut classes = Self(BTreeMap::new());
-        for entry in rounds.iter().flat_map(|round| &round.schedule.entries) {
+        for entry in rounds
+            .iter()
+            .filter(|round| round.name != Round::WRITTEN)
+            .flat_map(|round| &round.schedule.entries)
+        {
             classes.0.entry(&entry.fault).or_default().1.push(entry);
         }
         classes

@@ -44,6 +44,9 @@ pub struct Round {
 }
 
 impl Round {
+    /// The name of a round that a user has written. The nemesis plays it only as a whole.
+    pub const WRITTEN: &str = "schedule";
+
     /// Returns the latest time at which the last heal begins, if nothing is delayed.
     #[must_use]
     pub fn length(&self) -> Duration {

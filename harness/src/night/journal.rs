@@ -33,6 +33,8 @@ pub(crate) struct NightHeader {
     pub(crate) started: String,
     pub(crate) seed: Seed,
     pub(crate) shard: Shard,
+    /// The size and the time of the last change of `harness` and of each file that the plan names.
+    pub(crate) programs: Vec<(u64, i64)>,
     pub(crate) plan: NightPlan,
 }
 
@@ -91,6 +93,12 @@ impl NightJournal {
 
     pub(super) fn is_in(folder: &Path) -> bool {
         folder.join(JOURNAL).is_file()
+    }
+
+    /// Returns the time since the last line was written.
+    pub(super) fn idle_time(&self) -> Duration {
+        let written = self.folder.join(JOURNAL).metadata().and_then(|file| file.modified());
+        written.ok().and_then(|time| time.elapsed().ok()).unwrap_or_default()
     }
 
     pub(super) fn read(folder: &Path) -> Result<Self, Failure> {

@@ -66,7 +66,12 @@ fn read_shards(paths: &[PathBuf]) -> Result<BTreeMap<usize, NightJournal>, Failu
     }
     let mut shards: BTreeMap<usize, NightJournal> = BTreeMap::new();
     for folder in folders {
-        let shard = NightJournal::read(&folder)?;
+        // A damaged shard counts as missing, and must not hide the failures in the others.
+        let Ok(shard) = NightJournal::read(&folder)
+            .inspect_err(|failure| announce(false, "Warning", &failure.message))
+        else {
+            continue;
+        };
         // An upload may turn the link `latest` into a second copy of a shard.
         let is_copy =
             |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;

@@ -11,7 +11,11 @@ use crate::run::Signals;
 use crate::terminal::{announce, status::count};
 use crate::verdict::Ruling;
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
+
+/// An older night is not resumed, because the system under test may have changed since.
+const RESUME_LIMIT: Duration = Duration::from_secs(12 * 3600);
 
 /// Executes a shard until it ends or a signal arrives. If the newest night of this plan has not ended, continues it.
 pub(crate) fn run(
@@ -36,8 +40,17 @@ pub(crate) fn run(
     let impossible = impossible(&plan, args)?;
     impossible.values().for_each(|why| announce(false, "Warning", why));
     let started = format!("{:.3}", jiff::Timestamp::now());
-    let mut writer =
-        open(NightHeader { night: FORMAT, started, seed: args.seed, shard, plan }, args)?;
+    let mut writer = open(
+        NightHeader {
+            night: FORMAT,
+            started,
+            seed: args.seed,
+            shard,
+            programs: programs(&plan),
+            plan,
+        },
+        args,
+    )?;
     let done: BTreeSet<RunId> = writer.journal.runs.iter().map(|run| run.id).collect();
     waiting.retain(|run| !done.contains(run));
     let gaps: BTreeSet<&String> =
@@ -73,10 +86,25 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
     Ok(reasons)
 }
 
+fn programs(plan: &NightPlan) -> Vec<(u64, i64)> {
+    let named = plan
+        .combinations
+        .iter()
+        .flat_map(|one| ["system", "bin", "schedule"].map(|flag| one.command.value(flag)));
+    let paths: BTreeSet<&str> = named.flatten().chain(["/proc/self/exe"]).collect();
+    let files = paths.into_iter().flat_map(std::fs::metadata).filter(std::fs::Metadata::is_file);
+    files.map(|file| (file.len(), file.mtime())).collect()
+}
+
 fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure> {
     let newest =
         NightJournal::similar(&args.results, &header).find(|one| one.header.has_same_runs(&header));
-    let Some(night) = newest.filter(|night| !night.has_ended) else {
+    let recent = newest.filter(|night| {
+        night.header.programs == header.programs && night.idle_time() < RESUME_LIMIT
+    });
+    // A shard that has ended is not started anew, so that the commands of all shards can be repeated after a reboot.
+    let Some(night) = recent.filter(|night| !night.has_ended || header.shard != Shard::WHOLE)
+    else {
         return JournalWriter::create(&args.results, header);
     };
     let writer = JournalWriter::resume(&night.folder)?;

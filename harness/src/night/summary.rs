@@ -105,6 +105,13 @@ impl<'a> NightSummary<'a> {
         }
         combinations.retain(|one| !one.runs.is_empty());
         let mut gone = earlier.first().map(|night| group(&night.runs, &[])).unwrap_or_default();
+        gone.retain(|row| {
+            gaps.is_empty()
+                && journal
+                    .runs
+                    .iter()
+                    .any(|run| run.system == row.cause.system && run.verdict != Ruling::Error)
+        });
         gone.retain(|row| row.cause.verdict == Ruling::Invalid && !row.appears_in(&journal.runs));
         Self {
             format: FORMAT,

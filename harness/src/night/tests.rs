@@ -15,7 +15,7 @@ use std::path::Path;
 fn header(day: u8, shard: Shard) -> NightHeader {
     let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
     let started = format!("2026-01-0{day}T02:00:00.000Z");
-    NightHeader { night: FORMAT, started, seed: Seed(1), shard, plan }
+    NightHeader { night: FORMAT, started, seed: Seed(1), shard, programs: Vec::new(), plan }
 }
 
 fn record(verdict: Ruling, message: &str, suspects: &[&str]) -> RunRecord {
@@ -198,6 +198,9 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
     let merged = || merge(&[shards.path().to_owned()], results.path(), true);
     JournalWriter::create(shards.path(), shard(1)).unwrap().append(JournalLine::End).unwrap();
     JournalWriter::create(shards.path(), shard(2)).unwrap();
+    let damaged =
+        JournalWriter::create(shards.path(), header(2, shard(3).shard)).unwrap().journal.folder;
+    std::fs::write(damaged.join("journal.jsonl"), "").unwrap();
     assert_eq!(
         Vec::from_iter(merged().unwrap().gaps),
         ["shard 2/3 did not finish", "shard 3/3 is missing"]

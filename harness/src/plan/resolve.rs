@@ -181,6 +181,11 @@ impl Plan {
             budget::check_round(&schedule, usize::from(self.nodes), &self.fault_budget)
                 .map_err(refuse)?;
             self.repeat_in_rounds(&schedule);
+            if self.rounds[0].length() + Duration::from_secs(1) > self.time {
+                return Err(refuse(
+                    "`--time` must be at least 1s longer than one round".to_owned(),
+                ));
+            }
         } else {
             self.schedule = schedule;
         }

@@ -51,7 +51,7 @@ impl Plan {
                 // JSON readers keep only 53 bits of a number.
                 entry.seed = self.seed.derive(&format!("round {number} entry {}", entry.id)) >> 11;
             }
-            Round { name: "schedule".to_owned(), schedule }
+            Round { name: Round::WRITTEN.to_owned(), schedule }
         };
         self.rounds = (0..VARIANTS).map(round).collect();
         self.deadline = self.deadline.min(self.attempt * ATTEMPTS);

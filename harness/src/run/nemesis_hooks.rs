@@ -16,6 +16,8 @@ use tokio::sync::Notify;
 
 /// The interval between checks whether the cluster has recovered.
 const RECOVERY_POLL: Duration = Duration::from_millis(5);
+/// The time that nodes get to catch up if they do not report their progress.
+const UNOBSERVED_RECOVERY: Duration = Duration::from_secs(2);
 /// The minimum time between two heal notifications in a run with rounds. Each notification starts an audit, which
 /// reads all sockets of the machine. Rounds heal several faults a second, so auditing every heal would take more
 /// processor time than the nodes use.
@@ -126,6 +128,9 @@ impl RunObserver for NemesisHooks {
                 tokio::time::sleep(RECOVERY_POLL).await;
             }
             let commit = statuses().flatten().map(|status| status.commit).max().unwrap_or(0);
+            if commit == 0 {
+                return tokio::time::sleep(UNOBSERVED_RECOVERY).await;
+            }
             while !statuses().all(|status| status.is_some_and(|status| status.applied >= commit)) {
                 tokio::time::sleep(RECOVERY_POLL).await;
             }

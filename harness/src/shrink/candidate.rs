@@ -13,8 +13,8 @@ use std::time::Duration;
 const LEAST_TIME: Duration = Duration::from_secs(6);
 /// A first trial repeats its faults six times if they fit into this time, and otherwise at least twice.
 const USUAL_TIME: Duration = Duration::from_secs(30);
-/// The time that a run keeps free of faults at its end.
-const QUIET_END: Duration = Duration::from_secs(2);
+/// The time that a run may keep free of faults at its start and its end.
+const QUIET_TIME: Duration = Duration::from_secs(4);
 
 /// Faults that are injected whenever the cluster is healthy, with the settings of the run.
 #[derive(Clone, Debug, PartialEq)]
@@ -100,13 +100,9 @@ impl Candidate {
         }
         let length = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
         let time = self.time.max(Duration::from_secs(
-            ((length * 6).min(USUAL_TIME).max(length * 2) + QUIET_END).as_secs(),
+            ((length * 6).min(USUAL_TIME).max(length * 2) + QUIET_TIME).as_secs(),
         ));
         Self { faults, time, ..self.clone() }
-    }
-
-    pub(super) fn longer(&self, factor: u32) -> Self {
-        Self { time: self.time * factor, ..self.clone() }
     }
 
     /// Returns the command for a run whose faults are in the file `schedule`. The seed is left open.

@@ -5,12 +5,17 @@
 
 use super::candidate::Candidate;
 use crate::exit::Failure;
+use std::time::Duration;
 
 /// How many runs confirm the result, and how many of them must fail.
 pub(super) const CONFIRMATIONS: usize = 10;
 const RELIABLE: usize = 9;
 /// How much longer the confirming runs are. A failure in half of the short runs becomes one in 98 % of these.
 const CONFIRMATION_FACTOR: u32 = 6;
+/// No run is made longer than this.
+const LONGEST_RUN: Duration = Duration::from_secs(240);
+/// The most faults whose file has at most twenty lines.
+const MOST_FAULTS: usize = 16;
 /// The factors by which the runs get longer while no candidate fails.
 const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
 
@@ -50,6 +55,11 @@ impl Shrunk {
     pub(super) fn is_reliable(&self) -> bool {
         self.failures >= RELIABLE
     }
+
+    /// Returns whether the result is reliable, and small enough to read.
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_reliable() && self.candidate.faults.len() <= MOST_FAULTS
+    }
 }
 
 /// Shrinks the first of `starts` that repeats the failure. Returns `None` if none does.
@@ -70,14 +80,23 @@ pub(super) fn shrink(
             }
         }
     }
+    let mut confirmed = Vec::new();
     loop {
-        let mut candidate = best.longer(CONFIRMATION_FACTOR);
+        let mut candidate = longer(&best, CONFIRMATION_FACTOR);
         let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
+        confirmed.push(Shrunk { candidate, failures });
         accepted.truncate(accepted.len() * 2 / 3);
         match accepted.last() {
             Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),
-            _ => return Ok(Some(Shrunk { candidate, failures })),
+            _ => return Ok(confirmed.into_iter().rev().max_by_key(|shrunk| shrunk.failures)),
         }
+    }
+}
+
+fn longer(candidate: &Candidate, factor: u32) -> Candidate {
+    Candidate {
+        time: (candidate.time * factor).min(LONGEST_RUN).max(candidate.time),
+        ..candidate.clone()
     }
 }
 
@@ -90,7 +109,7 @@ fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Can
     let mut rare = None;
     let candidates = TIME_FACTORS
         .into_iter()
-        .flat_map(|factor| starts.iter().map(move |start| start.longer(factor)));
+        .flat_map(|factor| starts.iter().map(move |start| longer(start, factor)));
     for mut candidate in candidates {
         if !trials.has_time() {
             break;
@@ -98,7 +117,7 @@ fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Can
         if trials.failures(&mut candidate, 2, Some(1))? == 0 {
             continue;
         }
-        for mut longer in [1, 2, 4].map(|factor| candidate.longer(factor)) {
+        for mut longer in [1, 2, 4].map(|factor| longer(&candidate, factor)) {
             if trials.has_time() && fails_often(&mut longer, trials)? {
                 return Ok(Some(longer));
             }

@@ -122,7 +122,12 @@ impl Trials for RealTrials<'_> {
     ) -> Result<usize, Failure> {
         write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
         // For example, fewer nodes may not survive these faults.
-        if candidate.command(&self.schedule()).resolve().is_err() {
+        if let Err(failure) = candidate.command(&self.schedule()).resolve() {
+            let why = failure
+                .message
+                .split_once(".toml: ")
+                .map_or(failure.message.as_str(), |(_, why)| why);
+            announce(self.args.output.quiet, "Skipping", &format!("{}: {why}", candidate.size()));
             return Ok(0);
         }
         let quiet = self.args.output.quiet;

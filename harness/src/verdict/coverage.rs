@@ -102,6 +102,28 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
     check
 }
 
+/// Makes the check `coverage` unknown if most of the work had no faults, because the next round waited in vain.
+pub(crate) fn note_stalled_rounds(
+    checks: &mut [Check],
+    facts: &Facts<'_>,
+    rounds: &[faults::Round],
+) {
+    /// The longest time after the last round that needs no explanation, apart from the length of a round.
+    const USUAL_REST_SECONDS: f64 = 5.0;
+    let longest = rounds.iter().map(faults::Round::length).max();
+    let times = [facts.phase(Phase::Work), facts.last_heal(), facts.phase(Phase::Heal)];
+    if let (Some(longest), [Some(start), Some(healed), Some(end)]) =
+        (longest, times.map(|time| time.map(|time| time.as_seconds())))
+        && end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS)
+        && let Some(check) = checks.iter_mut().find(|check| check.name == "coverage")
+    {
+        check.verdict = Ruling::Unknown;
+        check.message = format!(
+            "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
+        );
+    }
+}
+
 /// Names the nodes that every kill has missed. Without a known leader, one of them may be the node that holds the data.
 fn never_killed(facts: &Facts<'_>) -> Option<String> {
     let kills = facts

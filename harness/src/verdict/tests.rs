@@ -388,3 +388,20 @@ fn an_answer_without_a_meaning_never_passes() {
         assert_eq!(power(&facts(&history, &[], &[], &[]), 0).verdict, expected, "{code}");
     }
 }
+
+#[test]
+fn rounds_that_stop_early_are_no_pass() {
+    let phases = [(0, Phase::Work), (30, Phase::Heal)]
+        .map(|(at, phase)| seen(at, Observed::Phase { phase }));
+    let rounds = [faults::Round { name: "kill".to_owned(), schedule: faults::Schedule::default() }];
+    for (healed, expected) in [(28, Ruling::Valid), (3, Ruling::Unknown)] {
+        let mut checks = [super::Check::new("coverage", Ruling::Valid, "")];
+        let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
+        super::note_stalled_rounds(
+            &mut checks,
+            &facts(&history, &injections, &phases, &[]),
+            &rounds,
+        );
+        assert_eq!(checks[0].verdict, expected);
+    }
+}

@@ -2,6 +2,7 @@
 
 use crate::command::{Left, Place};
 use serde_json::{Value, json};
+use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -103,6 +104,23 @@ fn a_schedule_repeats_on_the_node_that_it_names_and_its_pass_is_proved() {
     let planted = verdict["checks"].as_array().unwrap().iter().find(|one| one["name"] == "planted");
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
     assert_eq!(place.harness("shrink results/latest").code, 254);
+}
+
+#[test]
+fn a_system_without_leaders_becomes_healthy_too() {
+    let place = Place::new();
+    place.file(
+        "s.toml",
+        "entry = [{ on = 'healthy', fault = 'kill', target = 'n2', for = '50ms' }]",
+    );
+    let system = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/systems/tiny.toml");
+    let mut command =
+        place.command("run --schedule s.toml --nodes 3 --clients 2 --rate 50 --time 8s --system");
+    let left = Left::of(command.arg(system).output().unwrap());
+    if left.code == 254 && left.stderr.contains("python3") {
+        return writeln!(std::io::stderr(), "skipped: there is no python3").unwrap();
+    }
+    assert!(left.stdout.contains("no kill hit n1 or n3"), "{left:?}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 
 use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
-use crate::target::Target::{All, Follower, Followers, Leader};
+use crate::target::Target::{All, Follower, Followers, Leader, LeaderMinority};
 
 /// The range for the duration of a fault that takes effect immediately, in milliseconds.
 const BRIEF: (u64, u64) = (100, 200);
@@ -185,10 +185,10 @@ pub(super) static RECIPES: &[Recipe] = &[
 pub(super) static RACES: &[Recipe] = &[
     Recipe {
         name: "successor-unnoticed",
-        about: "a leader hands over, and does not hear that its successor already takes writes",
+        about: "a leader hands over, and hears only a minority while its successor takes writes",
         start: Start::End,
         steps: &[
-            divide(OneWayIn, Leader, NOW, (300, 400)),
+            divide(OneWayIn, LeaderMinority, NOW, (300, 400)),
             step("transfer", Follower, After(1, 1), BRIEF),
         ],
     },
@@ -209,6 +209,15 @@ pub(super) static RACES: &[Recipe] = &[
         steps: &[
             divide(Halves, Leader, NOW, (480, 700)),
             divide(Isolate, Leader, After(5, 60), (600, 700)).before_heal_of(0),
+        ],
+    },
+    Recipe {
+        name: "two-elections-missed",
+        about: "a deposed leader returns to a leader whose first append lies beyond the point where their logs part",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Leader, NOW, (650, 800)),
+            step("transfer", Follower, After(100, 170), BRIEF).before_heal_of(0),
         ],
     },
     Recipe {
