@@ -51,8 +51,10 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
         starts.into_iter().map(|faults| original.with_faults(faults)).collect();
     let mut trials = RealTrials::new(&folder, symptoms(&document, &plan.workload), args)?;
     let shrunk = search::shrink(&starts, &mut trials)?.ok_or_else(|| {
-        let failure = Failure::usage("the failure did not come back within the time limit")
-            .hint("a larger `--budget` or more `--jobs` allow more runs");
+        let failure = Failure::usage(
+            "none of the schedules that were tried within the `--budget` failed in the same way",
+        )
+        .hint("a larger `--budget` or more `--jobs` allow more runs");
         Failure { exit: Exit::Unknown, ..failure }
     })?;
     publish(&shrunk, &plan, &folder, trials.example.as_ref().unwrap_or(&document), args)

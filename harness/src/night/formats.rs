@@ -71,7 +71,7 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
         summary.gaps.iter().take(SHOWN).map(|gap| format!("Not tested: {gap}.")).chain(gone);
     let mut blocks = vec![
         format!("### {}: {}", summary.verdict.to_string().to_uppercase(), summary.headline()),
-        format!("{} of {}", summary.counts(), escape_markdown(&summary.name)),
+        format!("{} · plan: {}", summary.counts(), escape_markdown(&summary.name)),
         table(["seen", "verdict", "system", "what went wrong", "fault", "runs", "example"], causes),
     ];
     blocks.extend(omitted(summary).into_iter().chain(notes).map(|note| escape_markdown(&note)));

@@ -18,7 +18,7 @@ pub(super) fn merge(
     results: &Path,
     quiet: bool,
 ) -> Result<NightJournal, Failure> {
-    let shards = read_shards(paths)?;
+    let shards = read_shards(paths, results)?;
     let Some(first) = shards.values().map(|shard| &shard.header).min_by_key(|one| &one.started)
     else {
         return Err(Failure::usage("these folders contain no shard of a night").hint(
@@ -26,8 +26,18 @@ pub(super) fn merge(
         ));
     };
     let count = first.shard.count;
-    let mut writer =
-        JournalWriter::create(results, NightHeader { shard: Shard::WHOLE, ..first.clone() })?;
+    let header = NightHeader { shard: Shard::WHOLE, ..first.clone() };
+    let total: usize = shards.values().map(|shard| shard.runs.len()).sum();
+    if let Some(fuller) = NightJournal::similar(results, &header)
+        .find(|one| one.header == header && one.runs.len() > total)
+    {
+        return Err(Failure::usage(format!(
+            "{} already has more runs of this night",
+            fuller.folder.display()
+        ))
+        .hint("name all shards, or another folder with `--results`"));
+    }
+    let mut writer = JournalWriter::create(results, header)?;
     let runs = writer.journal.folder.join(RUNS);
     // The merged night has ended from the start, so that `harness nightly` never resumes it.
     writer.append(JournalLine::End)?;
@@ -58,7 +68,10 @@ pub(super) fn merge(
 }
 
 /// Reads the shards in and below `paths`, by their numbers.
-fn read_shards(paths: &[PathBuf]) -> Result<BTreeMap<usize, NightJournal>, Failure> {
+fn read_shards(
+    paths: &[PathBuf],
+    results: &Path,
+) -> Result<BTreeMap<usize, NightJournal>, Failure> {
     let mut folders = BTreeSet::new();
     for path in paths {
         let unreadable = |e| Failure::usage(format!("cannot read {}: {e}", path.display()));
@@ -72,6 +85,15 @@ fn read_shards(paths: &[PathBuf]) -> Result<BTreeMap<usize, NightJournal>, Failu
         else {
             continue;
         };
+        // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
+        let is_earlier = fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results));
+        if shard.header.shard == Shard::WHOLE && !is_earlier {
+            return Err(Failure::usage(format!(
+                "{} is a whole night, not a shard",
+                folder.display()
+            ))
+            .hint("name only the folders of `harness nightly --shard I/N`"));
+        }
         // An upload may turn the link `latest` into a second copy of a shard.
         let is_copy =
             |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;

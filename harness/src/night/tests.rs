@@ -208,3 +208,18 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
     JournalWriter::create(shards.path(), NightHeader { seed: Seed(9), ..shard(3) }).unwrap();
     assert!(merged().unwrap_err().message.ends_with("their `--seed` differs"));
 }
+
+#[test]
+fn merging_drops_no_failure_silently() {
+    let (shards, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let folders =
+        [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::WHOLE].map(|shard| {
+            let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
+            writer.append(JournalLine::Run(Box::new(failed("lost", &[])))).unwrap();
+            writer.journal.folder
+        });
+    let merged = |count| merge(&folders[..count], results.path(), true);
+    assert_eq!(merged(2).unwrap().runs.len(), 2);
+    assert!(merged(1).unwrap_err().message.ends_with("already has more runs of this night"));
+    assert!(merged(3).unwrap_err().message.ends_with("is a whole night, not a shard"));
+}
