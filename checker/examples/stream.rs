@@ -8,7 +8,7 @@
 //! uses.
 //!
 //! The program fails if the ruling is not valid, or if the memory of the process grows by more than
-//! a fifth between the first fifth of the stream and its end.
+//! 20 % over the last four fifths of the stream.
 
 use checker::online::{Checker, Notice, Refusal};
 use checker::specs::keyed::Keyed;
@@ -146,8 +146,8 @@ impl Stream {
         self.ended(place, checker)
     }
 
-    /// Counts a call on a key as ended. A key may be retired while calls on it are open. It is
-    /// replaced when these calls have ended.
+    /// Records the completion of a call on a key. A key may be retired while it has open calls, and
+    /// is replaced once they complete.
     fn ended(&mut self, place: usize, checker: &mut Checker<Kv>) -> Result<(), Refusal> {
         let key = &mut self.keys[place];
         key.open -= 1;

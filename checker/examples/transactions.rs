@@ -16,8 +16,8 @@
 //! in a hundred has an unknown outcome. After up to 256 appends, a new key replaces the old one.
 //!
 //! `collect` is the time to generate the transactions and to add them to a `History`, with lists as
-//! text. All times are processor times, which depend less on other programs. Memory is the peak of
-//! the process, including the history.
+//! text. All times are CPU times, which are less sensitive to other load. Memory is the peak of the
+//! process, including the history.
 
 use checker::transactions::{DataType, History, Level, Outcome, Report, ValueId, check};
 use checker::{Limits, Ruling};
@@ -30,7 +30,7 @@ const CLIENTS: usize = 20;
 const ACTIVE_KEYS: usize = 10;
 const MOST_APPENDS: u32 = 257;
 
-/// A small generator of random numbers (SplitMix64).
+/// A small random number generator (SplitMix64).
 struct Random(u64);
 
 impl Random {
@@ -71,7 +71,7 @@ type Ops = [Option<Op>; 4];
 #[derive(Clone, Copy)]
 enum Client {
     Idle,
-    /// The client began a transaction. Its operations are already known if it reads a snapshot.
+    /// The client began a transaction. Under snapshot isolation, its operations are already chosen.
     Began(u32, Option<Ops>),
     Executed(u32, Ops, Outcome),
 }
@@ -144,7 +144,7 @@ impl Store {
             }
         }
         self.active = after;
-        // After one commit in a hundred, the connection is lost before the answer.
+        // One commit in a hundred loses its connection before the reply.
         if self.random.below(100) == 0 { Outcome::Info } else { Outcome::Ok }
     }
 }
@@ -152,7 +152,7 @@ impl Store {
 /// The text of the longest list. All other lists are prefixes of this list.
 struct ListText {
     text: String,
-    /// For each number of elements, where the text of these first elements ends.
+    /// The end offset in `text` of each prefix, indexed by its number of elements.
     ends: Vec<usize>,
 }
 
@@ -231,9 +231,9 @@ fn complete(history: &mut History, txn: u32, outcome: Outcome, ops: Ops, lists: 
     }
 }
 
-/// Returns the processor time that this process has used.
+/// Returns the CPU time that this process has used.
 fn processor_time() -> Result<Duration, Box<dyn Error>> {
-    // The kernel updates the value when it switches to another program.
+    // The kernel updates the value on a context switch.
     std::thread::yield_now();
     let text = fs::read_to_string("/proc/self/schedstat")?;
     Ok(Duration::from_nanos(text.split(' ').next().unwrap_or("0").parse()?))
@@ -245,7 +245,7 @@ fn peak_megabytes() -> Result<u64, Box<dyn Error>> {
     Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? / 1_024)
 }
 
-/// Returns an error if a verdict is wrong, because the time of a wrong answer has no value.
+/// Returns an error if a verdict is wrong, because timing a wrong answer is meaningless.
 fn expect(system: System, report: &Report) -> Result<(), Box<dyn Error>> {
     for found in &report.levels {
         let is_broken = system == System::Snapshot && found.level.implies(Level::Serializable);

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// Limits on the steps and the memory of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// The step limit of the search for one key. Shrinking a counterexample may take the same
-    /// number of steps in addition. One core takes some tens of millions of steps a second.
+    /// The step limit for searching one key. Shrinking a counterexample may take as many steps
+    /// again. One core runs tens of millions of steps per second.
     pub steps: u64,
-    /// The memory limit in bytes, for all keys together. The memory of the calls counts towards it.
+    /// The memory limit in bytes, shared by all keys. It includes the calls themselves.
     pub bytes: u64,
 }
 
@@ -37,7 +37,7 @@ pub enum Halt {
     Violated,
 }
 
-/// The memory in use for all keys together.
+/// The total memory in use by all keys.
 #[derive(Debug, Default)]
 pub(crate) struct MemoryPool(AtomicU64);
 
@@ -61,7 +61,7 @@ impl Drop for Reservation {
     }
 }
 
-/// The steps and the memory that the check of one key may still use.
+/// The remaining step and memory budget for checking one key.
 pub struct Budget<'a> {
     limits: Limits,
     spent: u64,
@@ -77,8 +77,8 @@ pub struct Budget<'a> {
 }
 
 const STEPS_BETWEEN_CHECKS: u64 = 1_024;
-/// Once one key is proven illegal, the checks of the other keys end after this many steps, which
-/// take well under a second.
+/// The step limit for the remaining keys once one key is proven illegal. It amounts to well under a
+/// second.
 const STEPS_AFTER_VIOLATION: u64 = 5_000_000;
 
 impl<'a> Budget<'a> {
@@ -119,8 +119,8 @@ impl<'a> Budget<'a> {
         self
     }
 
-    /// Takes steps from the budget. One step is a bounded amount of work, such as looking at a call
-    /// or comparing two calls. Once this method has failed, it always fails.
+    /// Charges `steps` to the budget. One step is a bounded amount of work, such as visiting a call
+    /// or comparing two calls. After the first error, every further call fails too.
     ///
     /// # Errors
     /// Fails if the budget is spent, and returns the reason.
@@ -156,8 +156,8 @@ impl<'a> Budget<'a> {
         self.halted.map_or(Ok(()), Err)
     }
 
-    /// Runs `work` with a limit of `steps` steps. If `work` reached only this limit, the budget can
-    /// be used again afterwards.
+    /// Runs `work` with a temporary limit of `steps` steps. If `work` hits only this limit, the
+    /// budget remains usable afterwards.
     pub(crate) fn at_most<T>(&mut self, steps: u64, work: impl FnOnce(&mut Self) -> T) -> T {
         let whole = self.limits.steps;
         self.limits.steps = whole.min(self.spent.saturating_add(steps));
@@ -176,8 +176,8 @@ impl<'a> Budget<'a> {
     /// [`Halt::Bytes`] if all keys together exceed the limit.
     pub fn hold(&mut self, bytes: u64) -> Result<(), Halt> {
         let held = self.reserved.saturating_add(bytes);
-        // The bytes are added before the check, so that two threads that need memory at the same
-        // time cannot both pass.
+        // Add the bytes before checking the limit, so that two threads that allocate concurrently
+        // cannot both pass the check.
         let all = match held.checked_sub(self.held) {
             Some(more) => self.pool.0.fetch_add(more, Ordering::Relaxed) + more,
             None => {
@@ -189,7 +189,7 @@ impl<'a> Budget<'a> {
         if all > self.limits.bytes { Err(Halt::Bytes) } else { Ok(()) }
     }
 
-    /// Reserves more bytes for as long as the budget exists.
+    /// Reserves additional bytes for the lifetime of the budget.
     ///
     /// # Errors
     /// Fails like [`Self::hold`].
@@ -237,7 +237,6 @@ impl Drop for Budget<'_> {
     }
 }
 
-/// Formats a number of bytes.
 fn format_bytes(bytes: u64) -> String {
     match bytes {
         0..1_024 => format!("{bytes} bytes"),

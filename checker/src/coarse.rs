@@ -1,9 +1,9 @@
-//! Support for coarse clocks, with which a call can start at the same timestamp at which the
-//! previous call of its process ended.
+//! Support for coarse clocks. With a coarse clock, a process can end one call and start the next at
+//! the same timestamp.
 //!
 //! Two such calls *touch*. Calls with equal timestamps normally count as concurrent, but the calls
-//! of one process are sequential, so the order of the history decides between calls that touch. The
-//! fast algorithms only compare timestamps. If a clock ticks in milliseconds, nearly every call
+//! of one process are sequential, so touching calls are ordered by their position in the history.
+//! The fast algorithms only compare timestamps. If a clock ticks in milliseconds, nearly every call
 //! touches another. So the algorithms get such a history in two forms:
 //!
 //! - *Refined*: each call that touches its successor ends just before the successor starts, and
@@ -25,7 +25,7 @@ use crate::{Call, Spec};
 /// The start, end and process of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// The process that called.
+    /// The calling process.
     pub process: u64,
     /// When the operation started.
     pub start: u64,
@@ -40,9 +40,9 @@ impl Span {
     }
 }
 
-/// Finds the operations of one process that *touch*: one ended at the timestamp at which the next
-/// started. Returns for each operation the index of the next operation of its process, or
-/// [`u32::MAX`] if the two do not touch. The spans must be sorted by start.
+/// Returns the touching successor of each operation: the index of the next operation of its
+/// process, or [`u32::MAX`] if the two do not *touch*. Two operations touch if one ended at the
+/// timestamp at which the next started. The spans must be sorted by start.
 #[must_use]
 pub fn touching_successors(spans: impl IntoIterator<Item = Span>) -> Vec<u32> {
     let spans = spans.into_iter();
@@ -92,18 +92,15 @@ pub fn refine_times(
     places
 }
 
-/// Data for checking a history in which some process started a call at the same time at which its
-/// previous one ended.
+/// Extra data for checking a history with touching calls.
 pub(crate) struct CoarseTimes {
-    /// The next call of the same process, for each call that touches it. See
-    /// [`touching_successors`].
+    /// The touching successor of each call. See [`touching_successors`].
     pub(crate) successors: Vec<u32>,
     pub(crate) refined: RefinedTimes,
 }
 
 impl CoarseTimes {
-    /// Returns `None` if no call started at the same time at which the previous call of its process
-    /// ended.
+    /// Returns `None` if the history has no touching calls.
     pub(crate) fn new<S: Spec>(calls: &[Call<S>]) -> Option<Self> {
         let successors = touching_successors(calls.iter().map(Span::of));
         let touches = successors.iter().any(|successor| *successor != NONE);
@@ -114,8 +111,7 @@ impl CoarseTimes {
     pub(crate) const BYTES_PER_CALL: u64 = 40;
 }
 
-/// A new start and end for each call of a history, so that each call of a process starts after the
-/// previous one ended.
+/// The refined start and end of each call. With these timestamps, no two calls touch.
 pub(crate) struct RefinedTimes(Vec<(u64, u64)>);
 
 impl RefinedTimes {
@@ -135,15 +131,14 @@ impl RefinedTimes {
     }
 }
 
-/// From this timestamp on, the fast algorithms could overflow, because they add small numbers to
+/// The lowest timestamp that could overflow in the fast algorithms, which add small offsets to
 /// timestamps.
 const EXTREME: u64 = u64::MAX - HEADROOM;
-/// The largest number that the fast algorithms add to a timestamp.
+/// The largest offset that the fast algorithms add to a timestamp.
 const HEADROOM: u64 = 8;
 
-/// Returns whether the fast algorithms can check the history unchanged. They cannot if some call
-/// started at the same time at which the previous call of its process ended, or if a timestamp is
-/// so large that arithmetic with it could overflow.
+/// Returns whether the fast algorithms can check the history as it is: no calls touch, and no
+/// timestamp is large enough to overflow.
 pub(crate) fn needs_no_adjustment<S: Spec>(calls: &[Call<S>]) -> bool {
     let mut ends = Ends::default();
     calls.iter().all(|call| {
@@ -152,9 +147,8 @@ pub(crate) fn needs_no_adjustment<S: Spec>(calls: &[Call<S>]) -> bool {
     })
 }
 
-/// Lowers the highest timestamps if they are too close to the maximum. The timestamps keep their
-/// order, and different ones stay different. All timestamps above the last wide gap are lowered by
-/// the same amount, which is less than the gap.
+/// Shifts timestamps near `u64::MAX` down, preserving their strict order. All timestamps above the
+/// last wide gap are shifted by the same amount, which is less than the gap.
 pub(crate) fn lower_extreme_times<S: Spec>(calls: &mut [Call<S>]) {
     const LOWER: u64 = 2 * HEADROOM;
     let ends = calls.iter().filter_map(|call| call.answer.as_ref().map(|answer| answer.end));
@@ -177,8 +171,8 @@ pub(crate) fn lower_extreme_times<S: Spec>(calls: &mut [Call<S>]) {
     }
 }
 
-/// Returns whether some call started at the same time at which the previous call of its process
-/// ended. The timestamps alone do not say which of two such calls came first.
+/// Returns whether any calls touch, that is, a process ends one call and starts the next at the
+/// same timestamp. Timestamps alone do not order such calls.
 pub(crate) fn has_touching_calls<S: Spec>(calls: &[Call<S>]) -> bool {
     let mut ends = Ends::default();
     calls.iter().any(|call| ends.touches_previous(call))
@@ -189,8 +183,8 @@ pub(crate) fn has_touching_calls<S: Spec>(calls: &[Call<S>]) -> bool {
 struct Ends(Table<u64, u64>);
 
 impl Ends {
-    /// Returns whether `call` started at the time at which the previous call of its process ended.
-    /// Then records the end of `call`.
+    /// Returns whether `call` touches the previous call of its process, and records the end of
+    /// `call`.
     fn touches_previous<S: Spec>(&mut self, call: &Call<S>) -> bool {
         match &call.answer {
             Some(answer) => self.0.insert(call.process, answer.end) == Some(call.start),

@@ -1,7 +1,7 @@
 //! A fixed, fast hash for tables of states and numbers.
 //!
-//! The hash has no random seed, so that a check takes the same steps every time. It does not resist
-//! values chosen to collide; the step budgets limit the damage.
+//! The hash is unseeded, so that checks are deterministic. It is not collision resistant, but the
+//! step budgets limit the damage from adversarial values.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
@@ -9,9 +9,9 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 /// A table with the fixed hash.
 pub(crate) type Table<K, V> = HashMap<K, V, BuildHasherDefault<FixedHasher>>;
 
-/// Returns how many bytes a table with entries of this size takes. A full table is copied into one
-/// of twice the size. If that may happen soon, both tables are counted, because otherwise the
-/// memory use could exceed the limit before the next check.
+/// Returns the size in bytes of a table whose entries take `entry` bytes each. Growing a full table
+/// copies it into one twice as large. If the table is about to grow, both allocations are counted,
+/// so that memory use cannot exceed the limit before the next check.
 pub(crate) fn table_bytes(len: usize, capacity: usize, entry: usize) -> u64 {
     // An eighth of the table stays empty, and each entry has a tag of one byte.
     let now = (capacity + capacity / 7) * (entry + 1);
@@ -20,7 +20,7 @@ pub(crate) fn table_bytes(len: usize, capacity: usize, entry: usize) -> u64 {
     (if is_full { 3 * now } else { now }) as u64
 }
 
-/// The maximum number of entries that are added to a table between two checks of the memory limit.
+/// The maximum number of insertions into a table between two checks of the memory limit.
 const MOST_INSERTS_BETWEEN_CHECKS: usize = 4_096;
 
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -74,8 +74,8 @@ impl Hasher for FixedHasher {
     }
 }
 
-/// Hashes a value for a table that stores the value elsewhere. Numbers that differ only in their
-/// last four bits get neighbouring positions: clients count up, so values that were written at
+/// Hashes a value for a table that stores its values out of line. Numbers that differ only in their
+/// low four bits go to neighbouring buckets. Clients write increasing values, so values written at
 /// about the same time share cache lines.
 pub(crate) fn hash_of(value: &impl Hash) -> u64 {
     let mut hasher = LocalityHasher::default();
@@ -83,7 +83,7 @@ pub(crate) fn hash_of(value: &impl Hash) -> u64 {
     hasher.finish()
 }
 
-/// How many low bits of a number only select between neighbouring positions.
+/// How many low bits of a number select among neighbouring buckets.
 const NEIGHBOUR_BITS: u32 = 4;
 
 /// The hasher behind [`hash_of`].

@@ -1,4 +1,4 @@
-//! The result of a check, without the types of the spec: text and indexes only.
+//! The result of a check. It holds only text and indexes, so it is not generic over the spec.
 
 use crate::Halt;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ pub enum Ruling {
     /// Some order of the operations is legal.
     #[default]
     Valid,
-    /// No order of the operations is legal, and this is proven.
+    /// Proven: no order of the operations is legal.
     Invalid,
     /// A limit was reached before the history was decided.
     Unknown,
@@ -42,7 +42,7 @@ pub struct Judgement {
 pub struct Order {
     /// The key, or `None` if the history was not split by key.
     pub key: Option<String>,
-    /// The indexes of the invocations, in the legal order: every answered operation, and the
+    /// The invocation indexes in linearization order. Includes every answered operation, and the
     /// operations of unknown outcome that took effect.
     pub operations: Vec<u64>,
 }
@@ -54,7 +54,7 @@ pub struct UnknownKey {
     pub key: Option<String>,
     /// Why the check of the key ended early.
     pub reason: String,
-    /// The limit that ended the search, or `None` if something else did.
+    /// The limit that ended the search, or `None` if the check ended for another reason.
     pub halt: Option<Halt>,
     /// Why the faster algorithms could not decide the key, if known.
     pub declined: Option<&'static str>,
@@ -77,8 +77,8 @@ pub struct Violation {
     pub earlier: Option<Earlier>,
     /// The algorithm that found the violation.
     pub by: &'static str,
-    /// Whether the counterexample is minimal: no further operation can be left out without losing
-    /// the proof. If false, a smaller counterexample may exist, but this one is a proof too.
+    /// Whether the counterexample is minimal: removing any operation would invalidate the proof. If
+    /// false, the counterexample is still a proof, but a smaller one may exist.
     pub exact: bool,
     /// A longest legal order of some of the `operations`.
     pub steps: Vec<Step>,
@@ -133,7 +133,7 @@ pub struct Blocked {
     pub operation: u64,
     /// The operation, such as `read → 3`.
     pub text: String,
-    /// Why the operation cannot come next, such as `needs 3, the value is 7`.
+    /// Why the operation cannot come next, such as `needs 3, finds 7`.
     pub why: String,
 }
 

@@ -1,7 +1,7 @@
-//! The calls of one key. The states that they need and lead to are replaced by numbers.
+//! The calls of one key, with their preconditions and postconditions interned.
 //!
-//! The states that a call needs and leads to are computed and numbered only once. The search and
-//! the shrinker look at many subsets of the same calls and then only compare integers. The calls
+//! The states that a call needs and leads to are computed and interned once. The search and the
+//! shrinker examine many subsets of the same calls, and only have to compare integers. The calls
 //! are sorted by start.
 
 use crate::budget::{Budget, Halt};
@@ -26,12 +26,12 @@ pub(crate) struct Effect {
 }
 
 impl Effect {
-    /// The value that stands for [`Needs::Nothing`] and [`Leaves::Unchanged`].
+    /// Encodes [`Needs::Nothing`] and [`Leaves::Unchanged`].
     const NOTHING: u32 = u32::MAX;
     const UNCLEAR: u32 = u32::MAX - 1;
-    /// The bit that stands for [`Needs::AnythingBut`]. The other bits are the state.
+    /// The flag for [`Needs::AnythingBut`]. The other bits hold the state.
     const ANYTHING_BUT: u32 = 1 << 31;
-    /// All state numbers are below this.
+    /// The exclusive upper bound on state IDs.
     const MOST_STATES: u32 = Self::ANYTHING_BUT - 2;
 
     fn new(needs: Needs<StateId>, leaves: Leaves<StateId>) -> Self {
@@ -70,15 +70,15 @@ impl Effect {
 /// The calls of one key.
 pub(crate) struct KeyHistory<S: Spec> {
     pub(crate) key: Option<String>,
-    /// The number of earlier calls that led to the initial state and are left out.
+    /// The number of omitted earlier calls that led to the initial state.
     pub(crate) earlier: u64,
     /// Sorted by start and index.
     pub(crate) calls: Vec<Call<S>>,
     /// Every state that some call needs or leads to. The initial state comes first.
     pub(crate) states: Vec<S>,
-    /// The states that each call needs and leads to, given its answer if it has one.
+    /// The precondition and postcondition of each call, given its answer if it has one.
     pub(crate) effects: Vec<Effect>,
-    /// The states that each call would need and lead to if its outcome were unknown. Filled by
+    /// The effect that each call would have if its outcome were unknown. Filled by
     /// [`Self::compute_open_effects`].
     open_effects: Vec<Effect>,
     operation_numbers: OnceLock<Vec<u32>>,
@@ -90,8 +90,8 @@ pub(crate) struct KeyHistory<S: Spec> {
 }
 
 impl<S: Spec> KeyHistory<S> {
-    /// Computes in which states each call is possible and which state it leads to, and numbers
-    /// these states. The calls must be sorted by [`sort_calls`].
+    /// Computes the precondition and postcondition of each call, and interns their states. The
+    /// calls must be sorted by [`sort_calls`].
     ///
     /// # Errors
     /// Fails when the budget is spent, and returns the calls.
@@ -104,8 +104,8 @@ impl<S: Spec> KeyHistory<S> {
         if let Err(halt) = budget.spend(calls.len() as u64) {
             return Err((halt, calls));
         }
-        // In a busy register about half of the calls lead to a new state. Capacity that stays
-        // unused costs almost nothing.
+        // In a busy register about half of the calls lead to a new state. Unused capacity costs
+        // almost nothing.
         let mut states = Interner::with_capacity(calls.len() / 2);
         states.intern(initial.clone());
         let mut effects = Vec::with_capacity(calls.len());
@@ -127,9 +127,9 @@ impl<S: Spec> KeyHistory<S> {
         })
     }
 
-    /// Computes what each call would need and lead to if its outcome were unknown. This is needed
-    /// before the history is cut: a call that is answered after the cut has an unknown outcome.
-    /// Running this function again does nothing.
+    /// Computes the effect that each call would have if its outcome were unknown. Must run before
+    /// the history is cut, because a call that is answered after the cut has an unknown outcome.
+    /// Idempotent.
     ///
     /// # Errors
     /// Fails when the budget is spent.
@@ -152,8 +152,8 @@ impl<S: Spec> KeyHistory<S> {
         budget.spend(self.calls.len() as u64)
     }
 
-    /// Returns what a call needs and leads to if the history ends at the timestamp `horizon`, and
-    /// whether the call was answered by then.
+    /// Returns the effect of a call in the history cut at `horizon`, and whether the call was
+    /// answered by then.
     pub(crate) fn effect_at(&self, place: usize, horizon: u64) -> (Effect, bool) {
         match &self.calls[place].answer {
             Some(answer) if answer.end > horizon => (self.open_effects[place], false),
@@ -161,7 +161,7 @@ impl<S: Spec> KeyHistory<S> {
         }
     }
 
-    /// Returns the number of each call's operation. Equal operations have equal numbers.
+    /// Returns an ID for each call's operation. Equal operations have equal IDs.
     pub(crate) fn operation_numbers(&self) -> &[u32] {
         self.operation_numbers.get_or_init(|| {
             let mut numbers: Table<&S::Op, u32> = Table::default();
@@ -174,8 +174,7 @@ impl<S: Spec> KeyHistory<S> {
         })
     }
 
-    /// Records that each call of a process started after the previous one ended, so that
-    /// [`Self::has_touching_calls`] need not check.
+    /// Records that no calls touch, so that [`Self::has_touching_calls`] can skip its scan.
     pub(crate) fn mark_not_touching(&mut self) {
         self.has_touching_calls = OnceLock::from(false);
     }
@@ -192,8 +191,8 @@ impl<S: Spec> KeyHistory<S> {
         self.has_touching_calls = OnceLock::new();
     }
 
-    /// Returns whether some call started at the same time at which the previous call of its process
-    /// ended. If the key has no such call, no subset has one.
+    /// Returns whether any calls touch (see [`crate::coarse`]). If not, no subset of the calls has
+    /// touching calls either.
     pub(crate) fn has_touching_calls(&self) -> bool {
         *self.has_touching_calls.get_or_init(|| has_touching_calls(&self.calls))
     }
@@ -220,16 +219,16 @@ pub(crate) fn sort_calls<S: Spec>(calls: &mut [Call<S>]) {
     }
 }
 
-/// The approximate overhead of the allocator for each block of memory.
+/// The approximate allocator overhead per allocation.
 const ALLOCATION_OVERHEAD: u64 = 24;
 
-/// Gives a number to each different state. The hash table holds only the numbers, so that most of
-/// it stays in the processor's cache even with a million states.
+/// Assigns an ID to each distinct state. The hash table holds only the IDs, so that most of it
+/// stays in the CPU cache even with a million states.
 #[derive(Clone)]
 pub(crate) struct Interner<S> {
     pub(crate) states: Vec<S>,
     numbers: HashTable<StateId>,
-    /// The size in bytes of the states' memory on the heap.
+    /// The heap memory of the states, in bytes.
     heap: u64,
 }
 
@@ -264,7 +263,7 @@ impl<S: Spec> Interner<S> {
             states.push(state);
         } else {
             *heap += bytes + ALLOCATION_OVERHEAD;
-            // Store a clone, because it has no spare capacity, unlike a collection that has grown.
+            // Store a clone: unlike a collection that has grown, it has no spare capacity.
             states.push(state.clone());
         }
         numbers.insert_unique(hash, number, |number| hash_of(&states[*number as usize]));

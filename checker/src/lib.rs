@@ -36,19 +36,19 @@
 //! - An algorithm for the data type ([`Spec::specialised`]): queues, counters, locks, sets, lists
 //!   and strings. These take nearly linear time if the inserted values are distinct.
 //! - An algorithm for register-like data types (`zones` and `blocks`), which also takes nearly
-//!   linear time. It needs to know which write each call observed, and supports compare-and-set,
-//!   delete and failed comparisons.
+//!   linear time. It must be able to match each call to the write that it observed, and supports
+//!   compare-and-set, delete and failed comparisons.
 //! - The search, which supports every spec. It tries the possible orders depth first, and skips
 //!   those that cannot change the result.
 //!
 //! An operation with an unknown outcome may have taken effect at any time after it started, or
-//! never. A compare-and-set that failed counts as an observation, like a read: the value was not
-//! the expected one. Each algorithm and each rule is proved in its own module.
+//! never. A failed compare-and-set is an observation, like a read: it shows that the value differed
+//! from the expected one. Each algorithm and each rule is proved in its own module.
 //!
-//! For an invalid key, the history is cut at the earliest moment at which it is already illegal,
-//! and then shrunk to a few operations that are illegal on their own. An operation is left out only
-//! if this cannot create a violation. The report explains the remaining operations: a longest legal
-//! order, why no operation can follow it, and the same facts in prose.
+//! For an invalid key, the history is cut to its shortest illegal prefix, and then shrunk to a few
+//! operations that are illegal on their own. An operation is left out only if this cannot create a
+//! violation. The report explains the remaining operations: a longest legal order, why no operation
+//! can follow it, and the same facts in prose.
 //!
 //! For a valid key, [`Options::certify`] requests a *certificate*: an [`Order`] that anybody can
 //! replay on the sequential object.
@@ -75,9 +75,8 @@
 //! # A specification of your own
 //!
 //! Any [`SequentialSpec`] can be used, once its operations and states have descriptions. The other
-//! methods of [`Spec`] make the check faster and change no ruling: [`Spec::key`] splits the
-//! history, [`Spec::shape`] says in which states an operation is possible and which state it leads
-//! to.
+//! methods of [`Spec`] speed up the check without affecting the ruling: [`Spec::key`] splits the
+//! history, and [`Spec::shape`] gives the precondition and postcondition of an operation.
 //!
 //! ```
 //! use checker::{Answer, Call, Coordinates, Limits, Options, Ruling, SequentialSpec, Spec};
@@ -124,20 +123,20 @@
 //! # Guarantees
 //!
 //! - The rulings valid and invalid are certain. If a check ends early (step limit, memory limit,
-//!   the caller's `stop`, a panic in a spec), the undecided keys are reported as unknown, by name,
-//!   and never as valid.
+//!   the caller's `stop`, a panic in a spec), each undecided key is listed as unknown, never as
+//!   valid.
 //! - A violation in one key makes the history invalid, even if other keys are valid or undecided.
 //! - If the operations of a [`Violation`] are checked again as a history of their own, that history
 //!   is invalid too.
-//! - The same history takes the same steps every time. There is one exception: if several threads
-//!   check an invalid history, the progress on the hard keys depends on the timing of the threads.
+//! - The check is deterministic, with one exception: if several threads check an invalid history,
+//!   the progress on the hard keys depends on the timing of the threads.
 //!
 //! # What this crate does not do
 //!
 //! No I/O, no clock, no randomness, no async: the caller enforces time limits through `stop`. The
 //! crate knows nothing about files or workloads. It does not verify a spec, and trusts what
-//! [`Spec::shape`] returns. But before a counterexample is reported, a second search confirms it
-//! without these shapes.
+//! [`Spec::shape`] returns. However, a second search that ignores the shapes confirms each
+//! counterexample before it is reported.
 
 mod budget;
 mod coarse;

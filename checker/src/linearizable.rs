@@ -59,22 +59,21 @@ impl std::fmt::Debug for Options<'_> {
     }
 }
 
-/// The step limit of the first attempt at each key, if there are several keys. It takes a hundredth
-/// of a second, so a violation in an easy key is proven before the hard keys are searched.
+/// The step limit for the first attempt at each key, if there are several keys. An attempt takes
+/// about 10 ms, so violations in easy keys are found before the hard keys are searched.
 const FIRST_STEPS: u64 = 300_000;
-/// Additional steps of the first attempt for each call of the key. This is enough for the fast
-/// algorithms, but not always for a search.
+/// The extra steps per call in the first attempt. They are enough for the fast algorithms, but not
+/// always for a search.
 const STEPS_PER_CALL: u64 = 60;
-/// When the difficulty of a key is estimated, a call of unknown outcome counts as this many
-/// answered calls.
+/// The weight of a call of unknown outcome, relative to an answered call, in the estimated
+/// difficulty of a key.
 const SIZE_OF_UNKNOWN: usize = 50;
 
 /// Checks whether a history is linearizable: some order of the calls respects real time and is
 /// legal from the state `initial`.
 ///
-/// Calls of one process must not overlap. The caller leaves out the calls that certainly did not
-/// take effect. A failed compare-and-set is not left out: it is an answered call that observed a
-/// value.
+/// Calls of one process must not overlap. The caller must omit calls that definitely did not take
+/// effect, but must keep a failed compare-and-set: it is an answered call that observed a value.
 #[must_use]
 pub fn linearizable<S: Spec>(initial: &S, calls: Vec<Call<S>>, options: &Options<'_>) -> Judgement {
     let keys = split_by_key(calls);
@@ -98,7 +97,7 @@ pub struct Part<C> {
     pub key: Option<String>,
     /// The estimated difficulty of the key. The hardest key is started first.
     pub size: usize,
-    /// The input from which the caller's function `load` makes the calls.
+    /// The input from which the caller's `load` function builds the calls.
     pub calls: C,
 }
 
@@ -107,8 +106,8 @@ pub struct Part<C> {
 pub struct KeyCalls<S: Spec> {
     /// The state before the first call.
     pub initial: S,
-    /// How many earlier operations led to that state and are left out, as in the file of a
-    /// counterexample. The number is reported with a violation and does not affect the ruling.
+    /// The number of omitted earlier operations that led to `initial`, as in a counterexample file.
+    /// The number is reported with a violation and does not affect the ruling.
     pub earlier: u64,
     /// The calls on the key.
     pub calls: Vec<Call<S>>,
@@ -116,7 +115,7 @@ pub struct KeyCalls<S: Spec> {
 
 /// Checks a history that is already split by key. All keys have the same initial state.
 ///
-/// `load` makes the calls of a key on the thread that checks the key, so that a million calls need
+/// `load` builds the calls of a key on the thread that checks the key, so that a million calls need
 /// not be in memory at once. [`linearizable_keys`] does the same for keys with different initial
 /// states.
 #[must_use]
@@ -170,7 +169,7 @@ pub fn linearizable_keys<S: Spec, C: Send>(
             let Some((key, calls, reservation)) = lock_ignoring_poison(&queue).next() else {
                 break;
             };
-            // `decide` reserves the memory of the calls itself, so the old reservation must end
+            // `decide` reserves the memory of the calls itself, so release the old reservation
             // first.
             drop(reservation);
             shared.decide(key, || calls, options.limits);
@@ -191,8 +190,8 @@ fn on_threads(workers: usize, work: impl Fn() + Sync) {
     });
 }
 
-/// Locks a mutex and ignores poisoning: no code that holds one of these locks can panic halfway
-/// through a change.
+/// Locks a mutex, ignoring poisoning. No code can panic in the middle of an update while it holds
+/// one of these locks.
 fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -225,7 +224,7 @@ fn split_by_key<S: Spec>(calls: Vec<Call<S>>) -> Keys<S> {
 /// The calls of each key.
 type Keys<S> = Vec<(Option<String>, Vec<Call<S>>)>;
 
-/// A key that the first attempt did not decide, with the memory that its calls take.
+/// A key that the first attempt did not decide, with the memory reservation for its calls.
 type HardKey<S> = (Option<String>, KeyCalls<S>, Reservation);
 
 /// The state that the threads of one check share.

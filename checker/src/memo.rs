@@ -1,8 +1,7 @@
 //! The configurations that a search has already explored.
 //!
-//! A configuration consists of the moment (the position in the history), the open calls that are
-//! linearized, the state, the calls of unknown outcome that are used, and the blind calls that may
-//! be absorbed (see `search`).
+//! A configuration consists of the moment (the position in the history), the linearized open calls,
+//! the state, the used calls of unknown outcome, and the absorbable blind calls (see `search`).
 //!
 //! Let configurations A and B have the same moment, linearized calls and state. A *dominates* B if
 //! A used fewer calls of unknown outcome and may absorb more calls. Every legal continuation of B
@@ -17,13 +16,13 @@ use crate::problem::{BitField, NONE};
 /// The configurations of one search.
 #[derive(Default)]
 pub(crate) struct Memo<'a> {
-    /// The number of words in a configuration: one bit mask of the linearized calls, one of the
-    /// calls that may be absorbed, and the counts of the calls of unknown outcome that are used.
+    /// The number of words in a configuration: a bit mask of linearized calls, a bit mask of
+    /// absorbable calls, and the counts of used calls of unknown outcome.
     width: usize,
     /// The number of words in a bit mask of open calls.
     slot_words: usize,
-    /// Where a configuration stores how many calls of unknown outcome are used. If `None`,
-    /// dominance is off, and only equal configurations are skipped.
+    /// The bit fields that count the used calls of unknown outcome. If `None`, dominance is off,
+    /// and only equal configurations are skipped.
     fields: Option<&'a [BitField]>,
     /// The first row of each hash chain, or [`NONE`]. The length is a power of two.
     heads: Vec<u32>,
@@ -116,7 +115,7 @@ impl Memo<'_> {
     }
 
     /// Returns the position in `heads` of the chain for this moment, state and set of linearized
-    /// calls. If there is no such chain, returns the position where it belongs.
+    /// calls. If there is no such chain, returns the vacant position for it.
     fn find(&self, place: u64, done: &[u64]) -> usize {
         let mask = self.heads.len() - 1;
         let mut slot = hash(place, done) as usize & mask;

@@ -2,9 +2,9 @@
 //!
 //! [`linearizable`](crate::linearizable) takes a whole history and can look at every part of it
 //! repeatedly. A [`Checker`] receives the start and the end of each call as they happen, keeps only
-//! what may still matter, and reports a violation as soon as a key has one. So it can watch a run
-//! that never ends, with memory that does not grow with the history. Its ruling is always the same
-//! as that of `linearizable`.
+//! what may still matter, and reports a violation as soon as a key has one. Its memory does not
+//! grow with the history, so it can monitor an endless run. Its ruling is always the same as that
+//! of `linearizable`.
 //!
 //! ```
 //! use checker::online::{Checker, Notice};
@@ -33,11 +33,11 @@
 //!
 //! While a call is open, its answer and therefore its effect are unknown. The checker does not
 //! guess. It processes each key up to a *watermark*: the start of the earliest call on the key that
-//! is still open, or the present if there is none. Every call that started before the watermark has
-//! an answer, or its outcome stays unknown.
+//! is still open, or the present if there is none. Every call that started before the watermark is
+//! either answered or has a permanently unknown outcome.
 //!
 //! Returns with the latest timestamp are held back too, because a call that starts at the same time
-//! is concurrent with them. So a key without new calls is decided to its end only at its next
+//! is concurrent with them. So the last returns of an idle key are processed only at its next
 //! event, when it is retired, at the next [`Notice::Wait`], or at [`Checker::finish`].
 //!
 //! Because of the watermark, a violation is never reported too early. Take a legal order of the
@@ -60,39 +60,38 @@
 //!
 //! - **Settle.** A *pure* call (one that never changes the state, like a read) takes effect as soon
 //!   as it is open and possible. This affects no other call, and waiting has no advantage.
-//! - **Hidden.** When a *blind* call (one that leads to the same state whatever the state was
-//!   before, like a write) takes effect, every other open blind call may have come right before it
-//!   without being observed. One configuration stands for all of these choices. When a hidden call
-//!   returns, both cases are explored: it already took effect unobserved, or it takes effect only
-//!   now.
+//! - **Hidden.** When a *blind* call (one that overwrites the state unconditionally, like a write)
+//!   takes effect, every other open blind call may have come right before it without being
+//!   observed. One configuration stands for all of these choices. When a hidden call returns, both
+//!   cases are explored: it already took effect unobserved, or it takes effect only now.
 //! - **Nobody looks.** Before the returning call, a blind call or a call of unknown outcome is
 //!   linearized only if some *open* call could observe it. The observer must need the resulting
 //!   state, need any state but the present one, or have an unclear shape. Only open calls can come
 //!   between the linearized call and the returning one. If none of them observes the change, the
-//!   next call that changes the state hides the linearized call. A linearized call of unknown
-//!   outcome may as well have had no effect.
-//! - **Symmetry.** Of several calls of unknown outcome with the same operation, the one that
-//!   started first is used, because two of them can be swapped in any legal order.
+//!   next call that changes the state hides the linearized call. If the linearized call has an
+//!   unknown outcome, it can be treated as having had no effect.
+//! - **Symmetry.** Calls of unknown outcome with the same operation are interchangeable in any
+//!   legal order, so the one that started first is used.
 //! - **Covering.** Configuration A *covers* B if A has linearized the same calls, possibly further
 //!   pure calls, and no additional call of unknown outcome. Only A is kept (`frontier`).
 //!
 //! Calls of one process may touch: one starts at the time at which the other ends. Both are then
 //! open at once, but still ordered, so the second call has to wait for the first. The rules
-//! *hidden* and *nobody looks* do not apply to them.
+//! *hidden* and *nobody looks* do not apply to touching calls.
 //!
 //! # Memory
 //!
-//! A key holds its configurations, its open calls, the calls of unknown outcome that are not used
-//! in every configuration, and the events since its watermark. States are freed with their
+//! A key holds its configurations, its open calls, the calls of unknown outcome that some
+//! configuration has not used yet, and the events since its watermark. States are freed with their
 //! configurations.
 //!
 //! [`Notice::Retire`] drops a key. To refuse later calls on it, the checker remembers each retired
 //! key as a number. The number combines the trailing digits of the name with a hash of the rest.
-//! The checker also remembers the processes that may not call again. The numbers are stored as
-//! ranges. This takes a few hundred bytes if names and processes are numbered consecutively, and
-//! about forty bytes for each key otherwise. If two hashes are equal, a valid call can be refused;
-//! with a billion different names before the digits, the probability is 3 %. Violated and undecided
-//! keys are remembered by name.
+//! The checker also remembers retired processes, which must not call again. The numbers are stored
+//! as ranges. This takes a few hundred bytes if names and processes are numbered consecutively, and
+//! about forty bytes for each key otherwise. A hash collision can cause a valid call to be refused;
+//! with a billion distinct name prefixes, the probability is 3 %. Violated and undecided keys are
+//! remembered by name.
 //!
 //! # What the checker does not do
 //!
@@ -146,7 +145,7 @@ struct KeyEntry<S: Spec> {
     name: Option<String>,
     /// `None` once the key is violated or undecided.
     key: Option<Box<Key<S>>>,
-    /// The memory of the key in bytes, when it was last counted.
+    /// The memory use of the key in bytes, as last measured.
     bytes: u64,
     /// The number of open calls.
     open: usize,
@@ -186,7 +185,8 @@ impl<S: Spec> Checker<S> {
     /// Processes the next event of the history.
     ///
     /// # Errors
-    /// Fails if the event is impossible or not allowed any more. The checker is unchanged then.
+    /// Fails if the event is impossible or no longer allowed. In that case the checker is
+    /// unchanged.
     pub fn push(&mut self, notice: Notice<S>) -> Result<(), Refusal> {
         match notice {
             Notice::Invoke { index, process, time, op } => self.invoke(index, process, time, op),
@@ -346,7 +346,7 @@ impl<S: Spec> Checker<S> {
         }
     }
 
-    /// Processes a key up to its watermark, and counts its memory.
+    /// Processes a key up to its watermark, and updates its memory accounting.
     fn advance(&mut self, place: u32) {
         let Some(entry) = &mut self.entries[place as usize] else { return };
         let Some(key) = &mut entry.key else { return };

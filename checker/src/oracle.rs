@@ -1,5 +1,4 @@
-//! A reference checker for tests, which tries every order. It is slow, but simple enough to be
-//! trusted.
+//! A brute-force reference checker for tests. It is slow, but simple enough to be trusted.
 
 use crate::{Call, Spec};
 

@@ -10,8 +10,8 @@
 //! *slot* from its invocation to its return, so the set of linearized open calls is a bit mask over
 //! the slots. A call of unknown outcome never returns. Such calls are grouped into *classes* of
 //! equal operations. The calls of a class are linearized in the order of invocation, so one count
-//! for each class says which of them are linearized. These counts are packed into words of their
-//! own ([`BitField`]).
+//! for each class says which of them are linearized. These counts are packed into separate words
+//! ([`BitField`]).
 
 mod shapes;
 mod unknown;
@@ -22,7 +22,7 @@ use crate::{Leaves, Needs, Spec};
 use shapes::ShapeNumbers;
 use unknown::StateUse;
 
-/// Stands for a missing row, event or number.
+/// The sentinel for a missing row, event or number.
 pub(crate) const NONE: u32 = u32::MAX;
 
 /// The invocation or the return of a call, with the index of its row in [`Problem::rows`].
@@ -39,22 +39,22 @@ pub(crate) struct CallRow {
     pub(crate) call: u32,
     pub(crate) needs: Needs<StateId>,
     pub(crate) leaves: Leaves<StateId>,
-    /// Rows that the search need not distinguish have the same class. The classes of answered rows
-    /// and of rows of unknown outcome are numbered separately.
+    /// The equivalence class: rows in one class are interchangeable in the search. Answered rows
+    /// and rows of unknown outcome have separate class numbers.
     pub(crate) class: u32,
     /// The slot of the row if it has a return, otherwise its index in its class.
     pub(crate) bit: u32,
     /// Whether the row has a return. It has one if the call was answered, or if the module
     /// `unknown` assigned a deadline to it.
     pub(crate) answered: bool,
-    /// Whether the call certainly took effect, although its outcome is unknown.
+    /// Whether the call is inferred to have taken effect, although its outcome is unknown.
     pub(crate) inferred: bool,
-    /// Whether the call may have no effect although it has a return. This holds for some calls of
-    /// unknown outcome that have a deadline, see the module `unknown`.
+    /// Whether the search may skip the call even though it has a return. True for some calls of
+    /// unknown outcome with a deadline; see the module `unknown`.
     pub(crate) optional: bool,
-    /// The row of the previous call of the same process, if that call ended at the timestamp at
-    /// which this one started, otherwise [`NONE`]. The previous call must come first, although the
-    /// timestamps are equal.
+    /// The row of the touching predecessor, or [`NONE`]. This is the previous call of the same
+    /// process, if it ended at the timestamp at which this call started. It must be linearized
+    /// first, despite the equal timestamps.
     pub(crate) previous: u32,
     /// Whether this row is the `previous` of another row.
     pub(crate) followed: bool,
@@ -65,8 +65,7 @@ pub(crate) struct CallRow {
 }
 
 impl CallRow {
-    /// Returns whether the call leads to the same state whatever the state was before, like a
-    /// write.
+    /// Returns whether the call overwrites the state unconditionally, like a write.
     pub(crate) fn is_blind(&self) -> bool {
         self.needs == Needs::Nothing && matches!(self.leaves, Leaves::Always(_))
     }
@@ -77,7 +76,7 @@ impl CallRow {
     }
 }
 
-/// The position of a small number in a slice of words.
+/// A bit field within a slice of words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BitField {
     pub(crate) word: u32,
@@ -95,14 +94,14 @@ impl BitField {
     }
 }
 
-/// Buffers for creating a problem, kept so that their allocations can be reused.
+/// Reusable buffers for building a problem.
 #[derive(Debug, Default)]
 struct Scratch {
     numbers: Vec<u32>,
     ends: Vec<(u64, u32)>,
     free: Vec<u32>,
     uses: Vec<StateUse>,
-    /// The times of the returns that the module `unknown` assigned, in the order of the rows.
+    /// The deadlines that the module `unknown` assigned, in row order.
     deadlines: Vec<u64>,
     answered: ShapeNumbers,
     unknown: ShapeNumbers,
@@ -112,20 +111,20 @@ struct Scratch {
     classes: Vec<Vec<u32>>,
 }
 
-/// The buffers of a problem with more rows than this are freed, because the search needs the memory
-/// and the next problem is most likely smaller.
+/// The maximum number of rows for which buffers are kept. Larger buffers are freed, because the
+/// search needs the memory and the next problem is probably smaller.
 const MOST_ROWS_KEPT: usize = 1_024;
 
-/// How much the search knows about the states that calls need and lead to.
+/// How much the search knows about preconditions and postconditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Knowledge {
     /// Nothing: every step is computed by running the operation.
     Nothing,
-    /// Which states calls need and lead to.
+    /// The precondition and postcondition of each call.
     #[cfg_attr(not(test), expect(dead_code, reason = "tests compare with and without the rest"))]
     Shapes,
-    /// Which states calls need and lead to, and which calls of unknown outcome took effect or can
-    /// be left out (see the module `unknown`).
+    /// The shapes, and also which calls of unknown outcome took effect or can be left out (see the
+    /// module `unknown`).
     All,
 }
 
@@ -136,15 +135,15 @@ pub(crate) struct Problem {
     pub(crate) events: Vec<Event>,
     /// The rows of unknown outcome by class. Each class is in the order of invocation.
     pub(crate) unknown: Vec<Vec<u32>>,
-    /// For each class in `unknown`, the position in a configuration at which the number of
-    /// linearized calls of the class is stored.
+    /// For each class in `unknown`, the bit field of a configuration that counts its linearized
+    /// calls.
     pub(crate) fields: Vec<BitField>,
     /// The number of slots.
     pub(crate) slots: usize,
-    /// The number of words in which a configuration stores the counts of all classes.
+    /// The number of words that hold all of `fields`.
     pub(crate) unknown_words: usize,
-    /// Whether it is known for every row which states it needs and leads to. Then the search only
-    /// compares state numbers, and all states that no row needs or avoids share one number.
+    /// Whether every row has a known precondition and postcondition. If so, the search only
+    /// compares state IDs, and all states that no precondition mentions share one ID.
     pub(crate) shaped: bool,
     pub(crate) initial: StateId,
     /// The number of states, if `shaped`.
@@ -266,8 +265,8 @@ impl Problem {
         problem
     }
 
-    /// Gives the same number to all states that no row needs or avoids, because no row can
-    /// distinguish them.
+    /// Merges all states that no precondition mentions into one, because no row can distinguish
+    /// them.
     fn merge_states(&mut self, states: usize) {
         let numbers = &mut self.scratch.numbers;
         numbers.clear();
@@ -375,8 +374,8 @@ impl Problem {
             let row = &mut self.rows[place];
             if row.answered {
                 let next = self.classes as u32;
-                // Only shapes tell whether two answered calls are equal. Without them, each row
-                // gets a class of its own.
+                // Answered calls can only be compared by shape. Without shapes, each row gets its
+                // own class.
                 row.class = match self.shaped && !row.optional {
                     true => answered.number(row.needs, row.leaves, next),
                     false => next,

@@ -1,11 +1,11 @@
-//! Turns a conflict that an algorithm found into a counterexample: a few operations that are
-//! illegal on their own, checked a second time.
+//! Turns a conflict that an algorithm found into a confirmed counterexample: a few operations that
+//! are illegal on their own.
 //!
-//! An algorithm reports a few calls that are in conflict. First the history is cut at the earliest
-//! moment at which it is already illegal. To find this moment, the history before the last answer
-//! of the conflict is checked again. If it is illegal too, its conflict replaces the later one, and
-//! so on. Then the calls that the conflict depends on are added, and the set is shrunk (`shrink`).
-//! Finally a second search confirms the counterexample, without the help of [`Spec::shape`].
+//! An algorithm reports a few calls that are in conflict. First the history is cut to its shortest
+//! illegal prefix. To find it, the prefix before the last answer of the conflict is checked again.
+//! If that prefix is illegal too, its conflict replaces the later one, and so on. Then the calls
+//! that the conflict depends on are added, and the set is shrunk (`shrink`). Finally a second
+//! search confirms the counterexample, without the help of [`Spec::shape`].
 
 use crate::budget::{Budget, Limits};
 use crate::coarse::has_touching_calls;
@@ -34,14 +34,14 @@ pub(crate) enum Decision {
     Unknown(UnknownKey),
 }
 
-/// The largest counterexample for which a second search is expected to finish.
+/// The maximum size of a counterexample for which the confirming search is expected to finish.
 pub(crate) const MOST_CONFIRMED: usize = 60;
-/// The largest counterexample that is searched a second time at all. With more operations the
-/// search would not get far.
+/// The maximum size of a counterexample for which the confirming search runs at all. On larger ones
+/// it would make little progress.
 const MOST_RECHECKED: usize = 20_000;
-/// The step limit of the second search, which takes a fraction of a second.
+/// The step limit for the confirming search. It amounts to a fraction of a second.
 const CONFIRMING_STEPS: u64 = 5_000_000;
-/// The longest history that is searched for an earlier conflict.
+/// The maximum number of calls in a history that is searched for an earlier conflict.
 const SEARCH_UP_TO_CALLS: usize = 2_000;
 /// The maximum number of searches for an earlier conflict.
 const MOST_CUTS: usize = 24;
@@ -59,9 +59,9 @@ fn last_end<S: Spec>(calls: &[Call<S>], places: &[u32]) -> u64 {
     places.iter().filter_map(end).max().unwrap_or(0)
 }
 
-/// Looks for the earliest conflict. While the history before the last answer of the conflict is
-/// illegal too, the conflict there replaces the later one. `before` checks the history up to a
-/// timestamp. Returns whether the final conflict is certainly the earliest.
+/// Replaces `conflict` with the earliest conflict, by repeatedly checking the prefix before its
+/// last answer. `before` checks the history up to a timestamp. Returns whether the result is known
+/// to be the earliest.
 fn find_earliest_conflict<S: Spec>(
     calls: &[Call<S>],
     conflict: &mut Conflict,
@@ -96,8 +96,8 @@ fn search_before<S: Spec>(
     })
 }
 
-/// Makes the counterexample from the conflict of a specialised algorithm. Such a conflict already
-/// contains all calls that it depends on. `earlier` is the number of calls that led to the initial
+/// Builds a counterexample from a conflict that a specialised algorithm found. Such a conflict
+/// already includes its dependencies. `earlier` is the number of calls that led to the initial
 /// state.
 pub(crate) fn from_specialised<S: Spec>(
     initial: &S,
@@ -179,8 +179,7 @@ fn excerpt<S: Spec>(
     (earlier > 0 || excerpt.calls.len() < proof.len()).then_some(excerpt)
 }
 
-/// Makes the counterexample from a conflict that the algorithm for registers found with this
-/// effort.
+/// Builds a counterexample from a conflict that the register algorithm found at the given `effort`.
 pub(crate) fn from_register_algorithm<S: Spec>(
     effort: Effort,
     history: &mut KeyHistory<S>,
@@ -213,9 +212,8 @@ pub(crate) fn from_register_algorithm<S: Spec>(
     confirm(history, by, &counterexample, options)
 }
 
-/// Makes the counterexample of a key that the search proved illegal. `stuck` is the call whose
-/// return blocked the search at the farthest moment that it reached. `found` is a counterexample
-/// that was found before the search ended.
+/// Builds a counterexample for a key that the search proved illegal. `stuck` is the blocked call at
+/// the farthest point of the search. `found` is a counterexample guessed during the search, if any.
 pub(crate) fn from_search<S: Spec>(
     history: &mut KeyHistory<S>,
     stuck: Option<u32>,
@@ -233,10 +231,10 @@ pub(crate) fn from_search<S: Spec>(
     confirm(history, SEARCH, &counterexample, options)
 }
 
-/// Searches the counterexample once more before it is reported. This search ignores [`Spec::shape`]
-/// and the rules that depend on it, so a mistake there cannot cause a false alarm. It also runs if
-/// the caller's `stop` is true, because it is short. If its steps do not suffice, the
-/// counterexample is reported as it is.
+/// Confirms a counterexample with a second search before it is reported. This search ignores
+/// [`Spec::shape`] and the rules that depend on it, so a bug there cannot cause a false alarm. The
+/// search is short, so it ignores the caller's `stop`. If it runs out of steps, the counterexample
+/// is reported unconfirmed.
 pub(crate) fn confirm<S: Spec>(
     history: &mut KeyHistory<S>,
     by: &'static str,
@@ -265,7 +263,7 @@ pub(crate) fn confirm<S: Spec>(
     Decision::Invalid { by, violation: Box::new(explain(history, by, counterexample, options)) }
 }
 
-/// Returns the verdict unknown, because the algorithm and the confirming check disagree.
+/// Returns an unknown verdict for a key on which the algorithm and the confirming check disagree.
 fn disagreement<S: Spec>(
     history: &KeyHistory<S>,
     by: &'static str,

@@ -2,30 +2,30 @@
 //!
 //! If a call starts at the timestamp at which the previous call of its process ended, the two may
 //! be in the wrong order (see `coarse`). The calls between such a pair are rearranged: a
-//! depth-first search goes through their orders that respect real time and processes, until one
-//! leads to the same state as the old order. The calls before and after stay where they are, so the
+//! depth-first search tries the permutations that respect real-time and process order, until one
+//! ends in the same state as the old order. The calls before and after stay where they are, so the
 //! whole order is legal again.
 //!
-//! The repair may fail although a different order would be legal, so a failure proves nothing.
+//! The repair is incomplete: it can fail even though a legal order exists, so a failure proves
+//! nothing.
 
 use crate::budget::{Budget, Halt};
 use crate::hash::Table;
 use crate::problem::NONE;
 use crate::{Call, Spec};
 
-/// In each round, this many calls before and after a swapped pair are rearranged with it.
+/// For each round, how many calls on either side of a swapped pair to include in the window.
 const MARGINS: [usize; 3] = [0, 4, 16];
 /// The maximum number of calls that are rearranged at once.
 const MOST_CALLS: usize = 128;
-/// How many bytes of a state are copied in the time of one step.
+/// How many bytes of copied state count as one step.
 const BYTES_A_STEP: u64 = 16;
 /// The step limit for one rearrangement.
 const MOST_STEPS: u64 = 20_000;
 
-/// Rearranges `order` until the calls of each process are in order. Returns `None` if no such order
-/// was found.
+/// Rearranges `order` to respect process order. Returns `None` if no such order was found.
 ///
-/// `successors` says which call must follow which other call of its process, see
+/// `successors` holds the touching successor of each call; see
 /// [`crate::coarse::touching_successors`].
 pub(crate) fn repair<S: Spec>(
     initial: &S,
@@ -78,8 +78,8 @@ fn step<S: Spec>(state: &mut S, call: &Call<S>) -> bool {
     }
 }
 
-/// Finds the parts of the order in which calls of one process are swapped. Each part is extended by
-/// `margin` calls on both sides.
+/// Returns the ranges of `order` that violate process order, each extended by `margin` calls on
+/// both sides.
 fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usize)> {
     let mut positions = vec![NONE; successors.len()];
     for (position, place) in (0_u32..).zip(order) {
@@ -105,8 +105,8 @@ fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usiz
     merged
 }
 
-/// Reorders `window`, if possible, so that the calls of each process are in order. The new order
-/// must lead from the state `before` to the state `after`.
+/// Reorders `window`, if possible, to respect process order. The new order must lead from the state
+/// `before` to the state `after`.
 fn rearrange<S: Spec>(
     before: S,
     calls: &[Call<S>],

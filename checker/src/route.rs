@@ -1,6 +1,6 @@
 //! Chooses the algorithm for each key: the fastest one that can decide its calls exactly.
 //!
-//! The specialised algorithm of the data type comes first, then the algorithm for registers
+//! The specialised algorithm of the data type comes first, then the register algorithm
 //! (`fast::blocks`), then the search, which supports every history. The first two decline what they
 //! cannot decide exactly.
 
@@ -76,8 +76,8 @@ pub(crate) fn decide<S: Spec>(
     }
 }
 
-/// Decides a key that the specialised algorithm declined. It tries the algorithm for registers, a
-/// short search, the algorithm for registers with more effort, and then the full search.
+/// Decides a key that the specialised algorithm declined. Tries, in order: the register algorithm,
+/// a short search, the register algorithm with more effort, and the full search.
 fn decide_generally<S: Spec>(
     initial: &S,
     mut history: KeyHistory<S>,
@@ -106,7 +106,8 @@ fn decide_generally<S: Spec>(
             Err(halt) => {
                 return halted(budget, key, history.calls, (halt, declined, first_search.1));
             }
-            // If two algorithms declined, the reason of the specialised one is more useful.
+            // If both algorithms declined, keep the specialised algorithm's reason, which is more
+            // useful.
             Ok(Finding::Declined(why)) => {
                 declined = declined.filter(|reason| *reason != NO_ALGORITHM).or(Some(why));
             }
@@ -160,7 +161,7 @@ fn decide_generally<S: Spec>(
     }
 }
 
-/// Makes the counterexample for a conflict of the algorithm for registers. If a short search was
+/// Builds a counterexample from a conflict that the register algorithm found. If a short search was
 /// blocked at the call `stuck`, the calls around it are tried first: with repeated values, finding
 /// the earliest conflict would need several full searches.
 fn prove_conflict<S: Spec>(
@@ -236,9 +237,9 @@ fn halted<S: Spec>(
     (unknown, calls)
 }
 
-/// The base step limit of a short search. More steps are added for each call.
+/// The base step limit of a short search.
 const SHORT_SEARCH_STEPS: u64 = 50_000;
-/// The additional steps of a short search for each call.
+/// The extra steps per call in a short search.
 const SHORT_SEARCH_STEPS_PER_CALL: u64 = 20;
 
 /// Returns the step limit of a short search.
@@ -289,12 +290,12 @@ fn search_refined<S: Spec>(
     searched
 }
 
-/// Runs longer and longer searches. `first_search` is the result of the short search.
+/// Runs searches with increasing step limits. `first_search` is the result of the short search.
 ///
 /// Before each search, this function checks only the calls around the point where the previous
 /// search was blocked. This is enough for most illegal histories. For example, the last few calls
-/// prove that a read is stale, but the full search would explore everything before the read to find
-/// this.
+/// prove that a read is stale, but the full search would first have to exhaust every order before
+/// the read.
 fn search_fully<S: Spec>(
     history: &mut KeyHistory<S>,
     mut coarse: Option<&mut CoarseTimes>,
@@ -316,8 +317,8 @@ fn search_fully<S: Spec>(
                 Ok(counterexample) => counterexample,
                 Err(halt) => return (SearchOutcome::Halted(halt), farthest, None),
             };
-            // A counterexample with more calls is too large for the second search that confirms it,
-            // so the full search has to prove the history illegal.
+            // A larger counterexample cannot be confirmed by a second search, so the full search
+            // has to prove the history illegal.
             if counterexample
                 .as_ref()
                 .is_some_and(|found| found.calls.len() <= proof::MOST_CONFIRMED)

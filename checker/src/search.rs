@@ -18,13 +18,12 @@
 //! - **Unknown outcomes** are optional and are tried last. A call of unknown outcome that would not
 //!   change the present state is left out (unless it can hide a blind call, see *absorb*).
 //! - **Dominance.** A configuration is skipped if a better one was already explored, see `memo`.
-//! - **Symmetry.** Of several calls with the same operation and the same answer, only the one that
-//!   returns first is tried, because any two of them can be swapped in the continuation. Calls of
-//!   unknown outcome never return, so the one that was invoked first is tried.
+//! - **Symmetry.** Calls with the same operation and the same answer are interchangeable in the
+//!   continuation, so only the one that returns first is tried. Calls of unknown outcome never
+//!   return, so the one that was invoked first is tried.
 //!
-//! The remaining rules apply only if it is known for every call which states it needs and leads to
-//! ([`Problem::shaped`]). A *blind* call leads to the same state whatever the state was before,
-//! like a write.
+//! The remaining rules apply only if every call has a known precondition and postcondition
+//! ([`Problem::shaped`]). A *blind* call overwrites the state unconditionally, like a write.
 //!
 //! - **Absorb.** When a blind call is linearized, every other open blind call could have come right
 //!   before it without being observed. Each of these calls gets a mark. If a marked call is still
@@ -81,14 +80,13 @@ pub(crate) enum SearchOutcome {
 pub(crate) struct Progress {
     /// The number of configurations explored.
     pub(crate) explored: u64,
-    /// The farthest moment that the search reached, as the number of answered calls that return
-    /// before it.
+    /// The farthest moment reached, measured as the number of answered calls that return before it.
     pub(crate) returns: usize,
     /// The call whose return blocked the search at that moment, as an index into the key's calls.
     pub(crate) stuck: Option<u32>,
 }
 
-/// Which rules a search uses. Only tests disable rules, to compare the results.
+/// The pruning rules that a search uses. Only tests disable rules, to compare the results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rules {
     pub(crate) settle: bool,
@@ -97,9 +95,8 @@ pub(crate) struct Rules {
     /// Enables *absorb* and *nobody looks*, which depend on each other.
     pub(crate) absorb: bool,
     pub(crate) no_way_back: bool,
-    /// How many configurations the depth-first search explores without getting farther before it
-    /// switches to sweeps (`sweeps`). This changes only the order of the search, not what is left
-    /// out.
+    /// How many configurations the depth-first search may explore without progress before it
+    /// switches to sweeps (`sweeps`). This affects only the search order, not the pruning.
     pub(crate) patience: usize,
 }
 
@@ -147,8 +144,8 @@ pub(crate) fn search<S: Spec>(
 /// The initial capacity of the stacks. Most searches are not deeper.
 const DEPTH: usize = 16;
 
-/// How many classes of calls of unknown outcome are checked in one step. Each further class counts
-/// as a step, because the data no longer fits into the processor's cache.
+/// How many classes of calls of unknown outcome can be scanned for free. Each further class costs a
+/// step, because the data no longer fits in the CPU cache.
 const CLASSES_A_STEP: usize = 64;
 
 /// One way to continue from a blocked configuration: the call `row` is linearized next.
@@ -160,8 +157,8 @@ struct Move {
     absorbed: bool,
 }
 
-/// A blocked configuration with the moves that are still to be tried. Which of its calls are
-/// linearized is stored in `Search::saved`.
+/// A stack frame: a blocked configuration and its untried moves. Its bit masks are stored in
+/// `Search::saved`.
 struct Frame {
     /// The number of the configuration in the memo.
     node: u32,
@@ -178,8 +175,8 @@ pub(crate) struct Search<'a, S: Spec> {
     memo: Memo<'a>,
     /// The number of words in a bit mask of open calls.
     slot_words: usize,
-    /// The number of words in a configuration: one bit mask of the linearized calls, one of the
-    /// calls that may be absorbed, and the counts of the calls of unknown outcome that are used.
+    /// The number of words in a configuration: a bit mask of linearized calls, a bit mask of
+    /// absorbable calls, and the counts of used calls of unknown outcome.
     width: usize,
     moment: usize,
     state: StateId,
@@ -202,10 +199,10 @@ pub(crate) struct Search<'a, S: Spec> {
     first_returning: Vec<(u64, u32)>,
     /// A buffer: the next unused call of each class of unknown outcome.
     unused: Vec<u32>,
-    /// Counts the configurations whose moves were listed, so that old entries of the buffers above
-    /// are recognised.
+    /// A generation counter, incremented each time moves are listed. It invalidates old entries in
+    /// the buffers above.
     stamp: u64,
-    /// A buffer: the open calls that are not linearized yet, while moves are listed.
+    /// A buffer for listing moves: the open calls that are not linearized yet.
     candidates: Vec<u32>,
     farthest: usize,
     transitions: Transitions<'a, S>,
@@ -292,7 +289,7 @@ impl<'a, S: Spec> Search<'a, S> {
         Ok(false)
     }
 
-    /// Makes a move from the last configuration on the stack. Returns true if it leads to the end
+    /// Makes a move from the configuration on top of the stack. Returns true if it leads to the end
     /// of the history.
     fn make_move(&mut self, next: Move, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         budget.spend(1)?;
@@ -339,8 +336,8 @@ impl<'a, S: Spec> Search<'a, S> {
         Ok(self.moment == self.problem.events.len())
     }
 
-    /// Linearizes every open pure call that is possible. Repeats this if a later call of the same
-    /// process had to wait for one of them.
+    /// Linearizes every enabled open pure call. Repeats if that unblocks a later call of the same
+    /// process.
     fn settle(&mut self) {
         let mut again = self.rules.settle;
         while again {
@@ -381,8 +378,8 @@ impl<'a, S: Spec> Search<'a, S> {
         left == chosen.state || !self.is_lost(left)
     }
 
-    /// Marks every open blind call as one that may have come right before the blind call that was
-    /// just linearized.
+    /// After a blind call is linearized, marks every open blind call that could directly precede it
+    /// as absorbable.
     fn mark_absorbable(&mut self) {
         for word in 0..self.slot_words {
             let skipped = self.slots.masks[word].pure | self.masks[self.slot_words + word];
@@ -415,7 +412,7 @@ impl<'a, S: Spec> Search<'a, S> {
         self.origins.push(self.last);
         let next = self.moves.len();
         self.list_moves();
-        // `list_moves` also looked at each class of unknown outcomes, which takes steps.
+        // Charge for the classes of unknown outcome that `list_moves` scanned.
         let looked_at = self.problem.unknown.len().saturating_sub(CLASSES_A_STEP) as u64;
         budget.spend(
             (self.moves.len() - next) as u64 + looked_at + self.transitions.take_uncharged_steps(),
@@ -452,7 +449,7 @@ impl<'a, S: Spec> Search<'a, S> {
         self.moves.truncate(end);
     }
 
-    /// Goes back to the last configuration on the stack.
+    /// Backtracks to the configuration on top of the stack.
     fn rewind(&mut self) {
         let Some(frame) = self.frames.last() else { return };
         self.last.parent = frame.node;
@@ -471,7 +468,7 @@ impl<'a, S: Spec> Search<'a, S> {
         }
     }
 
-    /// Restores the slots to what they were before the event at this moment.
+    /// Undoes the effect of the current moment's event on the slots.
     fn undo_moment(&mut self) {
         match self.problem.events[self.moment] {
             Event::Invoke(place) => {
@@ -506,8 +503,8 @@ impl<'a, S: Spec> Search<'a, S> {
         self.slots.masks[word].occupied & !self.masks[word]
     }
 
-    /// Returns whether the call may be linearized now. It may not if it has to wait for the
-    /// previous call of its process.
+    /// Returns whether process order allows the call now: it has no touching predecessor, or that
+    /// predecessor is linearized.
     fn may_follow(&self, place: u32) -> bool {
         let previous = self.row(place).previous;
         previous == NONE || self.is_done(previous)

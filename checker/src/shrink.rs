@@ -1,17 +1,17 @@
 //! Shrinks the illegal calls of one key to a few calls that are illegal for the same reason.
 //!
 //! Leaving out calls can make a legal history illegal: without the write, a read of the written
-//! value is wrong. So a part of the history counts as a counterexample only if it is *sound*: if
-//! the whole history were legal, the part would be legal too.
+//! value is wrong. So a subset of the history counts as a counterexample only if it is *sound*: if
+//! the whole history were legal, the subset would be legal too.
 //!
-//! # Why a part is sound
+//! # Why a subset is sound
 //!
 //! First the history is cut at the earliest *horizon* at which it is already illegal. This is
 //! sound, because a history is legal only if all its prefixes are. Calls that are open at the
 //! horizon have an unknown outcome.
 //!
-//! Suppose the remaining history has a legal order, and remove the calls that the part leaves out.
-//! Every kept call then follows the same last *mutator* (call that sets the state) as before,
+//! Suppose the remaining history has a legal order, and remove the calls that the subset leaves
+//! out. Every kept call then follows the same last *mutator* (call that sets the state) as before,
 //! unless that mutator was left out. So the shortened order is legal if no kept call *depends on* a
 //! call that is left out. The dependencies are:
 //!
@@ -23,7 +23,7 @@
 //!   outcome, which can take effect only in that state.
 //! - A call that needs any state except one, such as a failed comparison, depends on every call
 //!   that leads to a different state.
-//! - A call whose need is unclear depends on every call that may change the state.
+//! - A call with an unclear precondition depends on every call that may change the state.
 //! - A call `o` does not depend on a call `d` from which it is *shielded*: `d` ended before `m`
 //!   started and `m` ended before `o` started, where `m` is kept and certainly set the state.
 //!   Then `d` is not the last mutator before `o` in any order.
@@ -35,16 +35,16 @@
 //! A kept call of unknown outcome that no longer takes effect is removed from the order as well,
 //! because it is optional.
 //!
-//! Finally, the calls that are open at the horizon get their answers back for the file of the
-//! counterexample. An illegal set of calls stays illegal if more is known about them.
+//! Finally, the counterexample file restores the answers of the calls that are open at the horizon.
+//! Adding answers cannot make an illegal set of calls legal.
 //!
 //! # How the shrinker works
 //!
 //! If an algorithm has reported calls in conflict, the shrinker starts with these calls and their
 //! dependencies, which are sound and illegal. Otherwise the shrinker starts at the farthest point
 //! at which the search was blocked. It tries the last few calls before that point, and then more. A
-//! search that takes long is interrupted to try this ([`guess_counterexample`]), and often need not
-//! be finished.
+//! long search is interrupted to try this ([`guess_counterexample`]), which often makes the rest of
+//! the search unnecessary.
 //!
 //! Every sound counterexample contains the call whose return is the horizon. So the shrinker
 //! combines this call with each other call of the starting set, and adds to each pair the calls
@@ -79,8 +79,8 @@ use result_cache::ResultCache;
 pub(crate) struct Counterexample {
     /// The calls, as ascending indexes into [`KeyHistory::calls`].
     pub(crate) calls: Vec<u32>,
-    /// Whether the counterexample is minimal: no single further call can be left out so that the
-    /// rest is still sound and illegal.
+    /// Whether the counterexample is minimal: no single call can be removed while keeping it sound
+    /// and illegal.
     pub(crate) exact: bool,
 }
 
@@ -88,25 +88,25 @@ pub(crate) struct Counterexample {
 const PAIRS_UP_TO_CALLS: usize = 60;
 /// The maximum size of a set in which the shrinker tries calls one by one.
 const SINGLES_UP_TO_CALLS: usize = 500;
-/// The shrinker first tries this many of the last calls.
+/// The length of the first suffix that the shrinker tries.
 const SHORTEST_END: usize = 32;
-/// The shrinker tries at most this many of the last calls.
+/// The maximum length of a suffix that the shrinker tries.
 const LONGEST_END: usize = 512;
 /// How many horizons [`guess_counterexample`] tries before it gives up and the full search
 /// continues.
 const MOST_ENDS: usize = 64;
-/// Sets up to this size are reduced call by call. Larger sets are first reduced in large pieces.
+/// Sets up to this size are reduced call by call. Larger sets are first reduced in chunks.
 const FEW_CALLS: usize = 16;
-/// Once a counterexample is this small, the shrinker looks for no smaller one.
+/// The size at which a counterexample is small enough to stop shrinking.
 const SMALL_CALLS: usize = 3;
-/// A counterexample with more calls than this may leave out the writes of values that are read,
-/// where that is sound.
+/// The size above which a counterexample may omit the writes that its reads observed, where that is
+/// sound.
 const READABLE_CALLS: usize = 8;
-/// Shrinking may take this many steps for each step of the check.
+/// The shrinking budget per step of the check.
 const STEPS_PER_STEP: u64 = 3;
-/// Shrinking may take at least this many steps, which take less than a tenth of a second.
+/// The minimum shrinking budget. It amounts to less than 100 ms.
 const LEAST_STEPS: u64 = 1_500_000;
-/// Shrinking may take at most this many steps, which take some seconds.
+/// The maximum shrinking budget. It amounts to a few seconds.
 const MOST_STEPS: u64 = 100_000_000;
 /// How many comparisons of bit set words count as one step of the budget.
 const WORDS_A_STEP: u64 = 16;
@@ -117,8 +117,8 @@ const MANY_CALLS: usize = 64;
 
 /// What is known about the violation when shrinking starts.
 pub(crate) enum Start {
-    /// The search proved the key illegal. The return of this call blocked the search at the
-    /// farthest moment that it reached.
+    /// The search proved the key illegal. Holds the blocked call at the farthest point of the
+    /// search.
     Searched(Option<u32>),
     /// Nothing is known. The history cannot be cut, because [`KeyHistory::compute_open_effects`]
     /// failed.
@@ -165,7 +165,7 @@ fn limits(spent: u64, options: &Options<'_>) -> Limits {
 }
 
 /// Looks for a counterexample among a few calls around the point where an unfinished search was
-/// blocked. Returns `None` if `budget` does not suffice to find one.
+/// blocked. Returns `None` if it finds none within `budget`.
 ///
 /// The history before that point is legal, because the search got past it. Some rules of the search
 /// look ahead, so the search may be blocked somewhat before the calls that cause the violation. So
@@ -220,9 +220,9 @@ pub(crate) fn search_up_to<S: Spec>(
     search(history, &problem, Rules::ALL, budget).0
 }
 
-/// Looks for a counterexample that ends where a finished search was blocked. The last few calls
-/// before that point are tried first. If they are legal and the history is short, all calls are
-/// tried. The history before that point is legal.
+/// Looks for a counterexample that ends where a finished search was blocked. The history before
+/// that point is known to be legal. Tries short suffixes first, and then all calls if the history
+/// is short.
 fn shrink_end<S: Spec>(
     history: &KeyHistory<S>,
     stuck: u32,
@@ -247,9 +247,9 @@ fn earliest_horizon<S: Spec>(
     ends.sort_unstable();
     ends.dedup();
     let all: Vec<u32> = (0..history.calls.len() as u32).collect();
-    // Cut at any of `ends[..low]`, the history is legal. Cut at `ends[high]`, it is illegal. The
-    // search passed all returns before the one at which it was blocked. That return is tried first,
-    // because in most cases the history is already illegal there.
+    // Binary search. Invariant: the history is legal when cut at any of `ends[..low]`, and illegal
+    // when cut at `ends[high]`. The search passed every return before the one that blocked it.
+    // Probe that return first, because the history is usually already illegal there.
     let stuck = stuck.and_then(|place| end(&history.calls[place as usize]));
     let mut low = stuck.map_or(0, |end| ends.partition_point(|other| *other < end));
     let mut high = ends.len().saturating_sub(1);
@@ -331,8 +331,8 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         self.attempt_without(&[])
     }
 
-    /// Tries longer and longer sequences of the last calls, and starts shrinking with the first one
-    /// that contains a sound and illegal set. Returns whether there is one.
+    /// Tries suffixes of increasing length, and starts shrinking with the first one that contains a
+    /// sound, illegal set. Returns whether it found one.
     fn begin_at_end(&mut self) -> Result<bool, Halt> {
         let count = self.dependencies.len();
         let mut last = SHORTEST_END;
@@ -351,8 +351,8 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         Ok(false)
     }
 
-    /// Returns whether all calls are illegal together and no calls came before them. Then shrinking
-    /// can start with all calls.
+    /// Returns whether the calls are a whole prefix of the history, not a window, and are illegal.
+    /// If so, shrinking can start with all calls.
     fn is_illegal_whole(&mut self) -> Result<bool, Halt> {
         let all = self.dependencies.all();
         Ok(!self.dependencies.is_window && self.is_illegal(&all)?)
@@ -414,17 +414,16 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         Ok(illegal)
     }
 
-    /// Returns whether the best set without `dropped` is certainly legal. This is the case if the
-    /// history before the last return is legal, and `dropped` contains every call of the set that
-    /// returns last.
+    /// Returns whether the best set without `dropped` is known to be legal. It is if the history
+    /// before the horizon is legal and the set would keep no call that returns at the horizon.
     fn is_legal_without(&self, dropped: &[usize]) -> bool {
         let goes = |call: &usize| !self.best.contains(*call) || dropped.contains(call);
         !self.last.is_empty() && self.last.iter().all(goes)
     }
 
-    /// Looks for a smaller illegal set. Tries each call that returns last, first alone and then
-    /// paired with each other call of the best set. Each attempt includes the dependencies of its
-    /// calls.
+    /// Looks for a smaller illegal set. Tries each call that returns at the horizon, first alone
+    /// and then paired with each other call of the best set. Each attempt includes the dependencies
+    /// of its calls.
     fn grow(&mut self) -> Result<(), Halt> {
         let members = self.best.members();
         for stuck in self.dependencies.at_horizon() {
@@ -445,8 +444,8 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         Ok(())
     }
 
-    /// Combines the calls that return last with each pair of other calls of the best set, which
-    /// cannot be reduced further.
+    /// Combines each call that returns at the horizon with each pair of calls from the best set.
+    /// The best set must already be fully reduced.
     ///
     /// Every sound subset of the best set is known to be legal. So this helps only if the chosen
     /// calls depend on calls outside the best set. That can happen with shields, because a smaller
@@ -466,22 +465,22 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         Ok(())
     }
 
-    /// Adds to `calls` everything that they depend on. The result becomes the best set if it is
-    /// smaller and illegal.
+    /// Tries `calls` together with their transitive dependencies. The result becomes the best set
+    /// if it is smaller and illegal.
     fn attempt(&mut self, calls: &[usize]) -> Result<bool, Halt> {
         let most = self.best.len();
         Ok(self.dependencies.complete(calls, most, &mut self.draft, self.budget)?
             && self.is_better()?)
     }
 
-    /// Removes `dropped` and the calls that depend on them from the best set. The result becomes
-    /// the best set if it is illegal.
+    /// Removes `dropped` and their dependents from the best set. The result becomes the best set if
+    /// it is illegal.
     fn attempt_without(&mut self, dropped: &[usize]) -> Result<bool, Halt> {
         self.dependencies.without(&self.best, dropped, &mut self.draft, self.budget)?;
         Ok(!self.draft.kept.is_empty() && self.is_better()?)
     }
 
-    /// Replaces the best set by the draft if the draft is illegal. Returns whether it is.
+    /// Replaces the best set with the draft if the draft is illegal. Returns whether it did.
     fn is_better(&mut self) -> Result<bool, Halt> {
         let mut kept = std::mem::take(&mut self.draft.kept);
         let illegal = self.is_illegal(&kept)?;
@@ -492,7 +491,7 @@ impl<'a, 'b, S: Spec> Shrinker<'a, 'b, S> {
         Ok(illegal)
     }
 
-    /// Leaves out as many calls as possible, first in large pieces and then one by one.
+    /// Leaves out as many calls as possible, first in chunks and then one by one.
     ///
     /// Each call needs to be tried alone only once. If the best set without the call is legal,
     /// later best sets without the call are sound subsets of it, so they are legal too.

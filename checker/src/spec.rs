@@ -6,7 +6,7 @@ use stateright::semantics::SequentialSpec;
 use std::fmt::Debug;
 use std::hash::Hash;
 
-/// Why [`Spec::specialised`] declines by default.
+/// The reason that the default [`Spec::specialised`] gives for declining.
 pub(crate) const NO_ALGORITHM: &str = "this data type has no algorithm of its own";
 
 /// A sequential specification that histories can be checked against.
@@ -39,8 +39,7 @@ pub trait Spec:
     /// Describes a state for the report.
     fn describe_state(&self) -> String;
 
-    /// Returns how many bytes the state's collections hold on the heap, for the memory limit. The
-    /// default is 0.
+    /// Returns the heap memory of the state in bytes, for the memory limit. The default is 0.
     fn heap_bytes(&self) -> u64 {
         0
     }
@@ -53,8 +52,8 @@ pub trait Spec:
         vec![next]
     }
 
-    /// Returns the states in which the operation is possible, and the state after it, if both are
-    /// known without running the operation.
+    /// Returns the precondition and postcondition of an operation, if they are known without
+    /// running it.
     ///
     /// The default is [`Needs::Unclear`] and [`Leaves::Unclear`], which is always correct.
     /// [`Shape`] defines the other values.
@@ -74,7 +73,7 @@ pub trait Spec:
     /// If finding a legal order takes extra work, the algorithm does so only if `certify` is true.
     ///
     /// # Errors
-    /// Fails when the budget is spent. Every loop over the calls takes steps from the budget.
+    /// Fails when the budget is spent. Every loop over the calls charges steps to the budget.
     fn specialised(
         &self,
         calls: &[Call<Self>],
@@ -87,8 +86,8 @@ pub trait Spec:
 
     /// Shortens the counterexample of [`Self::specialised`] by starting in a later state.
     ///
-    /// It is called if the calls of [`Finding::Illegal`], passed as `proof`, are too many to read.
-    /// The default returns `None`, which means that there is no shorter counterexample.
+    /// Called when `proof`, the calls of [`Finding::Illegal`], is too long to read. The default
+    /// returns `None`, which means that there is no shorter counterexample.
     fn excerpt(&self, calls: &[Call<Self>], proof: &[u32]) -> Option<Excerpt<Self>> {
         let _ = (calls, proof);
         None
@@ -112,8 +111,8 @@ pub enum Finding {
         /// The name of the algorithm.
         by: &'static str,
         /// A few calls that are illegal on their own, in ascending order. The choice must be
-        /// *sound*: if the whole history were legal, these calls would be legal too. So if a chosen
-        /// call depends on another call, the other call must be chosen as well.
+        /// *sound*: if the whole history were legal, these calls would be legal too. So the set
+        /// must include the dependencies of each of its calls.
         calls: Vec<u32>,
     },
     /// The algorithm cannot decide these calls, for this reason.
@@ -130,22 +129,22 @@ pub struct Excerpt<S> {
     pub start: S,
     /// The positions of the calls, ascending.
     pub calls: Vec<u32>,
-    /// How many earlier calls led to that state and are left out.
+    /// The number of omitted earlier calls that led to `start`.
     pub earlier: u64,
 }
 
-/// In which states an operation is possible, and which state it leads to. This depends on its
-/// answer, and on whether its outcome is known.
+/// The precondition and postcondition of an operation. Both depend on its answer, and on whether
+/// its outcome is known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Shape<S> {
-    /// The states in which the operation is possible. If the outcome is unknown: the states in
-    /// which the operation would change something.
+    /// The precondition: the states in which the operation is possible. For an unknown outcome, the
+    /// states in which the operation would have an effect.
     pub needs: Needs<S>,
-    /// The state after the operation, provided that the operation is possible.
+    /// The postcondition: the state after the operation, provided that the precondition holds.
     pub leaves: Leaves<S>,
 }
 
-/// The states in which an operation is possible with its answer.
+/// A precondition: the states in which an operation can return its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Needs<S> {
     /// In every state.
@@ -170,7 +169,7 @@ impl<S> Needs<S> {
     }
 }
 
-/// The state after an operation.
+/// A postcondition: the state after an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Leaves<S> {
     /// The same state as before.
@@ -196,8 +195,8 @@ impl<S> Leaves<S> {
 pub struct Call<S: SequentialSpec> {
     /// The index of the invocation in the history, which identifies the operation.
     pub index: u64,
-    /// The process that called. Each call of a process starts after its previous call ended, even
-    /// if the two events have the same timestamp.
+    /// The calling process. Each call of a process starts after its previous call ended, even if
+    /// the two events have the same timestamp.
     pub process: u64,
     /// When the call started. The times of one history come from one clock, or are positions in a
     /// sequence.

@@ -1,5 +1,5 @@
-//! Tests the whole check. It must agree with a search of every order, with stateright's tester, and
-//! with a check that knows nothing about which states operations need and lead to.
+//! Tests the checker end to end against three references: brute-force search, stateright's tester,
+//! and the checker without preconditions and postconditions.
 
 mod agree;
 mod blocks;
@@ -38,8 +38,8 @@ use stateright::semantics::SequentialSpec;
 pub(crate) type Plain = Register<u8>;
 pub(crate) const EMPTY: Plain = Register(None);
 
-/// Wraps a spec and hides which states its operations need and lead to. So the search knows no more
-/// than for any other stateright spec.
+/// Wraps a spec and hides its preconditions and postconditions, so that the search treats it like
+/// any other stateright spec.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct WithoutShapes<S>(pub(crate) S);
 
@@ -60,7 +60,7 @@ impl<S: Spec> Spec for WithoutShapes<S> {
     }
 }
 
-/// By default, nothing is known about which states an operation needs and leads to.
+/// By default, a spec declares no preconditions or postconditions.
 #[test]
 fn mute_specs_promise_nothing() {
     let shape: Shape<WithoutShapes<Plain>> = WithoutShapes::shape(&Op::Read, None);
@@ -99,7 +99,7 @@ pub(crate) fn judge<S: Spec>(initial: &S, calls: &[Call<S>]) -> Judgement {
     crate::linearizable(initial, calls.to_vec(), &options())
 }
 
-/// Creates the history of a key that can be cut at a horizon.
+/// Creates a key history with its open effects computed, so that it can be cut at a horizon.
 pub(crate) fn key_history<S: Spec>(initial: &S, calls: &[Call<S>]) -> KeyHistory<S> {
     let mut budget = Budget::new(Limits::default(), &|| false);
     let mut calls = calls.to_vec();

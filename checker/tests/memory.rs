@@ -1,7 +1,7 @@
 //! Tests that a check uses no more memory than its limit, by counting the allocated bytes.
 //!
-//! The histories are hard, so the search uses all the memory that it may. This file has only one
-//! test, so that no other test allocates at the same time.
+//! The histories are hard, so the search uses all the memory that it is allowed. This file has only
+//! one test, so that no other test allocates at the same time.
 
 use checker::specs::queue::{self, Queue};
 use checker::specs::register::{Op, Register};
@@ -74,7 +74,7 @@ impl Random {
     }
 }
 
-/// Generates a history in which all clients call at the same time, repeatedly. The calls take
+/// Generates a history in rounds, in each of which all clients call concurrently. The calls take
 /// effect in a random order, so a legal order exists. But if the search makes a wrong choice, it
 /// fails only much later.
 fn crowded<S: Spec>(

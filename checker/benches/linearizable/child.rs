@@ -1,8 +1,8 @@
 //! Runs measurements in child processes.
 //!
-//! Each measurement runs in its own child process, which is this same program. So memory that one
-//! check left behind does not count in the peak of the next. A check that takes too long or uses
-//! too much memory can be killed. The limits apply after the history has been made.
+//! Each measurement re-executes this program as a child process. This keeps the leftover memory of
+//! one check out of the peak of the next, and lets the parent kill a check that exceeds its time or
+//! memory limit. The limits apply only after the history has been generated.
 
 use crate::recipe::{Family, Recipe};
 use crate::sample::{Tool, bytes_of};
@@ -33,7 +33,7 @@ pub(crate) struct Median {
     pub(crate) by: String,
 }
 
-/// The reason why there is no measurement.
+/// Why a measurement failed.
 #[derive(Debug)]
 pub(crate) enum MeasureError {
     /// The check exceeded this time limit and was killed.
@@ -74,9 +74,9 @@ pub(crate) struct MeasureLimits {
     pub(crate) bytes: u64,
 }
 
-/// The time between two measurements of a child's memory use.
+/// How often to sample the memory use of a child.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The time limit for making a history. A million operations take a second or two.
+/// The time limit for generating a history. A million operations take a second or two.
 const GENERATION_LIMIT: Duration = Duration::from_secs(60);
 
 /// The first argument of a child process.

@@ -146,7 +146,7 @@ impl Clients<Keyed<Member>> for MemberClients {
     }
 }
 
-/// Chooses operations that add unique elements, and sometimes reads of all elements.
+/// Chooses adds of unique elements, and occasional reads of the whole collection.
 pub(crate) struct CollectingClients {
     chosen: usize,
     between_reads: usize,
@@ -185,8 +185,7 @@ impl Clients<Text> for CollectingClients {
     }
 }
 
-/// Replaces the answer of one read by another small value. The read is among the last tenth of the
-/// calls.
+/// Corrupts one read in the last tenth of the history, so that it returns another small value.
 pub(crate) fn answer_wrongly(calls: &mut [Call<Register<u64>>], random: &mut Random) {
     let from = calls.len() - calls.len() / 10;
     let shift = 1 + random.below(SMALL_VALUES - 1);

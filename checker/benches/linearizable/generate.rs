@@ -9,7 +9,7 @@
 //! a new process number, like a client in a real run.
 //!
 //! The same seed gives the same history. The module `families` defines the objects and their
-//! operations. Histories of locks, whose clients wait for each other, are made in `locks`.
+//! operations. Histories of locks, whose clients wait for each other, are generated in `locks`.
 
 use checker::{Answer, Call, SequentialSpec};
 use rand_chacha::ChaCha8Rng;
@@ -17,8 +17,7 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// How many clock ticks a unit of time has. With this many ticks, two events rarely have the same
-/// time.
+/// The number of clock ticks per unit of time. It is large enough to make equal timestamps rare.
 const TICKS_PER_UNIT: f64 = 1_000.0;
 /// The mean duration of a call, in units.
 const MEAN_UNITS: f64 = 50.0;

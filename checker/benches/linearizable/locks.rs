@@ -1,11 +1,11 @@
 //! Generates histories of a lock.
 //!
 //! An acquire waits until the lock is free, so the moment at which it takes effect cannot be chosen
-//! in advance. So the history is generated in the order in which clients hold the lock. Each client
-//! acquires, releases, and acquires again. When the lock becomes free, a random waiting client gets
-//! it. If no client waits, the next client that asks gets it. A call ends some time after it took
-//! effect, when the answer reaches the client. Each acquire gets a larger token than the one
-//! before.
+//! in advance. Instead, the history is generated in the order in which clients hold the lock. Each
+//! client acquires, releases, and acquires again. When the lock becomes free, a random waiting
+//! client gets it. If no client waits, the next client that asks gets it. A call ends some time
+//! after it took effect, when the answer reaches the client. Each acquire gets a larger token than
+//! the one before.
 
 use crate::generate::{Load, Random};
 use checker::specs::lock::{Lock, Op, Ret};

@@ -10,14 +10,13 @@
 //!
 //! Each row consists of a few long measurements of a whole check, not of many short ones. So this
 //! is a plain program without a benchmark framework. `families`, with `generate`, `clients` and
-//! `locks`, makes histories with known verdicts. `child` and `sample` run each check in a process
-//! of its own. `rows` and `scaling` define and print the measurements. `memory` measures memory
-//! limits, and `other_checkers` runs the other checkers.
+//! `locks`, generates histories with known verdicts. `child` and `sample` run each check in a
+//! process of its own. `rows` and `scaling` define and print the measurements. `memory` measures
+//! memory limits, and `other_checkers` runs the other checkers.
 //!
-//! The exit code is 1 if any verdict is wrong, because the time of a wrong answer has no value. It
-//! is also 1 if a check of this crate crashed. A missed target or an undecided history is printed,
-//! but is not a failure. Measurements are valid only if the machine does no other work at the same
-//! time.
+//! The exit code is 1 if any verdict is wrong, because timing a wrong answer is meaningless. It is
+//! also 1 if a check of this crate crashed. A missed target or an undecided history is printed, but
+//! is not a failure. Measurements are valid only on an otherwise idle machine.
 //!
 //! The histories are in memory. Reading histories from files is measured in the crate `harness`
 //! (`cargo bench -p harness --bench from_file`). Memory use is only known on Linux.

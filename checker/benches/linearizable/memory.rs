@@ -1,10 +1,10 @@
-//! Compares the memory that a check really uses with the memory that it counts against its limit.
-//! Neither includes the calls of the history.
+//! Compares the actual memory use of a check with the amount that it charges against its limit.
+//! Both exclude the calls of the history.
 //!
-//! A check stays within its memory limit only if it counts at least as much memory as it uses. If
-//! it counts much more, it refuses histories for which there is enough memory. The used memory is
-//! the growth of the process. Each history runs in a new child process, so that no memory is
-//! reused. The counted memory is the smallest limit with which the check decides the history.
+//! A check stays within its memory limit only if it charges at least as much as it uses. If it
+//! charges much more, it gives up on histories that would fit. Actual use is measured as the growth
+//! of the process, in a fresh child process for each history so that no memory is reused. The
+//! charged amount is the smallest limit at which the check decides the history.
 
 use crate::families::InitialState;
 use crate::recipe::{Family, Recipe};
@@ -21,7 +21,7 @@ pub(crate) const MEMORY: &str = "memory";
 pub(crate) const CHILD_FLAG: &str = "--memory-of";
 
 const OPERATIONS: usize = 200_000;
-/// The precision of the search for the smallest limit: one part in this many, which is one percent.
+/// The inverse of the relative precision of the search for the smallest limit: 100 means 1 %.
 const PRECISION: u64 = 100;
 /// The largest limit that is tried.
 const MOST_BYTES: u64 = 8 << 30;
@@ -40,7 +40,7 @@ const FAMILIES: [(Family, u64); 9] = [
     (Family::Cas, 20),
 ];
 
-/// Measures all histories and prints a line for each. Returns whether every check counted at least
+/// Measures all histories and prints a line for each. Returns whether every check charged at least
 /// as much memory as it used.
 pub(crate) fn run(most_operations: usize) -> io::Result<bool> {
     let operations = OPERATIONS.min(most_operations);
@@ -76,7 +76,7 @@ pub(crate) fn run(most_operations: usize) -> io::Result<bool> {
     Ok(right)
 }
 
-/// Measures one check in a child process. Prints the used and the counted memory.
+/// Measures one check in a child process. Prints the used and the charged memory.
 pub(crate) fn child(words: &[String]) -> Result<(), String> {
     let [family, operations, unknown_percent] = words else {
         return Err("these are not the words of a parent".to_owned());

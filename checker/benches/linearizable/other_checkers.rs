@@ -13,7 +13,7 @@ use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::marker::PhantomData;
 use todc_utils::{Action, History, Specification, WGLChecker};
 
-/// An event of a history: its time, whether the call ends (or starts), and the index of the call.
+/// An event: its time, whether it is a return, and the index of the call.
 type Event = (u64, bool, usize);
 
 /// Returns all events in order. Calls with equal times are concurrent, so at each time the starts
@@ -46,7 +46,7 @@ pub(crate) fn stateright<S: InitialState>(calls: &[Call<S>]) -> Result<Ruling, S
     Ok(ruling(tester.is_consistent()))
 }
 
-/// Makes a spec of this crate usable by `todc-utils`. There, an operation includes its answer.
+/// Adapts a spec to `todc-utils`, where an operation includes its answer.
 struct Adapted<S>(PhantomData<S>);
 
 impl<S: InitialState> Specification for Adapted<S> {

@@ -109,8 +109,8 @@ fn axes(svg: &mut String) {
     );
 }
 
-/// Chooses the height at which the name of each line is printed: next to the end of the line, but
-/// below the previous name.
+/// Chooses the vertical position of each line's label: next to the end of the line, but below the
+/// previous label.
 fn labels(lines: &[Line]) -> Vec<(f64, &Line, &'static str)> {
     let end = |line: &Line| line.points.last().map(|last| place(*last).1 + 4.0);
     let mut labels: Vec<(f64, &Line, &'static str)> = lines

@@ -18,7 +18,7 @@ pub(crate) enum Family {
     Lock,
 }
 
-/// The parameters from which a history is made.
+/// The parameters for generating a history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Recipe {
     pub(crate) family: Family,

@@ -2,9 +2,9 @@
 //!
 //! A row is one history, or several histories of one kind with different seeds. Each history is
 //! checked several times, and its time is the median. The time of the row is that of its slowest
-//! history. The memory of the row is the maximum. Below each row, the other checkers are compared
-//! on histories of the same kind. Some of these histories are small enough for the other checkers,
-//! and some are larger.
+//! history. The memory of the row is the maximum. Each row is followed by a comparison with the
+//! other checkers on histories of the same kind, some small enough for them to finish and some
+//! larger.
 
 use crate::child::{MeasureError, MeasureLimits, Median, median};
 use crate::recipe::{Family, Recipe};
@@ -16,12 +16,12 @@ use std::time::Duration;
 /// A row of the benchmark.
 pub(crate) struct Row {
     pub(crate) name: &'static str,
-    /// How the histories are made. The seed is replaced by each of `seeds` in turn.
+    /// The recipe for the histories. Its seed is replaced by each of `seeds` in turn.
     recipe: Recipe,
     seeds: &'static [u64],
-    /// The target for the slowest history: the maximum time.
+    /// The time target for the slowest history.
     longest: Duration,
-    /// The target for the memory: the maximum in bytes.
+    /// The memory target, in bytes.
     most_bytes: Option<u64>,
     comparisons: &'static [Recipe],
 }

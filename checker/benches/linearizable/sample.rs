@@ -1,9 +1,9 @@
 //! Performs one measurement, in the child process.
 //!
-//! The child makes its history, prints `made`, checks the history once, and prints the result in
-//! one line, which `child` reads. This is the first check of the process, as for a user who checks
-//! one history. So no check benefits from memory that an earlier one has used. Making the history
-//! and processing the judgement are not timed.
+//! The child generates its history, prints `made`, checks the history once, and prints the result
+//! in one line, which `child` reads. The check runs cold, as it would for a user, and cannot reuse
+//! the memory of an earlier check. Generating the history and processing the judgement are not
+//! timed.
 //!
 //! If the history is found illegal, the operations of each violation are checked again on their own
 //! and must be illegal too. So a false violation cannot count as a fast result.
@@ -146,8 +146,8 @@ fn tell(line: &str) -> Result<(), String> {
     print_line(line).map_err(|error| error.to_string())
 }
 
-/// Resets the recorded peak memory of the process to its present memory, so that making the history
-/// does not count. If the system does not allow this, making the history counts too.
+/// Resets the peak RSS of the process to its current RSS, to exclude history generation. If the
+/// system does not allow this, the peak includes generation.
 pub(crate) fn forget_peak() {
     let _ = fs::write("/proc/self/clear_refs", "5");
 }

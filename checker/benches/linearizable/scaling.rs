@@ -1,11 +1,10 @@
 //! Measures how the time of a check grows with the length of the history, from a thousand to a
 //! million operations. This is row 8 of the benchmark.
 //!
-//! The result is the slope of the least-squares line through the points, on two logarithmic axes. A
-//! slope of 1 means that the time grows linearly. Points below a millisecond do not count, because
-//! fixed costs dominate there. At least two points are needed. If a check fails, takes longer than
-//! a minute or gives no verdict, longer histories of this kind are skipped and the target is
-//! missed.
+//! The result is the slope of the least-squares line on a log-log plot. A slope of 1 means that the
+//! time grows linearly. Points below a millisecond do not count, because fixed costs dominate
+//! there. At least two points are needed. If a check fails, takes longer than a minute or gives no
+//! verdict, longer histories of this kind are skipped and the target is missed.
 
 use crate::child::median;
 use crate::recipe::{Family, Recipe};
@@ -16,7 +15,7 @@ use std::io;
 use std::time::Duration;
 
 const SIZES: [usize; 4] = [1_000, 10_000, 100_000, 1_000_000];
-/// Measurements that are shorter than this do not count for the slope.
+/// The shortest measurement that counts towards the slope.
 const SHORTEST_COUNTED: Duration = Duration::from_millis(1);
 /// The maximum slope that meets the target.
 const MOST_SLOPE: f64 = 1.15;
@@ -108,7 +107,7 @@ fn verdict(points: &[(usize, Duration)], whole: bool) -> String {
     format!("{slope:.2} from {}  ≤ {MOST_SLOPE}  {kept}", count(*first))
 }
 
-/// Returns the slope of the least-squares line through the points, on two logarithmic axes.
+/// Returns the slope of the least-squares line through the points on a log-log plot.
 fn slope(points: &[(usize, Duration)]) -> Option<f64> {
     if points.len() < 2 {
         return None;

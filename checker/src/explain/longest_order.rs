@@ -1,9 +1,9 @@
 //! Finds the longest legal order of some operations of a counterexample.
 //!
 //! The length of an order is its number of answered operations. Operations of unknown outcome are
-//! in the order only where they are needed. For a small counterexample all orders are tried. For a
-//! larger one, the search finds an order of everything before the last answer. That order is legal,
-//! but may not be the longest.
+//! included only where needed. For a small counterexample all orders are tried. For a larger one,
+//! the search finds an order of everything before the last answer. That order is legal, but may not
+//! be the longest.
 
 use crate::budget::{Budget, Limits};
 use crate::hash::Table;
@@ -20,8 +20,8 @@ pub(crate) struct LongestOrder<S> {
     pub(crate) states: Vec<S>,
     /// Whether all orders were tried. If so, no legal order is longer.
     pub(crate) complete: bool,
-    /// Other orders of the same length that contain different operations or end in a different
-    /// state, each with its last state.
+    /// Other orders of the same length, each with its final state. They contain different
+    /// operations or end in a different state.
     pub(crate) others: Vec<(Vec<u32>, S)>,
 }
 
@@ -30,10 +30,10 @@ const ALL_ORDERS_UP_TO: usize = 20;
 /// The step limit for the search in a larger counterexample. The result only affects the
 /// explanation.
 const MOST_STEPS: u64 = 1_000_000;
-/// The maximum number of further orders of the same length that are returned.
+/// The maximum number of alternative orders of the same length to return.
 const MOST_OTHERS: usize = 7;
-/// The maximum number of configurations that are explored. A configuration is a set of operations
-/// that are already ordered, with the state after them.
+/// The maximum number of configurations to explore. A configuration is a set of linearized
+/// operations and the resulting state.
 const MOST_VISITS: usize = 200_000;
 
 /// Finds the longest legal order of some of `calls`.
@@ -84,7 +84,7 @@ fn replay<S: Spec>(history: &KeyHistory<S>, order: Vec<u32>) -> LongestOrder<S> 
 struct OrderSearch<'a, S: Spec> {
     history: &'a KeyHistory<S>,
     calls: &'a [u32],
-    /// For each call, the calls that must come before it, as a bit mask.
+    /// The predecessors of each call, as a bit mask.
     before: Vec<u32>,
     seen: Table<(u32, S), ()>,
     score: (usize, std::cmp::Reverse<usize>),

@@ -6,10 +6,9 @@ use crate::shrink::Counterexample;
 use crate::{Blocked, Call, Coordinates, Leaves, Options, Spec};
 use std::collections::BTreeMap;
 
-/// The maximum number of sentences that say which operation finished first. More do not help a
-/// reader.
+/// The maximum number of sentences about real-time precedence. More would not help the reader.
 const MOST_FACTS: usize = 8;
-/// The maximum number of further legal orders of the same length to describe.
+/// The maximum number of alternative orders of the same length to describe.
 const MOST_OTHERS: usize = 2;
 
 /// Returns the explanation: which operations had finished before others started, which have an
@@ -40,8 +39,8 @@ pub(super) fn sentences<S: Spec>(
     sentences
 }
 
-/// Explains the state in which the operations start. Returns `None` if no earlier operations are
-/// left out.
+/// Describes the start state of the counterexample. Returns `None` if no earlier operations were
+/// omitted.
 fn earlier<S: Spec>(history: &KeyHistory<S>) -> Option<String> {
     let state = history.states[0].describe_state();
     let who = match history.earlier {
@@ -52,8 +51,8 @@ fn earlier<S: Spec>(history: &KeyHistory<S>) -> Option<String> {
     Some(format!("{who} left out; by then the value had reached {state}."))
 }
 
-/// Describes each operation with its client and node: `write 3 (c5 → n2)`. If several descriptions
-/// are equal, they are numbered in the order of their starts: `write 3 (c5 → n2, 1 of 2)`.
+/// Describes each operation with its client and node: `write 3 (c5 → n2)`. Duplicate descriptions
+/// are numbered in order of invocation: `write 3 (c5 → n2, 1 of 2)`.
 fn names<S: Spec>(
     history: &KeyHistory<S>,
     counterexample: &Counterexample,
@@ -117,7 +116,7 @@ pub(super) fn summary<S: Spec>(
     sentences
 }
 
-/// The data from which the sentences are made.
+/// Writes the sentences for one counterexample.
 struct SentenceWriter<'a, S: Spec> {
     history: &'a KeyHistory<S>,
     counterexample: &'a Counterexample,
@@ -137,8 +136,8 @@ impl<S: Spec> SentenceWriter<'_, S> {
         self.counterexample.calls.binary_search(&place).map_or("", |call| &self.names[call])
     }
 
-    /// Describes which operations had ended before which others started. Facts that follow from the
-    /// others are left out.
+    /// Describes the real-time order of the operations. Pairs that follow by transitivity are
+    /// omitted.
     fn precedences(&self) -> Vec<String> {
         let precedes = |a: u32, b: u32| self.history.precedes(a as usize, b as usize);
         let calls = &self.counterexample.calls;
@@ -151,7 +150,7 @@ impl<S: Spec> SentenceWriter<'_, S> {
                 }
             }
         }
-        // Keep the last facts, which are the nearest to the violation.
+        // Keep the last pairs, which are closest to the violation.
         let surplus = pairs.len().saturating_sub(MOST_FACTS);
         pairs.drain(..surplus);
         pairs.into_iter().map(|(a, b)| self.precedence(a, b)).collect()
@@ -252,8 +251,8 @@ impl<S: Spec> SentenceWriter<'_, S> {
         })
     }
 
-    /// Returns whether some call on the key leads to `state` and started before the call `place`
-    /// ended. Calls that are not in the counterexample count too.
+    /// Returns whether any call on the key, in the counterexample or not, leads to `state` and
+    /// started before the call at `place` ended.
     fn may_have_occurred(&self, place: u32, state: StateId) -> bool {
         let end = self.call(place).answer.as_ref().map_or(u64::MAX, |answer| answer.end);
         (0..self.history.calls.len() as u32)
@@ -261,8 +260,8 @@ impl<S: Spec> SentenceWriter<'_, S> {
             .any(|other| resulting_state(self.history, other) == Some(state))
     }
 
-    /// Returns the last call of the counterexample that certainly changed the state and ended
-    /// before this call started.
+    /// Returns the last call of the counterexample that definitely set the state and precedes the
+    /// call at `place`.
     fn last_change_before(&self, place: u32) -> Option<u32> {
         self.counterexample
             .calls

@@ -6,12 +6,12 @@ use crate::Halt;
 pub(super) struct Allowance {
     /// The steps that the key has left.
     pub(super) steps: u64,
-    /// The part of the memory limit that no key uses yet, in bytes.
+    /// The unused part of the shared memory limit, in bytes.
     pub(super) bytes: u64,
 }
 
 impl Allowance {
-    /// Takes steps from the budget.
+    /// Charges `steps` to the budget.
     pub(super) fn spend(&mut self, steps: u64) -> Result<(), Halt> {
         self.steps = self.steps.checked_sub(steps).ok_or(Halt::Steps)?;
         Ok(())

@@ -13,16 +13,16 @@
 //! - The calls that are done only in A are pure, so doing them early has no disadvantage.
 //! - Every call of unknown outcome that A used was also used in B, so A has at least as many left.
 //!
-//! A frontier contains no two configurations of which one covers the other. Configurations are
-//! stored in two flat arrays, so that processing a call needs no allocation.
+//! A frontier is an antichain: no configuration in it covers another. Configurations are stored in
+//! two flat arrays, so that processing a call needs no allocation.
 
 use super::masks::{clear, has, words};
 
 /// A set of configurations.
 pub(super) struct Frontier<S> {
-    /// The number of words for a set of answered calls.
+    /// The number of words in a bit set of answered calls.
     words: usize,
-    /// The number of words for a set of calls of unknown outcome.
+    /// The number of words in a bit set of calls of unknown outcome.
     used: usize,
     states: Vec<S>,
     /// For each configuration, three bit sets: the answered calls that are done, those that are
@@ -30,7 +30,7 @@ pub(super) struct Frontier<S> {
     masks: Vec<u64>,
 }
 
-/// A frontier that has become small keeps the capacity for this many configurations.
+/// The minimum capacity, in configurations, that a frontier keeps when it shrinks.
 const KEPT_CAPACITY: usize = 16;
 
 impl<S: Clone + PartialEq> Frontier<S> {
@@ -46,7 +46,7 @@ impl<S: Clone + PartialEq> Frontier<S> {
         2 * self.words + self.used
     }
 
-    /// Returns the number of words for a set of answered calls.
+    /// Returns the number of words in a bit set of answered calls.
     pub(super) fn words(&self) -> usize {
         self.words
     }
@@ -66,7 +66,7 @@ impl<S: Clone + PartialEq> Frontier<S> {
         self.masks.resize(self.masks.len() + self.width(), 0);
     }
 
-    /// Makes the sets of every configuration larger, so that there is room for more calls.
+    /// Grows the bit sets of every configuration to make room for more calls.
     pub(super) fn widen(&mut self, (words, used): (usize, usize)) {
         let (words, used) = (words.max(self.words), used.max(self.used));
         if (words, used) == (self.words, self.used) {
@@ -84,14 +84,14 @@ impl<S: Clone + PartialEq> Frontier<S> {
         (self.words, self.used, self.masks) = (words, used, masks);
     }
 
-    /// Removes all configurations. The next ones have bit sets of the same size as those in `like`.
+    /// Removes all configurations, and adopts the bit set sizes of `like`.
     pub(super) fn restart(&mut self, like: &Self) {
         self.states.clear();
         self.masks.clear();
         (self.words, self.used) = (like.words, like.used);
     }
 
-    /// Takes over the configurations of `by`, which becomes empty.
+    /// Replaces the configurations with those of `by`, leaving `by` empty.
     pub(super) fn replace(&mut self, by: &mut Self) {
         self.states.clear();
         self.masks.clear();
@@ -104,8 +104,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
         }
     }
 
-    /// Adds a configuration unless an existing one covers it. Of the configurations from index
-    /// `from` on, removes those that the new one covers. Returns the number of comparisons.
+    /// Adds a configuration unless an existing one covers it. Removes the configurations at index
+    /// `from` or later that the new one covers. Returns the number of comparisons.
     pub(super) fn add(&mut self, state: S, masks: &[u64], pure: &[u64], from: usize) -> u64 {
         let mut place = 0;
         let mut compared = 1;
@@ -133,8 +133,8 @@ impl<S: Clone + PartialEq> Frontier<S> {
         self.masks.truncate(last * width);
     }
 
-    /// Returns whether a configuration with the sets `a` covers one with the sets `b`, if their
-    /// states are equal.
+    /// Returns whether the configuration with masks `a` covers the one with masks `b`, assuming
+    /// equal states.
     fn covers(&self, a: &[u64], b: &[u64], pure: &[u64]) -> bool {
         (0..self.words).all(|word| {
             let (done, hidden) = (a[word], a[self.words + word]);

@@ -22,9 +22,8 @@ impl<S: Spec> Key<S> {
         Self { timeline: Timeline::new(), open_calls: OpenCalls::new(), frontier, spent: 0 }
     }
 
-    /// Processes the events before the watermark. If the answer of a call is not possible in any
-    /// order, returns the index of this call. After that, or after an error, the key must not be
-    /// used any more.
+    /// Processes the events before the watermark. Returns the index of the first call that cannot
+    /// be linearized, if any. The key must not be used after such a violation or after an error.
     ///
     /// `steps` is the step limit for the lifetime of the key. `bytes` is the additional memory that
     /// the key may use.

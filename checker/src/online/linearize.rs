@@ -1,4 +1,4 @@
-//! Moves the configurations of a key past the return of a call.
+//! Advances the configurations of a key past the return of a call.
 //!
 //! If the returning call is not done in a configuration, the configuration is extended by a
 //! sequence of open calls that ends with the returning call. Each such sequence leads to a new
@@ -21,7 +21,7 @@ pub(super) struct Scratch<S> {
     before: Vec<u64>,
 }
 
-/// If the buffers use more bytes than this, they are freed.
+/// The size above which the buffers are freed instead of reused.
 const MOST_BUFFER_BYTES: u64 = 64 << 10;
 
 impl<S: Spec> Scratch<S> {
@@ -43,8 +43,8 @@ impl<S: Spec> Scratch<S> {
     }
 }
 
-/// Linearizes the call with this bit in every configuration, because the call has returned. Returns
-/// false if no configuration is left, which means that the history is illegal.
+/// Linearizes the returning call `bit` in every configuration. Returns false if no configuration
+/// survives, which means that the history is illegal.
 pub(super) fn linearize_returned<S: Spec>(
     open_calls: &OpenCalls<S>,
     frontier: &mut Frontier<S>,
@@ -170,7 +170,7 @@ impl<S: Spec> Linearizer<'_, S> {
         Ok(())
     }
 
-    /// Lets a call of unknown outcome take effect.
+    /// Linearizes a call of unknown outcome.
     fn use_unknown(&mut self, state: &S, before: &[u64], unknown: u32) -> Result<(), Halt> {
         let (done, hidden, used) = self.split_masks(before);
         if has(used, unknown) || self.open_calls.has_unused_predecessor(unknown, done, used) {
@@ -220,10 +220,10 @@ impl<S: Spec> Linearizer<'_, S> {
     }
 }
 
-/// Checks whether a call may be linearized, given the call `previous` of the same process, which
-/// must come first. Returns `None` if it may not, because `previous` is neither done nor hidden.
-/// Returns `Some(Some(bit))` if `previous` is hidden, and becomes done together with the call.
-/// Otherwise returns `Some(None)`.
+/// Checks whether a call may be linearized after `previous`, its predecessor in the same process.
+/// Returns `None` if the call must wait, because `previous` is neither done nor hidden. Returns
+/// `Some(Some(bit))` if `previous` is hidden and must be linearized along with the call. Otherwise
+/// returns `Some(None)`.
 fn resolve_previous(previous: Option<u32>, done: &[u64], hidden: &[u64]) -> Option<Option<u32>> {
     match previous {
         None => Some(None),

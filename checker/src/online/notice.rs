@@ -11,7 +11,7 @@ pub enum Notice<S: SequentialSpec> {
     Invoke {
         /// Identifies the operation in a violation.
         index: u64,
-        /// The process that calls. It must have no other open call.
+        /// The calling process. It must have no other open call.
         process: u64,
         /// When the call starts.
         time: u64,
@@ -20,30 +20,29 @@ pub enum Notice<S: SequentialSpec> {
     },
     /// The open call of a process ends with an answer.
     Return {
-        /// The process that called.
+        /// The calling process.
         process: u64,
         /// When the call ends.
         time: u64,
         /// The return value.
         ret: S::Ret,
     },
-    /// The open call of a process certainly did not take effect, and its answer tells nothing about
-    /// the state.
+    /// The open call of a process definitely did not take effect, and its answer reveals nothing
+    /// about the state.
     Fail {
-        /// The process that called.
+        /// The calling process.
         process: u64,
     },
     /// The outcome of the open call of a process is unknown: the call may have taken effect, or may
     /// still do so. The process must not call again.
     Unknown {
-        /// The process that called.
+        /// The calling process.
         process: u64,
     },
-    /// Time has passed without an event, and all later events have this time or a later one. So the
-    /// checker can decide every key without open calls up to this time. This takes time
-    /// proportional to the number of keys.
+    /// Time advances without an event, and no later event has an earlier time. This lets the
+    /// checker decide every idle key up to `time`. The cost is linear in the number of keys.
     Wait {
-        /// The present time.
+        /// The current time.
         time: u64,
     },
     /// No further call on this key will start. The key is decided and dropped when its open calls

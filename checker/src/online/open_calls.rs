@@ -1,11 +1,11 @@
-//! The open calls of one key, at the point up to which the key is processed.
+//! The calls of one key that are open at the point that processing has reached.
 //!
 //! An answered call has a *bit* from its invocation to its return. After that, the bit can be used
 //! for another call. Calls of unknown outcome never return. Their bits are in a separate set, in
 //! the order of their invocations. Such a call keeps its bit until every configuration has used the
 //! call.
 //!
-//! The states that a call needs and leads to are computed once, when the call is added.
+//! The precondition and postcondition of a call are computed once, when the call is added.
 
 use super::masks::{has, set, words};
 use crate::{Leaves, Needs, Shape, Spec};
@@ -13,14 +13,13 @@ use crate::{Leaves, Needs, Shape, Spec};
 /// What a call can do to a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CallKind {
-    /// The call never changes the state, and the states in which it is possible are known.
+    /// The call never changes the state, and its precondition is known.
     Pure,
-    /// The call leads to the same state whatever the state was before.
+    /// The call overwrites the state unconditionally.
     Blind,
     /// The call is possible in one state only, and leads to another.
     Swap,
-    /// The effect of the call is known only after running it, or the rules do not support such a
-    /// call.
+    /// The effect is unknown until the call is run, or the pruning rules do not support the call.
     Other,
 }
 
@@ -32,12 +31,12 @@ pub(super) struct OpenCall<S: Spec> {
     ret: Option<S::Ret>,
     shape: Shape<S>,
     pub(super) kind: CallKind,
-    /// The bit of the previous call of the same process, if that call ended at the timestamp at
-    /// which this one started. The previous call must come first.
+    /// The bit of the touching predecessor: the previous call of the same process, if it ended at
+    /// the timestamp at which this call started. The predecessor must be linearized first.
     pub(super) previous: Option<u32>,
     /// Whether this call is the `previous` of another call.
     pub(super) followed: bool,
-    /// Equal for all calls of unknown outcome with the same operation.
+    /// The symmetry class. Calls of unknown outcome with the same operation share a class.
     class: u64,
 }
 
@@ -65,8 +64,8 @@ impl<S: Spec> OpenCall<S> {
         self.ret.is_none() && self.shape.leaves == Leaves::Unchanged
     }
 
-    /// Returns whether the call is possible in a state. Returns `None` if the spec does not state
-    /// what the call needs.
+    /// Returns whether the call is possible in a state. Returns `None` if the spec gives no
+    /// precondition.
     fn is_possible(&self, state: &S) -> Option<bool> {
         match &self.shape.needs {
             Needs::Nothing => Some(true),
@@ -109,9 +108,9 @@ impl<S: Spec> OpenCall<S> {
 pub(super) struct OpenCalls<S: Spec> {
     answered: Vec<Option<OpenCall<S>>>,
     pub(super) unknown: Vec<OpenCall<S>>,
-    /// The bits of the calls that never change the state.
+    /// The bit set of pure calls.
     pub(super) pure: Vec<u64>,
-    /// The bits of the calls that lead to the same state whatever the state was before.
+    /// The bit set of blind calls.
     blind: Vec<u64>,
     classes: u64,
 }
@@ -122,8 +121,7 @@ impl<S: Spec> OpenCalls<S> {
         Self { answered: Vec::new(), unknown: Vec::new(), pure, blind, classes: 0 }
     }
 
-    /// Returns the number of words for a set of answered calls, and for a set of calls of unknown
-    /// outcome.
+    /// Returns the sizes in words of two bit sets: answered calls, and calls of unknown outcome.
     pub(super) fn words(&self) -> (usize, usize) {
         (words(self.answered.len()), words(self.unknown.len()))
     }
@@ -172,8 +170,8 @@ impl<S: Spec> OpenCalls<S> {
         }
     }
 
-    /// Removes a call that has returned and frees its bit. The calls that had to come after it no
-    /// longer need to wait. Returns the index of its invocation.
+    /// Removes a returned call, frees its bit and unblocks its successors. Returns the index of its
+    /// invocation.
     pub(super) fn remove(&mut self, bit: u32) -> Option<u64> {
         let call = self.answered[bit as usize].take()?;
         super::masks::clear(&mut self.pure, bit);
@@ -187,8 +185,8 @@ impl<S: Spec> OpenCalls<S> {
         Some(call.index)
     }
 
-    /// Linearizes every pure call that is possible in this state. A call that must come after
-    /// another one (`previous`) waits until that one is linearized.
+    /// Linearizes every pure call that is possible in this state. A call with a `previous` call
+    /// waits until that predecessor is linearized.
     pub(super) fn settle(&self, state: &S, done: &mut [u64]) {
         let mut again = true;
         while again {
@@ -210,10 +208,9 @@ impl<S: Spec> OpenCalls<S> {
         }
     }
 
-    /// Marks as hidden every open blind call that may have come right before the blind call that
-    /// was just linearized. `taken` is the bit of the linearized call, or `None` if its outcome is
-    /// unknown. A call with a `previous` call is marked only if the previous call was linearized
-    /// earlier.
+    /// After a blind call is linearized, marks as hidden every open blind call that could directly
+    /// precede it. `taken` is the bit of the linearized call, or `None` if its outcome is unknown.
+    /// A call with a `previous` call is marked only if the previous call was linearized earlier.
     pub(super) fn mark_hidden(&self, taken: Option<u32>, done: &[u64], hidden: &mut [u64]) {
         for word in 0..self.blind.len() {
             let mut left = self.blind[word] & !done[word] & !hidden[word];
@@ -228,8 +225,7 @@ impl<S: Spec> OpenCalls<S> {
         }
     }
 
-    /// Returns whether a call that is not linearized yet may behave differently if the state is
-    /// `after` instead of `before`.
+    /// Returns whether some unlinearized call can distinguish the state `after` from `before`.
     pub(super) fn is_observed(&self, before: &S, after: &S, done: &[u64], used: &[u64]) -> bool {
         self.answered().any(|(bit, call)| !has(done, bit) && call.distinguishes(before, after))
             || (0..)

@@ -17,7 +17,7 @@ pub enum Refusal {
         /// The process.
         process: u64,
     },
-    /// The process has no open call that could end.
+    /// The process has no open call to complete.
     Idle {
         /// The process.
         process: u64,

@@ -1,15 +1,14 @@
-//! A compact set for processes and keys that will not occur again.
+//! A compact set of retired processes or keys.
 //!
 //! Every unknown outcome retires a process, and keys are retired one after another, so ordinary
 //! sets of them would grow with the history. If numbers are assigned consecutively, nearly all low
-//! numbers are retired in the end. A range stores any number of consecutive values, so the size
-//! depends on the numbers that are *not* retired. The set grows only with numbers that have no
-//! neighbours.
+//! numbers are eventually retired. This set stores ranges, so its size depends on the gaps between
+//! retired numbers. Only an isolated number adds a range.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-/// A set of numbers, stored as ranges from the first to the last number.
+/// A set of numbers, stored as inclusive ranges.
 #[derive(Debug, Default)]
 pub(super) struct RetiredSet(BTreeMap<u128, u128>);
 
@@ -42,8 +41,8 @@ pub(super) fn key_number(key: &str) -> u128 {
     let stem = key.trim_end_matches(|letter: char| letter.is_ascii_digit());
     let digits = &key[stem.len()..];
     let number = digits.parse::<u64>().ok().filter(|number| number.to_string() == digits);
-    // If the digits cannot be restored from their number (none, `007`, too many), they are hashed
-    // with the name.
+    // If the digits do not round-trip through a `u64` (no digits, `007`, too many), hash the whole
+    // name.
     let (stem, number) = match number {
         Some(number) if number < u64::MAX => (stem, number),
         _ => (key, u64::MAX),

@@ -7,8 +7,8 @@ use crate::Ruling;
 pub struct Violation {
     /// The key, or `None` if the operations have no keys.
     pub key: Option<String>,
-    /// The index of the operation whose answer is not possible in any order. The operations that
-    /// returned before it are legal together.
+    /// The index of the first operation that cannot be linearized. The operations that returned
+    /// before it are legal together.
     pub operation: u64,
 }
 

@@ -1,13 +1,12 @@
-//! The events of one key that are not processed yet, in the order in which they are processed.
+//! The queue of unprocessed events of one key, in processing order.
 //!
-//! Events arrive sorted by time. Events with equal times are concurrent, so at each time every
-//! invocation must come before every return. So the returns at the latest time are kept separately
-//! (`latest_returns`) until a later event arrives, and an invocation at the same time still comes
-//! before them.
+//! Events arrive sorted by time. Events with equal times are concurrent, so invocations must be
+//! processed before returns with the same timestamp. The latest returns are therefore held back in
+//! `latest_returns` until a later event arrives.
 //!
 //! [`Timeline::pop`] stops at the first invocation of a call that is still open: the *watermark*.
-//! Every call before it has an answer (possibly from after the watermark) or its outcome stays
-//! unknown. A call that did not take effect is skipped.
+//! Every earlier call is either answered (possibly after the watermark) or has a permanently
+//! unknown outcome. A call that did not take effect is skipped.
 //!
 //! A call is stored from its invocation to its return. A call of unknown outcome is stored until
 //! `pop` returns it. After that, its place in the table is reused.
@@ -18,7 +17,7 @@ use std::collections::VecDeque;
 /// A call, as its index in the table.
 pub(super) type CallId = u32;
 
-/// The outcome of a call, as far as known.
+/// The outcome of a call so far.
 pub(super) enum Outcome<R> {
     Open,
     Answered(R),
@@ -32,7 +31,7 @@ pub(super) struct PendingCall<S: SequentialSpec> {
     pub(super) index: u64,
     pub(super) op: S::Op,
     pub(super) outcome: Outcome<S::Ret>,
-    /// The call of the same process that ended at the time at which this one started.
+    /// The touching predecessor: the call of the same process that ended when this call started.
     pub(super) previous: Option<CallId>,
 }
 
@@ -61,8 +60,7 @@ pub(super) enum NextEvent<S: SequentialSpec> {
 
 pub(super) struct Timeline<S: SequentialSpec> {
     events: VecDeque<Event>,
-    /// The calls that returned at `latest_return_time`. Each entry consists of the process and the
-    /// call.
+    /// The process and ID of each call that returned at `latest_return_time`.
     latest_returns: Vec<(u64, CallId)>,
     latest_return_time: u64,
     entries: Vec<CallEntry<S>>,
@@ -120,7 +118,7 @@ impl<S: SequentialSpec> Timeline<S> {
         self.events.extend(self.latest_returns.drain(..).map(|(_, id)| Event::Return(id)));
     }
 
-    /// Moves the time forward. No later event may have an earlier time than this.
+    /// Advances the time. Subsequent events must not be earlier than `time`.
     pub(super) fn advance_time(&mut self, time: u64) {
         if time > self.latest_return_time {
             self.events.extend(self.latest_returns.drain(..).map(|(_, id)| Event::Return(id)));

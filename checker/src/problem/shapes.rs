@@ -1,4 +1,4 @@
-//! Assigns numbers to the combinations of what a row needs and what it leads to (*shapes*).
+//! Interns *shapes*: pairs of a precondition and a postcondition.
 //!
 //! Most problems are created while a counterexample is shrunk, and have few states. For these,
 //! every possible shape has a fixed position in an array, and no hashing is needed. With many
@@ -9,7 +9,7 @@ use crate::hash::Table;
 use crate::key_history::StateId;
 use crate::{Leaves, Needs};
 
-/// With at most this many states, the numbers are stored in an array.
+/// The maximum number of states for which an array is used instead of a hash table.
 const FEW_STATES: usize = 8;
 
 /// The number assigned to each shape.
@@ -22,7 +22,7 @@ pub(super) struct ShapeNumbers {
 }
 
 impl ShapeNumbers {
-    /// Removes all numbers, for a problem with `states` different states.
+    /// Resets the table for a problem with `states` distinct states.
     pub(super) fn renew(&mut self, states: usize) {
         self.states = states;
         self.many.clear();

@@ -1,9 +1,9 @@
-//! Decides calls of unknown outcome before the search, where the history proves what happened.
+//! Resolves calls of unknown outcome before the search, where the history proves what happened.
 //!
 //! A call of unknown outcome can be tried at any moment after it started, to the end of the
 //! history, so many of them make a search slow. Most need not stay open that long. The following
-//! rules apply if it is known for every call which states it needs and leads to. Below, U is a call
-//! of unknown outcome, and `t` is the state that U leads to.
+//! rules apply if every call has a known precondition and postcondition. Below, U is a call of
+//! unknown outcome, and `t` is the state that U leads to.
 //!
 //! - **U took effect** if an answered call needs `t`, `t` is not the initial state and no other
 //!   call leads to `t`. U took effect before the answered call did, and so before that call ended.
@@ -11,13 +11,13 @@
 //!   rule may now apply to the call that leads to that state.
 //! - **U is left out** if it cannot *help*, that is, make another call legal. Take a legal order
 //!   with as few calls of unknown outcome as possible. Removing one of them makes some later call
-//!   illegal. That later call needs `t`, or it needs the state before `t` to be gone, and nothing
-//!   in between changes the state. So U helps only in two cases. In the first, `t` is needed by an
-//!   answered call, or by a call of unknown outcome that helps. In the second, U replaces a state
-//!   that an answered call needs to be gone.
-//! - **U has a deadline** if it helps only by replacing a state, and needs exactly one state, as a
-//!   compare-and-set does. After the last answered call that needs this state to be gone, U no
-//!   longer helps.
+//!   illegal. Nothing in between changes the state, so that later call either needs `t`, or
+//!   *avoids* the state before `t` (needs any other state). So U helps only in two cases. In the
+//!   first, `t` is needed by an answered call, or by a call of unknown outcome that helps. In the
+//!   second, U overwrites a state that an answered call avoids.
+//! - **U has a deadline** if it helps only by overwriting a state, and needs exactly one state, as
+//!   a compare-and-set does. After the last answered call that avoids this state, U no longer
+//!   helps.
 
 use super::{NONE, Problem};
 use crate::key_history::{KeyHistory, StateId};
@@ -43,13 +43,13 @@ const NEVER: u64 = u64::MAX;
 const UNUSED: StateUse =
     StateUse { writers: 0, last_writer: NONE, needed: NEVER, avoided: None, helps: false };
 
-/// How often [`Problem::find_helpful`] may go through the calls. If this is not enough, every state
-/// that a call of unknown outcome needs counts as helpful (see [`StateUse::helps`]).
+/// The maximum number of passes in [`Problem::find_helpful`]. If it reaches no fixed point, every
+/// state that a call of unknown outcome needs counts as helpful (see [`StateUse::helps`]).
 const MOST_PASSES: usize = 16;
 
 impl Problem {
-    /// Decides for each call of unknown outcome whether it took effect, can be left out or has a
-    /// deadline, where this is certain. [`Self::merge_states`] must have run before.
+    /// Resolves each call of unknown outcome where possible: it took effect, can be left out, or
+    /// has a deadline. [`Self::merge_states`] must run first.
     pub(super) fn decide_unknown<S: Spec>(&mut self, history: &KeyHistory<S>) {
         if self.rows.iter().all(|row| row.answered) {
             return;
@@ -104,7 +104,7 @@ impl Problem {
         self.scratch.uses = uses;
     }
 
-    /// Finds the calls that certainly took effect.
+    /// Finds the calls that must have taken effect.
     fn find_happened<S: Spec>(&mut self, history: &KeyHistory<S>, uses: &mut [StateUse]) {
         let mut changed: Vec<StateId> = Vec::new();
         for row in self.rows.iter().filter(|row| !row.answered) {
@@ -140,7 +140,7 @@ impl Problem {
         let open = || self.rows.iter().filter(|row| !row.answered);
         for _ in 0..MOST_PASSES {
             let mut changed = false;
-            // Go backwards, because the state that a call needs is mostly the result of an earlier
+            // Iterate backwards, because the state that a call needs usually comes from an earlier
             // call.
             for row in open().rev() {
                 if let (Needs::Exactly(before), Leaves::Always(after)) = (row.needs, row.leaves) {

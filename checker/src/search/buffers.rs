@@ -29,7 +29,7 @@ pub(crate) struct SearchBuffers {
     pub(super) unused: Vec<u32>,
 }
 
-/// If a search used more memory than this, its allocations are freed.
+/// The size above which a search's allocations are freed instead of reused.
 const MOST_BYTES: u64 = 1 << 18;
 
 /// Returns a vector of `count` copies of `value` that reuses the allocation of `buffer`.

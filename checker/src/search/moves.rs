@@ -52,8 +52,8 @@ impl<S: Spec> Search<'_, S> {
         }
     }
 
-    /// Records which states the open calls need, which call of each class returns first, and which
-    /// call of each class of unknown outcome is the next unused one.
+    /// Records the states that the open calls need, the first call to return in each answered
+    /// class, and the next unused call in each class of unknown outcome.
     fn collect_needs(&mut self) -> OpenNeeds {
         self.stamp += 1;
         let stamp = self.stamp;

@@ -15,13 +15,13 @@ pub(super) struct SlotMasks {
 
 #[derive(Default)]
 pub(super) struct Slots {
-    /// The row in each slot. The entry of a free slot has no meaning.
+    /// The row in each slot. Entries for free slots are unspecified.
     pub(super) rows: Vec<u32>,
     pub(super) masks: Vec<SlotMasks>,
 }
 
 impl Slots {
-    /// Returns `count` free slots that reuse the allocations of these.
+    /// Resets to `count` free slots, reusing the allocations.
     pub(super) fn renew(self, count: usize) -> Self {
         let masks = filled(self.masks, count.div_ceil(64), SlotMasks::default());
         Self { rows: filled(self.rows, count, NONE), masks }
@@ -43,7 +43,7 @@ impl Slots {
     }
 }
 
-/// Returns the slots whose bits are set in `mask`, which is the mask with the number `word`.
+/// Iterates over the slots that are set in `mask`, which is word number `word` of a bit set.
 #[inline]
 pub(super) fn slots_in(word: usize, mut mask: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {

@@ -6,7 +6,7 @@ use crate::key_history::StateId;
 use crate::problem::{CallRow, Problem};
 use crate::{Leaves, Needs};
 
-/// For each state, counts the calls that need it or lead to it and are not linearized yet.
+/// For each state, the number of unlinearized calls that need it or lead to it.
 #[derive(Default)]
 pub(super) struct StateUses(Vec<UseCounts>);
 
@@ -38,9 +38,9 @@ impl StateUses {
         uses
     }
 
-    /// Adds `by` to the counts of the states that a call needs and leads to, or subtracts it,
-    /// depending on `change`. Optional calls are skipped. They may return without being linearized,
-    /// so `renew` counts them once for the whole search.
+    /// Updates the counts for the precondition and postcondition of a call. `change` adds or
+    /// subtracts `by`. Optional calls are skipped: they may return without being linearized, so
+    /// `renew` counts them once for the whole search.
     pub(super) fn count(&mut self, row: &CallRow, change: fn(u32, u32) -> u32, by: u32) {
         if row.optional {
             return;

@@ -1,16 +1,15 @@
-//! Continues a search in a different order when the depth-first search makes no progress.
+//! Changes the search order when the depth-first search stalls.
 //!
 //! A depth-first search is fast as long as a wrong choice fails soon. If a choice fails late,
 //! everything in between is explored in vain. For example, a call may need the effect of a call of
 //! unknown outcome that was left out a hundred moments earlier. So if the search has opened
-//! `Rules::patience` configurations without getting farther, it sets aside everything that is still
-//! to be tried and *sweeps*. A sweep starts some moments back and goes up to the farthest moment.
-//! At each moment it takes a few of the best configurations that were set aside and tries all their
-//! moves.
+//! `Rules::patience` configurations without getting farther, it defers all untried moves and
+//! *sweeps*. A sweep starts some moments back and goes up to the farthest moment. At each moment it
+//! takes a few of the best deferred configurations and tries all their moves.
 //!
 //! - The best configurations are those that used the fewest calls of unknown outcome, because later
-//!   calls may need the unused ones. Of these, the one that was found first is preferred, because
-//!   it has linearized the fewest calls earlier than necessary.
+//!   calls may need the unused ones. Ties go to the configuration found first, because it has
+//!   linearized the fewest calls prematurely.
 //! - Each state has its own quota, so that one state cannot crowd out the others. If the shape of
 //!   some call is unclear, nearly every configuration may have a state of its own. Then all
 //!   configurations share one quota, because otherwise a sweep would be a breadth-first search.
@@ -20,11 +19,11 @@
 //! remaining configurations are then tried depth first, starting with the farthest. Ties go to the
 //! configuration that used the fewest calls of unknown outcome, and then to the newest.
 //!
-//! The configurations that were set aside are kept sorted. A sweep only looks at one configuration
-//! for each state, and at the configurations that it takes.
+//! The deferred configurations are kept sorted, so a sweep visits only one configuration per state,
+//! plus those that it takes.
 //!
 //! Sweeps need no proof of their own, because they only change the order in which configurations
-//! are tried. A configuration stays set aside until it is tried, every configuration is opened once
+//! are tried. A configuration stays deferred until it is tried, every configuration is opened once
 //! (`memo`), and the search reports "illegal" only if no configuration remains.
 
 use super::slots::slots_in;
@@ -44,7 +43,7 @@ const FIRST_WIDTH: u32 = 2;
 /// A sweep goes this many moments beyond the farthest moment so far.
 const MOMENTS_BEYOND: usize = 8;
 
-/// How the search got to a configuration: the move, and the configuration before it.
+/// The parent of a configuration, and the move that led from the parent to it.
 #[derive(Clone, Copy)]
 pub(super) struct Origin {
     /// The configuration before the move, or [`NONE`] for the first one.
@@ -52,8 +51,8 @@ pub(super) struct Origin {
     pub(super) chosen: Move,
 }
 
-/// A configuration that was set aside with moves that are still to be tried. Values with the same
-/// moment and group are sorted from the best to the worst.
+/// A deferred configuration with untried moves. Within a moment and group, the best one sorts
+/// first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Deferred {
     moment: u32,
@@ -71,23 +70,23 @@ impl Deferred {
     }
 }
 
-/// The configurations that were set aside, and the progress of the sweeps.
+/// The deferred configurations, and the progress of the sweeps.
 pub(super) struct Sweeps {
-    /// The configurations that were set aside, each with the number of its moves that were already
-    /// tried.
+    /// The deferred configurations, each with the number of moves already tried.
     deferred: BTreeMap<Deferred, u32>,
     /// The same configurations, sorted so that the depth-first search continues with the last one.
     deepest: BTreeSet<(u32, Reverse<u64>, u32, StateId)>,
     /// The moment of the current sweep, or [`NONE`] if no sweep is running.
     at: u32,
-    /// For each group that has quota left, its best configuration at this moment, and possibly
-    /// further ones.
+    /// The candidates at this moment. Contains at least the best configuration of each group that
+    /// has quota left.
     heads: BTreeSet<(u64, u32, StateId)>,
     /// How much of its quota each group has used at this moment.
     taken: Table<StateId, u32>,
     length: usize,
     width: u32,
-    /// Whether even a sweep from the beginning got no farther. Then the rest is tried depth first.
+    /// Whether even a sweep from the beginning made no progress. If so, the rest is searched depth
+    /// first.
     is_exhausted: bool,
     /// The farthest moment that the search has reached.
     farthest: usize,
@@ -140,7 +139,7 @@ impl Sweeps {
         self.deferred.remove(&deferred).map(|tried| (deferred, tried))
     }
 
-    /// Returns the first moment between `from` and `to` at which a configuration is set aside.
+    /// Returns the first moment in `from..=to` that has a deferred configuration.
     fn next_moment(&self, from: usize, to: usize) -> Option<usize> {
         let (deferred, _) = self.deferred.range(Deferred::first_at(from, 0)..).next()?;
         Some(deferred.moment as usize).filter(|moment| *moment <= to)
@@ -204,7 +203,7 @@ impl<S: Spec> Search<'_, S> {
         !sweeps.is_exhausted && self.memo.len() - sweeps.explored_at_farthest > self.rules.patience
     }
 
-    /// Sets aside every configuration that still has moves to try.
+    /// Defers every configuration that has untried moves.
     pub(super) fn defer_all(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let mut start = 0;
         for place in 0..self.frames.len() {
@@ -233,9 +232,9 @@ impl<S: Spec> Search<'_, S> {
         1 + (self.problem.slots + self.problem.fields.len()) as u64 / 8
     }
 
-    /// Runs sweeps until one gets farther or the last one has ended. Then the best of the farthest
-    /// configurations becomes the only one on the stack. Returns true if a legal order was found.
-    /// If no configuration remains, the stack stays empty, and no order is legal.
+    /// Sweeps until the search makes progress or the sweeps are exhausted, then restarts the stack
+    /// from the best of the farthest configurations. Returns true if a legal order was found. If no
+    /// configuration remains, the stack stays empty, and no order is legal.
     pub(super) fn sweep(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         self.sweeps.has_swept = true;
         while !self.sweeps.is_exhausted && !self.sweeps.deferred.is_empty() {
@@ -276,7 +275,7 @@ impl<S: Spec> Search<'_, S> {
         Ok(false)
     }
 
-    /// Tries all moves of the only configuration on the stack, and sets aside the resulting
+    /// Tries all moves of the only configuration on the stack, and defers the resulting
     /// configurations.
     fn try_moves(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
         while let Some(frame) = self.frames.first_mut()
@@ -298,8 +297,8 @@ impl<S: Spec> Search<'_, S> {
         Ok(false)
     }
 
-    /// Goes to a configuration that was set aside and makes it the only one on the stack. The first
-    /// `tried` of its moves were already tried.
+    /// Restores a deferred configuration as the only frame on the stack, skipping its first `tried`
+    /// moves.
     fn visit(
         &mut self,
         deferred: Deferred,
@@ -326,8 +325,8 @@ impl<S: Spec> Search<'_, S> {
         Ok(())
     }
 
-    /// Updates the counts of `state_uses` for the open calls that are linearized and for the calls
-    /// of unknown outcome that are used.
+    /// Applies `change` to the `state_uses` counts of all linearized open calls and all used calls
+    /// of unknown outcome.
     fn count_done(&mut self, change: fn(u32, u32) -> u32) {
         if !self.problem.shaped {
             return;
@@ -345,7 +344,7 @@ impl<S: Spec> Search<'_, S> {
         }
     }
 
-    /// Goes to a moment. `state_uses` must count all open calls as not linearized, see
+    /// Seeks to `moment`. `state_uses` must count all open calls as not linearized, see
     /// [`Self::count_done`].
     fn go_to(&mut self, moment: usize) {
         while self.moment > moment {
@@ -377,9 +376,9 @@ impl<S: Spec> Search<'_, S> {
         }
     }
 
-    /// Repeats all moves of the legal order from the beginning, so that `path` is complete. The
-    /// steps do not count against the budget, so that reaching a limit cannot discard an order that
-    /// was found. The number of steps is bounded by the number of moments.
+    /// Replays the moves of the legal order from the beginning to rebuild `path`. The steps do not
+    /// count against the budget, so that reaching a limit cannot discard an order that was found.
+    /// The number of steps is bounded by the number of moments.
     pub(super) fn retrace(&mut self) -> Result<(), Halt> {
         let limits = Limits { steps: u64::MAX, bytes: u64::MAX };
         let budget = &mut Budget::new(limits, &|| false);

@@ -6,15 +6,15 @@ use crate::key_history::{Interner, KeyHistory, StateId};
 use crate::problem::{CallRow, Problem};
 use crate::{Leaves, Needs, Spec};
 
-/// Computes the states after a call. The result of every operation that had to be run is cached,
-/// because the same calls meet the same states repeatedly.
+/// Computes successor states. The results of running an operation are cached, because the search
+/// applies the same call to the same state many times.
 pub(super) struct Transitions<'a, S: Spec> {
     history: &'a KeyHistory<S>,
     states: Interner<S>,
     cache: Table<(StateId, u32), NextStates>,
     /// The results of operations that lead to more than one state.
     several: Vec<Vec<StateId>>,
-    /// The steps spent on copying and comparing large states. They still have to be charged to the
+    /// The steps spent on copying and comparing large states that are not yet charged to the
     /// budget.
     uncharged: u64,
 }
@@ -29,7 +29,7 @@ pub(super) enum NextStates {
     Several(u32),
 }
 
-/// How many bytes of a state are copied, compared and hashed in one step.
+/// How many bytes of state can be copied, compared and hashed in one step.
 const BYTES_A_STEP: u64 = 16;
 
 impl<'a, S: Spec> Transitions<'a, S> {
@@ -52,8 +52,7 @@ impl<'a, S: Spec> Transitions<'a, S> {
             + several as u64
     }
 
-    /// Returns the steps that copying and comparing large states took since this method was last
-    /// called.
+    /// Returns and resets the steps spent on copying and comparing large states.
     pub(super) fn take_uncharged_steps(&mut self) -> u64 {
         std::mem::take(&mut self.uncharged)
     }

@@ -8,7 +8,7 @@ pub(crate) struct CallSet {
 }
 
 impl CallSet {
-    /// Removes all members. The set can then hold indexes below `items`, and reuses its allocation.
+    /// Clears the set and resizes it for indexes below `items`, reusing the allocation.
     pub(super) fn reset(&mut self, items: usize) {
         self.words.clear();
         self.words.resize(items.div_ceil(64), 0);
@@ -82,7 +82,7 @@ impl CallSet {
         Some(64 * place + rest.trailing_zeros() as usize)
     }
 
-    /// Returns the last member before `item` for which `is` returns true.
+    /// Returns the last member before `item` that satisfies the predicate `is`.
     pub(super) fn last_before(&self, item: usize, is: impl Fn(usize) -> bool) -> Option<usize> {
         let mut rest = self.words[item / 64] & ((1 << (item % 64)) - 1);
         for place in (0..=item / 64).rev() {

@@ -7,7 +7,7 @@ use crate::budget::{Budget, Halt};
 use crate::key_history::{KeyHistory, StateId};
 use crate::{Leaves, Needs, Spec};
 
-/// A call, with the properties that decide on which other calls it depends.
+/// The properties of a call that determine its dependencies.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallSummary {
     place: u32,
@@ -16,7 +16,7 @@ pub(super) struct CallSummary {
     pub(super) end: Option<u64>,
     pub(super) needs: Needs<StateId>,
     pub(super) leaves: Leaves<StateId>,
-    /// The latest end of the calls before the window on which this call may depend.
+    /// The latest end among this call's possible dependencies before the window.
     pub(super) before: Option<u64>,
 }
 
@@ -37,8 +37,8 @@ impl CallSummary {
         (end.is_some() || leaves != Leaves::Unchanged).then_some(item)
     }
 
-    /// Returns whether the call depends on no other call: it is possible in every state, and its
-    /// effect does not depend on the state.
+    /// Returns whether the call depends on no other call: it has no precondition, and its effect
+    /// does not depend on the state.
     fn depends_on_nothing(&self) -> bool {
         self.needs == Needs::Nothing && self.leaves != Leaves::Unclear
     }
@@ -80,18 +80,16 @@ pub(crate) struct Draft {
 #[derive(Debug)]
 pub(crate) struct CallDependencies {
     horizon: u64,
-    /// The calls, sorted by start. Their states have new numbers, so that only states that these
-    /// calls need or lead to have a number.
+    /// The calls, sorted by start. Their states are renumbered densely from 0.
     items: Vec<CallSummary>,
     /// The calls that certainly set the state, sorted by end.
     mutators: Vec<usize>,
-    /// The calls that may change the state: first those whose effect is unclear, then those that
-    /// lead to the first state, then the second, and so on.
+    /// The calls that may change the state, grouped by resulting state. Calls with an unclear
+    /// effect come first.
     state_changers: Vec<usize>,
-    /// The position in `state_changers` at which the calls for each state start, and finally the
-    /// length of `state_changers`.
+    /// The offset of each state's group in `state_changers`, followed by the total length.
     group_starts: Vec<usize>,
-    /// Whether this is a window, so that other calls came before it.
+    /// Whether this is a window, that is, earlier calls are omitted.
     pub(crate) is_window: bool,
     /// Whether shields (see the parent module) also apply to calls that need exactly one state.
     /// This is sound, but a wrong read of 3 is easier to understand together with the write of 3.
@@ -178,7 +176,7 @@ impl CallDependencies {
         kept.iter().map(|item| self.items[item].place)
     }
 
-    /// Sets the draft to these calls and everything that they depend on. Returns false if the set
+    /// Sets the draft to these calls and their transitive dependencies. Returns false if the set
     /// has `most` or more calls, or if one of them depends on a call before the window.
     pub(crate) fn complete(
         &self,
@@ -218,9 +216,8 @@ impl CallDependencies {
         Ok(kept.len() < most)
     }
 
-    /// Sets the draft to a sound subset of `whole` without the `dropped` calls. Calls that depend
-    /// on a call that is left out are left out too. A draft must always be used with the same
-    /// dependencies.
+    /// Sets the draft to a sound subset of `whole` without the `dropped` calls. Dependents of a
+    /// removed call are removed too. A draft must always be used with the same dependencies.
     pub(crate) fn without(
         &self,
         whole: &CallSet,
@@ -284,9 +281,8 @@ impl CallDependencies {
         draft.left_out.copy_from(&draft.others);
     }
 
-    /// Finds the kept calls that certainly set the state and ended before `item` started. Returns
-    /// the latest of their starts, or 0. Calls that ended before this start are shielded from
-    /// `item`.
+    /// Returns the latest start among the kept mutators that precede `item`, or 0 if there is none.
+    /// Calls that ended before this time are shielded from `item`.
     fn latest_shield(&self, item: usize, kept: &CallSet) -> u64 {
         let start = self.items[item].start;
         let hides = |other: usize| {
@@ -327,8 +323,8 @@ impl CallDependencies {
     }
 }
 
-/// Gives the states that the calls need or lead to new numbers from 0 on, in the order of their old
-/// numbers. Returns how many states there are.
+/// Renumbers the states of the calls densely from 0, preserving their order. Returns the number of
+/// states.
 fn number_states(items: &mut [CallSummary]) -> usize {
     let mut states: Vec<StateId> =
         items.iter_mut().flat_map(CallSummary::states).map(|state| *state).collect();

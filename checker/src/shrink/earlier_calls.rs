@@ -1,5 +1,5 @@
-//! Summarises the calls before a *window*. A window consists of the last calls before the time at
-//! which the history is cut (the horizon).
+//! Summarises the calls before a *window*: the last few calls before the horizon at which the
+//! history is cut.
 
 use super::dependencies::{CallDependencies, CallSummary};
 use super::left_out::LeftOutCalls;
@@ -12,11 +12,10 @@ use crate::key_history::{KeyHistory, StateId};
 pub(crate) struct EarlierCalls {
     /// The number of calls in the summary.
     len: usize,
-    /// The calls that have the same effect in every window, because they were answered before the
-    /// first window ends or were never answered.
+    /// The calls whose effect is the same in every window: those answered by the first horizon, and
+    /// those never answered.
     settled: LeftOutCalls<Table<StateId, u64>>,
-    /// The calls that were answered after the first window ends. A later window may include their
-    /// answers.
+    /// The calls answered after the first horizon. A later window may include their answers.
     others: Vec<usize>,
 }
 

@@ -1,8 +1,8 @@
 //! Summarises the calls that are left out, so that the shrinker can check whether a kept call
 //! depends on one of them.
 //!
-//! Only the latest ends are stored. If a kept call is shielded (see the parent module) from the
-//! call that ended last, it is shielded from all.
+//! Only the latest end times are stored. If a kept call is shielded (see the parent module) from
+//! the call that ended last, it is also shielded from the others.
 
 use super::dependencies::CallSummary;
 use crate::hash::Table;
@@ -18,7 +18,7 @@ pub(super) trait EndsByState {
     fn add(&mut self, state: StateId, end: u64) -> u64;
 }
 
-/// Used if only a few of many states occur.
+/// The sparse representation, for when only a few of many states occur.
 impl EndsByState for Table<StateId, u64> {
     fn of(&self, state: StateId) -> Option<u64> {
         self.get(&state).copied()
@@ -31,7 +31,7 @@ impl EndsByState for Table<StateId, u64> {
     }
 }
 
-/// Used if the states are numbered consecutively.
+/// The dense representation, for consecutively numbered states.
 impl EndsByState for Vec<Option<u64>> {
     fn of(&self, state: StateId) -> Option<u64> {
         self[state as usize]
@@ -48,16 +48,15 @@ impl EndsByState for Vec<Option<u64>> {
 #[derive(Debug, Default)]
 pub(super) struct LeftOutCalls<E> {
     by_state: E,
-    /// The two entries of `by_state` with the latest ends, each with its state. The second entry is
-    /// used for a call that does not depend on the calls behind the first entry.
+    /// The two entries of `by_state` with the latest ends, each with its state. The second is for
+    /// calls that need any state but that of the first.
     latest: [Option<(u64, StateId)>; 2],
     /// The latest end of the calls whose effect is unclear.
     unclear: Option<u64>,
 }
 
 impl LeftOutCalls<Vec<Option<u64>>> {
-    /// Removes all calls, and reuses the allocation. The states of the next calls are numbered
-    /// below `states`.
+    /// Clears the summary and resizes it for `states` states, reusing the allocation.
     pub(super) fn reset(&mut self, states: usize) {
         self.by_state.clear();
         self.by_state.resize(states, None);

@@ -2,10 +2,10 @@
 //!
 //! All sets here are sound. If A is a subset of B, it is also sound with respect to B: if B is
 //! legal, A is legal. So subsets of legal sets and supersets of illegal sets need not be searched.
-//! Reducing from both ends leads to the same sets and their subsets again and again.
+//! This pays off because reducing from both ends keeps revisiting the same sets and their subsets.
 //!
-//! The memory for legal sets is bounded, and the oldest are removed first. An illegal set is
-//! removed once a subset of it is known to be illegal, so only few are stored.
+//! The memory for legal sets is bounded, and the oldest are evicted first. An illegal set is
+//! evicted once a subset of it is known to be illegal, so few are stored.
 
 use super::call_set::CallSet;
 use std::collections::VecDeque;

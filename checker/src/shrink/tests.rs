@@ -1,4 +1,4 @@
-//! Tests for the start of shrinking.
+//! Tests how the shrinker chooses its starting set.
 
 use super::shrink_end;
 use crate::budget::Budget;

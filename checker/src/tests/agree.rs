@@ -1,4 +1,4 @@
-//! Compares the search with slow checkers that are easy to verify.
+//! Compares the search with simple reference checkers.
 
 use super::draw::{Draw, Family, history};
 use super::{EMPTY, Plain, WithoutShapes, is_valid, without_shapes};
@@ -53,8 +53,8 @@ pub(super) fn menu() -> Vec<(Op<u8>, Option<Ret<u8>>)> {
     menu
 }
 
-/// Returns whether the values are numbered in the order of their first use. Every other history
-/// only differs from such a history in the names of its values.
+/// Returns whether the values are numbered in order of first use. Every other history is a renaming
+/// of such a canonical history.
 pub(super) fn is_canonical(chosen: &[(Op<u8>, Option<Ret<u8>>)]) -> bool {
     let mut known = 0;
     let mut mention = |value: Option<u8>| {

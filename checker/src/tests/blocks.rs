@@ -1,6 +1,5 @@
-//! Compares the algorithms for registers (zones and blocks) with a search of every order, and with
-//! the normal search. The legal orders that they report are replayed, and the conflicts that they
-//! report must be illegal on their own.
+//! Compares the register algorithms (zones and blocks) with brute-force search and with the general
+//! search. Reported orders are replayed, and reported conflicts must be illegal on their own.
 
 use super::agree::{build, is_canonical, menu, replay, search_says, timings};
 use super::draw::{Draw, Family, history};
@@ -13,7 +12,7 @@ use crate::shrink::{CallDependencies, Draft};
 use crate::specs::register::{Op, Ret};
 use crate::{Call, Finding, Limits};
 
-/// Checks a history with the algorithm for registers. Returns `None` if it declines.
+/// Checks a history with the register algorithm. Returns `None` if it declines.
 fn blocks_say(calls: &[Call<Plain>]) -> Option<bool> {
     let key_history = super::key_history(&EMPTY, calls);
     if has_touching_calls(&key_history.calls) {
@@ -120,7 +119,7 @@ fn larger_histories_of_unique_values() {
     assert!(tally.legal > 300 && tally.illegal > 1_000, "{tally:?}");
 }
 
-/// Repeated values take no extra steps: the number of steps is proportional to the number of calls.
+/// The number of steps stays linear in the number of calls, even with repeated values.
 #[test]
 fn repeated_values_of_one_client_take_few_steps() {
     let count = 20_000;

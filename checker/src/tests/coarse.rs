@@ -1,5 +1,5 @@
-//! Tests with coarse clocks, with which many calls *touch*: they start at the same time at which
-//! the previous call of their process ended.
+//! Tests coarse clocks, where many calls *touch*: a process ends one call and starts the next at
+//! the same timestamp.
 
 use super::draw::{Draw, Family};
 use super::lists_replay::{Item, every};
@@ -38,8 +38,8 @@ fn share_processes<S: Spec>(calls: &mut [Call<S>]) {
     }
 }
 
-/// Compares the check with a search of all orders, on every history of `size` operations in which
-/// calls touch.
+/// Compares the checker with brute-force search on every history of `size` operations that has
+/// touching calls.
 fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
     let (mut legal, mut illegal) = (0, 0);
     every::<S>(menu, size, |calls| {
@@ -112,8 +112,8 @@ fn judge<S: Spec>(initial: &S, calls: &[Call<S>]) -> Judgement {
     linearizable(initial, calls.to_vec(), &Options { limits, ..options() })
 }
 
-/// Checks a legal history with coarser and coarser clocks. For each clock, also exchanges two
-/// answers that are far apart, which makes the history illegal.
+/// Checks a legal history with increasingly coarse clocks. For each clock, also checks an illegal
+/// variant in which two distant answers are swapped.
 fn legal_until_answers_are_exchanged<S: Spec>(
     initial: &S,
     calls: &[Call<S>],
@@ -197,7 +197,7 @@ fn a_counter_is_judged_as_fast_as_with_a_fine_clock() {
     legal_until_answers_are_exchanged(&Counter(0), &calls, has_value, OPERATIONS as usize);
 }
 
-/// Timestamps may have any value, up to the maximum.
+/// Timestamps up to `u64::MAX` are supported.
 #[test]
 fn coordinates_may_reach_the_end_of_all_numbers() {
     let operation = |count, draw: &mut Draw| match draw.percent(50) {

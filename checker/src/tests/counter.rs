@@ -1,4 +1,4 @@
-//! Compares the algorithm for counters with slow checkers that are easy to verify.
+//! Compares the counter algorithm with simple reference checkers.
 
 use super::draw::{Draw, Family};
 use super::fast::{
@@ -61,7 +61,7 @@ fn small_histories_agree_with_every_order() {
     tally.assert_covers("small histories", 0);
 }
 
-/// Calls with random starts and ends overlap in ways that do not occur with busy clients.
+/// Random intervals produce overlaps that busy clients never do.
 #[test]
 fn random_spans_agree_with_every_order() {
     let mut draw = Draw::new(2);
@@ -210,7 +210,7 @@ fn calls_and_states_have_words() {
     assert_eq!(Counter(4).describe_state(), "4");
 }
 
-/// Generates a history of clients that add amounts from a range, and read equally often.
+/// Generates a history of half reads and half adds, with amounts drawn from a range.
 fn draw_amounts(amounts: (i64, i64), of: Family, draw: &mut Draw) -> Vec<Call<Counter>> {
     let (least, most) = amounts;
     let amount = |draw: &mut Draw| least + draw.below((most - least + 1) as u64) as i64;

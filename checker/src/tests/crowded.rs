@@ -51,7 +51,7 @@ fn registers_with_values_that_repeat_are_decided() {
 }
 
 /// All deletes are equal, so it is unclear which delete a read of null observed. A stale read of a
-/// unique value must be found nevertheless.
+/// unique value must still be found.
 #[test]
 fn stale_reads_beside_deletes_are_proven() {
     for seed in 0..5 {
@@ -78,7 +78,7 @@ fn stale_reads_beside_deletes_are_proven() {
 
 const BUSY: Busy = Busy { clients: CLIENTS, operations: 2_000, unknown_percent: 5, seed: 1 };
 
-/// Returns whether the algorithm of the data type finds a legal order within this many steps.
+/// Returns whether the specialised algorithm finds a legal order within this many steps.
 fn finds_order<S: Spec>(initial: &S, steps: u64, operation: fn(u64, &mut Draw) -> S::Op) -> bool {
     let mut budget = Budget::new(Limits { steps, ..Limits::default() }, &|| false);
     let found = initial.specialised(&busy(initial, BUSY, operation), false, &mut budget);

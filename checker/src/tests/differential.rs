@@ -1,18 +1,18 @@
-//! Differential tests: every algorithm of every data type must agree with slow checkers that are
-//! easy to verify.
+//! Differential tests: every algorithm of every data type must agree with simple reference
+//! checkers.
 //!
 //! A [`Subject`] describes one data type in a few lines: its operations with their answers over two
 //! values, and how to choose random ones. For each history, [`RulingCounts::compare`] runs every
 //! checker that supports it. It panics at the first disagreement and prints the history.
 //!
 //! - *Exhaustive*: every history of three operations by three workers over two values. With
-//!   `EXHAUSTIVE=4`, also every history of four operations. Histories that only differ in names are
-//!   left out (see `every`).
+//!   `EXHAUSTIVE=4`, also every history of four operations. Histories that are equal up to renaming
+//!   are skipped (see `every`).
 //! - *Random*: 20,000 histories of each data type, or `FUZZ_HISTORIES`. They have up to 8
 //!   operations, and every 16th has up to 40. Seeds count from 0, so a larger run repeats a smaller
 //!   one and continues it.
 //!
-//! A run also fails if it tests too little. Each data type must have had legal and illegal
+//! A run also fails if its coverage is too low. Each data type must produce legal and illegal
 //! histories, and each of its algorithms must have decided both kinds.
 //!
 //! These tests do not cover the size of counterexamples, explanations, budgets, or specs that are
@@ -44,18 +44,18 @@ pub(super) trait Subject<S: Spec>: Source<S> {
     /// Returns the initial state of a random history.
     fn initial(&self) -> S;
 
-    /// Returns the initial states of the exhaustive histories. [`Self::exchanged`] must not change
-    /// them.
+    /// Returns the initial states of the exhaustive histories. They must be invariant under
+    /// [`Self::exchanged`].
     fn beginnings() -> Vec<S>;
 
     /// Returns every operation with every answer, over two values.
     fn menu() -> Vec<Item<S>>;
 
-    /// Exchanges the two values in an operation and its answer. Returns the same item if this is
-    /// not possible.
+    /// Swaps the two values in an operation and its answer. Returns the item unchanged if they
+    /// cannot be swapped.
     fn exchanged(item: &Item<S>) -> Item<S>;
 
-    /// Changes a random history before it is checked.
+    /// Post-processes a random history before it is checked.
     fn finish(&self, calls: Vec<Call<S>>) -> Vec<Call<S>> {
         calls
     }
@@ -63,8 +63,7 @@ pub(super) trait Subject<S: Spec>: Source<S> {
 
 /// One in this many random histories is larger.
 const LARGER: u64 = 16;
-/// One in this many random histories has calls that start when the previous call of their process
-/// ends.
+/// One in this many random histories has touching calls.
 const TOUCHING: u64 = 7;
 
 /// Generates the history for a seed. Also returns its initial state.
@@ -125,7 +124,7 @@ fn exhaustive<S: Spec, D: Subject<S>>() {
 }
 
 /// Reads a number from an environment variable. Panics if the value is not a valid number, so that
-/// a mistake does not select the default.
+/// a typo does not silently select the default.
 fn number(name: &str, usual: u64, allowed: fn(u64) -> bool) -> u64 {
     let Some(text) = std::env::var_os(name) else { return usual };
     let said = text.to_str().and_then(|text| text.parse().ok()).filter(|said| allowed(*said));

@@ -37,7 +37,7 @@ pub(crate) struct Family {
 }
 
 /// Generates a history of a register. Each call takes effect between its start and its end. Some
-/// answers are changed afterwards.
+/// answers are then corrupted.
 pub(crate) fn history(family: Family, draw: &mut Draw) -> Vec<Call<Plain>> {
     let mut state = super::EMPTY;
     let mut calls: Vec<Call<Plain>> = Vec::new();

@@ -122,13 +122,13 @@ fn only_what_the_late_read_must_or_may_count_is_kept() {
         calls: calls.to_vec(),
         earlier,
     };
-    // Two adds started and ended between the reads, but the second read only shows one more.
+    // Two adds started and ended between the reads, but the second read is only one higher.
     let open = Call { answer: None, ..add(400, 400, 1) };
     let lost = [open, read(401, 401, 101), add(402, 403, 1), add(402, 403, 1), read(404, 405, 102)];
     assert_eq!(about(&lost), excerpt(101, &[201, 202, 203, 204], 101));
     let unread = [add(400, 401, 1), add(402, 403, 1), read(404, 405, 101)];
     assert_eq!(about(&unread), excerpt(100, &[199, 200, 201, 202], 100));
-    // The read shows too much, even if all open adds are counted.
+    // The read is too high, even if all open adds are counted.
     let surplus = [add(400, 409, 1), add(402, 403, 1), read(404, 405, 104), add(406, 407, 1)];
     assert_eq!(about(&surplus), excerpt(100, &[199, 200, 201, 202], 100));
 }

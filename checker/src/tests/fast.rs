@@ -1,5 +1,5 @@
-//! The common tests of all specialised algorithms. Legal orders are replayed, counterexamples are
-//! checked again, and the rulings are compared with those of slow checkers.
+//! Shared test helpers for the specialised algorithms. They replay legal orders, recheck
+//! counterexamples, and compare rulings with the reference checkers.
 
 use super::replay::assert_order;
 use super::{WithoutShapes, options};
@@ -45,13 +45,13 @@ pub(crate) fn assert_heeds_budget<S: Spec>(initial: &S, calls: &[Call<S>]) {
     assert_eq!(find(Limits::default(), &|| true), Err(Halt::Stopped));
 }
 
-/// Asserts that the algorithm agrees with a search of every order.
+/// Asserts that the algorithm agrees with brute-force search.
 pub(crate) fn agree_with_oracle<S: Spec>(initial: &S, calls: &[Call<S>], tally: &mut RulingCounts) {
     agree(initial, calls, tally, &|calls| is_legal(initial, calls));
 }
 
-/// Asserts that the algorithm agrees with the search. The search does not know which states
-/// operations need and lead to.
+/// Asserts that the algorithm agrees with the general search, run without preconditions and
+/// postconditions.
 pub(crate) fn agree_with_search<S: Spec>(initial: &S, calls: &[Call<S>], tally: &mut RulingCounts) {
     agree(initial, calls, tally, &|calls| search(initial, calls));
 }
@@ -91,7 +91,7 @@ fn search<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     judgement.ruling == Ruling::Valid
 }
 
-/// Returns starts and ends for `calls` calls: one example of each possible order in real time.
+/// Returns the starts and ends of `calls` calls, once for each possible real-time order.
 pub(crate) fn spans(calls: usize) -> Vec<Vec<(u64, u64)>> {
     let times = calls as u64;
     let choices: Vec<(u64, u64)> =

@@ -7,7 +7,7 @@ use crate::{Call, Judgement, Leaves, Limits, Needs, Options, Ruling, Shape, Spec
 use stateright::semantics::SequentialSpec;
 
 /// A register whose spec does not state the effect of writing a large value. Many such writes at
-/// once make a search practically endless.
+/// once make the search intractable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct UnclearLargeWrites(Plain);
 
@@ -37,10 +37,9 @@ impl Spec for UnclearLargeWrites {
     }
 }
 
-/// Checks a history with forty unclear writes that are open at once. After them come 128 calls: a
-/// write of 0, a compare-and-set from each value to the next, and a read of the old value `stale`.
-/// The counterexample contains every compare-and-set up to that value, so `stale` determines its
-/// size.
+/// Checks a history with forty concurrent unclear writes, followed by 128 calls: a write of 0, a
+/// compare-and-set from each value to the next, and a read of the old value `stale`. The
+/// counterexample contains every compare-and-set up to that value, so `stale` determines its size.
 fn chained(stale: u8) -> Judgement {
     let unclear_write =
         |n: u8| call(u64::from(n), 100 + u64::from(n), Op::Write(FIRST_UNCLEAR + n), Ret::Done);

@@ -1,6 +1,6 @@
 //! Tests histories like those from a cluster with network partitions. Many clients use one key, and
-//! many of them are stuck at the same time and then get no answer. For a correct run of this kind,
-//! the ruling must not be unknown.
+//! many of them block at the same time and then time out. For a correct run of this kind, the
+//! ruling must not be unknown.
 
 use super::draw::Draw;
 use super::options;
@@ -22,9 +22,9 @@ struct Worker {
     seen: Option<u64>,
 }
 
-/// Generates a history with network partitions. There is one every 1,500 moments, and it lasts 500
-/// moments. Meanwhile more than half of the workers are stuck. Afterwards, half of the stuck calls
-/// stay without an answer. Whether these calls took effect is random.
+/// Generates a history with a network partition every 1,500 ticks, each lasting 500 ticks. During a
+/// partition, more than half of the workers are blocked. Afterwards, half of the blocked calls time
+/// out, and each of these may or may not have taken effect.
 fn partitioned(workers: u64, operations: usize, draw: &mut Draw) -> Vec<Call<Wide>> {
     let mut state = Register(None);
     let mut calls: Vec<Call<Wide>> = Vec::new();
@@ -44,7 +44,7 @@ fn partitioned(workers: u64, operations: usize, draw: &mut Draw) -> Vec<Call<Wid
                 }
             }
         }
-        // Stuck calls may still take effect, but get no answer.
+        // Blocked calls may still take effect, but get no answer.
         if phase >= 1_000 && stuck(place) && (all[place].open.is_none() || !draw.percent(2)) {
             continue;
         }
@@ -106,7 +106,7 @@ fn violations_among_many_unknown_outcomes_are_decided() {
     for seed in 0..10 {
         let draw = &mut Draw::new(seed);
         let mut calls = partitioned(25, 1_500, draw);
-        // Give one of the last reads the answer of an earlier read. The value of that answer was
+        // Make one of the last reads stale: give it the value of an earlier read. That value was
         // written only once.
         let is_read = |call: &Call<Wide>| {
             call.answer.as_ref().is_some_and(|answer| matches!(answer.ret, Ret::Value(Some(_))))
@@ -126,8 +126,8 @@ fn violations_among_many_unknown_outcomes_are_decided() {
     assert!(sizes[5] <= 6 && sizes[8] <= 12, "{sizes:?}");
 }
 
-/// So many calls are open at once that their bit mask needs more than two words. Each call writes,
-/// and reads follow.
+/// There are so many concurrent writes that their bit mask needs more than two words. Reads then
+/// observe the writes.
 #[test]
 fn windows_wider_than_two_words_are_searched() {
     use crate::tests::agree::search_says;

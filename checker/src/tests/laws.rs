@@ -1,5 +1,5 @@
-//! Tests that each spec is consistent: its answers, its equality, and what it says about the states
-//! that operations need and lead to.
+//! Tests that each spec is self-consistent in its answers, equality, preconditions and
+//! postconditions.
 
 use super::Plain;
 use crate::specs::keyed::Keyed;
@@ -47,8 +47,8 @@ fn answered_shape<S: Spec + Debug>(state: &S, op: &S::Op, ret: &S::Ret, valid: b
     }
 }
 
-/// Checks what a spec says about an operation of unknown outcome. In a state in which the operation
-/// does not have the stated effect, it must change nothing.
+/// Checks the shape of an operation of unknown outcome. Where its precondition does not hold, the
+/// operation must leave the state unchanged.
 fn unknown_shape<S: Spec + Debug>(state: &S, op: &S::Op) {
     let shape = S::shape(op, None);
     for after in state.successors(op) {

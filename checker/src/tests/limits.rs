@@ -14,9 +14,8 @@ use stateright::semantics::SequentialSpec;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Generates a history that the search practically never finishes: many open writes, and a final
-/// read of a value that no call wrote. The search does not know which states operations need and
-/// lead to.
+/// Generates a history that is intractable for the search: many open writes, and a final read of a
+/// value that was never written. The spec has no preconditions or postconditions.
 fn endless() -> Vec<Call<WithoutShapes<Plain>>> {
     let mut calls: Vec<Call<Plain>> =
         (0..40).map(|n| super::call(n, 100 + n, Op::Write(n as u8), Ret::Done)).collect();
@@ -116,8 +115,8 @@ fn keyed<S: Spec<Op = Op<u8>, Ret = Ret<u8>>>(key: &str, call: Call<Plain>) -> C
     Call { index, process, start, op: (key.into(), op), answer }
 }
 
-/// A register whose spec wrongly claims that a read is possible in every state except the one that
-/// the read returned.
+/// A register whose spec inverts the precondition of a read: it claims that the read is possible in
+/// every state except the one returned.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct WrongShapes(Plain);
 
@@ -186,7 +185,8 @@ impl Spec for AlwaysIllegal {
     }
 }
 
-/// A violation that an algorithm reports is searched again, whether it has few calls or many.
+/// A violation that an algorithm reports is confirmed by a second search, whether it has few calls
+/// or many.
 #[test]
 fn nobody_is_accused_by_an_algorithm_alone() {
     for count in [2, 59, 60, 61, 200] {

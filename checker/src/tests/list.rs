@@ -54,8 +54,8 @@ fn proof(calls: &[Call<Small>]) -> Vec<u32> {
 
 #[test]
 fn proofs_keep_what_their_reads_rely_on() {
-    // A read of an element that no call appends is wrong on its own. A read that shows an element
-    // twice is wrong together with its only append.
+    // A read of an element that was never appended is illegal on its own. A read that shows an
+    // element twice is illegal together with the element's only append.
     assert_eq!(proof(&[append(0, 1, 1), read(2, 3, &[1, 9])]), [1]);
     assert_eq!(proof(&[append(0, 1, 1), append(2, 3, 2), read(4, 5, &[1, 2, 1])]), [0, 2]);
     // No list can satisfy both reads. Neither of them shows the fourth element.
@@ -172,7 +172,7 @@ fn a_long_list_takes_steps_in_proportion() {
     assert_heeds_budget(&initial, &calls);
 }
 
-/// Lists are large, so they take most of the memory of a search.
+/// Lists are large, so they dominate the memory use of a search.
 #[test]
 fn lists_say_how_large_they_are() {
     assert_eq!(List::<u64>(vec![]).heap_bytes(), 0);

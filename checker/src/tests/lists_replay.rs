@@ -1,6 +1,6 @@
 //! Generates histories for any data type, and checks its specialised algorithm. Every order is
-//! replayed, every counterexample is checked again, and every ruling is compared with a search of
-//! all orders.
+//! replayed, every counterexample is checked again, and every ruling is compared with brute-force
+//! search.
 
 use super::draw::{Draw, Family};
 use crate::oracle::is_legal;
@@ -32,8 +32,8 @@ impl RulingCounts {
     }
 }
 
-/// Asserts that a counterexample is illegal on its own, together with some other calls, and
-/// together with all calls.
+/// Asserts that a counterexample is illegal on its own, and stays illegal when some or all of the
+/// other calls are added.
 pub(crate) fn assert_proof<S: Spec>(initial: &S, calls: &[Call<S>], proof: &[u32]) {
     for also in 0..4_u32 {
         let kept =
@@ -129,10 +129,10 @@ fn timings_are_all_there() {
 
 /// A source of random operations for one data type.
 pub(crate) trait Source<S: Spec> {
-    /// Returns the next operation of a process. The process has had `nth` operations before, and
-    /// all processes together have had `count`.
+    /// Returns the next operation of a process. `nth` counts the earlier operations of this
+    /// process, and `count` those of all processes.
     fn operation(&mut self, process: u64, nth: u64, count: u64, draw: &mut Draw) -> S::Op;
-    /// Changes a correct answer to a different one.
+    /// Corrupts a correct answer.
     fn wrong(&mut self, op: &S::Op, ret: S::Ret, draw: &mut Draw) -> S::Ret;
     /// Returns whether an operation has to wait in this state.
     fn waits(&self, state: &S, op: &S::Op) -> bool {
@@ -150,7 +150,7 @@ struct Client {
 }
 
 /// Generates a history in which each call takes effect between its start and its end. Some answers
-/// and some times are changed afterwards.
+/// and timestamps are then corrupted.
 pub(crate) fn history<S: Spec>(
     initial: &S,
     family: Family,
@@ -236,7 +236,7 @@ pub(crate) fn small(seed: u64, draw: &mut Draw) -> Family {
     }
 }
 
-/// Returns the parameters for a history that is too large for trying all orders.
+/// Returns the parameters for a history that is too large for brute-force search.
 pub(crate) fn larger(seed: u64, draw: &mut Draw) -> Family {
     Family {
         clients: 2 + draw.below(4),

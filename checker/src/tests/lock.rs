@@ -75,7 +75,7 @@ fn proofs_are_whole_holds() {
         release(10, 11, 3),
     ];
     assert_eq!(with(&twice), [2, 3, 4, 5]);
-    // First a token is too low, and then a token is given a second time.
+    // Two cases: a token that is too low, and a token that is issued twice.
     let fenced = [
         acquire(4, 5, 2, Some(7)),
         release(6, 7, 2),

@@ -21,9 +21,8 @@ enum Event {
     GiveUp(usize),
 }
 
-/// Generates a possible order of the events of these calls. Events are sorted by time, and events
-/// with equal times are in random order, except that those of each process stay in order. Some
-/// calls of unknown outcome have no event for their end.
+/// Generates a possible event order for these calls. Events are sorted by time, and ties are broken
+/// randomly, subject to process order. Some calls of unknown outcome have no completion event.
 fn event_order<S: SequentialSpec>(calls: &[Call<S>], draw: &mut Draw) -> Vec<Event> {
     let mut processes: Vec<(u64, Vec<(u64, Event)>)> = Vec::new();
     for (place, call) in calls.iter().enumerate() {
@@ -167,8 +166,7 @@ fn larger_histories_are_judged_as_offline_and_not_too_early() {
     assert!(illegal > 500 && early > illegal / 2);
 }
 
-/// Converts the calls to calls on a key. The calls of different keys have different processes and
-/// indexes.
+/// Puts the calls on a key, and offsets their processes and indexes so that keys do not collide.
 fn on_key(key: u64, calls: Vec<Call<Plain>>) -> Vec<Call<Keyed<Plain>>> {
     let name: Arc<str> = format!("k{key}").into();
     let apart = |number: u64| 1_000 * key + number;

@@ -1,4 +1,4 @@
-//! Compares the algorithm for queues with slow checkers that are easy to verify.
+//! Compares the queue algorithm with simple reference checkers.
 
 mod equal_items;
 mod unordered;
@@ -203,8 +203,8 @@ fn the_first_violation_is_the_proof() {
     assert_eq!(proof(&calls), [0, 1, 2]);
 }
 
-/// Three items must be gone, but there are only two dequeues of unknown outcome, and each can have
-/// taken only one.
+/// Three items must have been dequeued, but there are only two dequeues of unknown outcome, and
+/// each takes at most one item.
 #[test]
 fn unknown_dequeues_are_counted() {
     let mut calls = vec![

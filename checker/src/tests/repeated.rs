@@ -23,7 +23,7 @@ fn judge<S: Spec>(initial: &S, calls: Vec<Call<S>>) -> Judgement {
     linearizable(initial, calls, &Options { limits, ..options() })
 }
 
-/// Returns the indexes of all calls for whose answer `shown` returns true.
+/// Returns the indexes of the calls whose answer satisfies `shown`.
 fn answers<S: Spec>(calls: &[Call<S>], shown: impl Fn(&S::Ret) -> bool) -> Vec<usize> {
     let is_shown = |call: &Call<S>| call.answer.as_ref().is_some_and(|answer| shown(&answer.ret));
     (0..calls.len()).filter(|place| is_shown(&calls[*place])).collect()
@@ -45,7 +45,7 @@ fn lists_of_few_elements_are_decided() {
         let reads = answers(&calls, |ret| matches!(ret, Ret::Items(items) if items.len() > 100));
         let (old, late) = (reads[reads.len() / 2 - 200], reads[reads.len() / 2]);
         assert_eq!(judge(&List(vec![]), calls.clone()).ruling, Ruling::Valid, "{elements}");
-        // Test a stale read, and a read in which an element is missing.
+        // Test a stale read, and a read that has lost its last 101 elements.
         for loses in [false, true] {
             let mut calls = calls.clone();
             let mut shown = calls[if loses { late } else { old }].answer.clone();
@@ -135,8 +135,8 @@ fn stale_reads_beside_writes_are_proven() {
     }
 }
 
-/// Half of the operations are reads, and the rest are writes and appends of few texts. The reads do
-/// not determine an order, but the check must find a legal one.
+/// Half of the operations are reads, and the rest are writes and appends of a few distinct texts.
+/// The reads do not determine an order, but the check must find a legal one.
 #[test]
 fn strings_of_few_texts_beside_writes_are_decided() {
     for (count, end) in [(5, ","), (50, ","), (50, ""), (1_000, "")] {

@@ -1,4 +1,4 @@
-//! Verifies an order that an algorithm calls legal.
+//! Verifies a linearization that an algorithm returned.
 
 use crate::oracle::ended_before;
 use crate::{Call, Spec};

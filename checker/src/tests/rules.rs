@@ -1,4 +1,4 @@
-//! Tests the rules of the search. Turning them off must not change any ruling.
+//! Tests the pruning rules of the search. Disabling them must not change any ruling.
 
 use super::agree::{search_undecided, search_with, small};
 use super::draw::{Draw, Family, history};
@@ -84,8 +84,8 @@ fn rules_change_no_ruling_on_larger_histories() {
     assert!(illegal > rounds / 50);
 }
 
-/// If a search finds a legal order after it has switched to sweeps, it repeats its moves to get the
-/// whole order. This takes no steps from the budget, so no limit can end it.
+/// A search that finds a legal order after switching to sweeps replays its moves to rebuild the
+/// order. The replay is not charged to the budget, so no limit can interrupt it.
 #[test]
 fn an_order_once_found_is_not_lost_to_a_limit() {
     let (mut tried, mut found_early) = (0, 0);

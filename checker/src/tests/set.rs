@@ -67,7 +67,7 @@ fn proof(calls: &[Call<Small>]) -> Vec<u32> {
 
 #[test]
 fn proofs_keep_what_their_reads_rely_on() {
-    // A read of an element that no call adds is wrong on its own.
+    // A read of an element that was never added is illegal on its own.
     assert_eq!(proof(&[add(0, 1, 1), read(2, 3, &[1, 9]), add(4, 5, 2)]), [1]);
     // The two reads show different elements. The fourth add is in neither read.
     let halves = [
@@ -82,8 +82,8 @@ fn proofs_keep_what_their_reads_rely_on() {
     // This is the same history, but the larger read ends first.
     let sizes = [add(0, 9, 1), add(1, 9, 2), add(2, 9, 3), read(3, 7, &[2, 3]), read(4, 8, &[1])];
     assert_eq!(proof(&sizes), [0, 1, 2, 3, 4]);
-    // An add ended before a read that does not show its element. The read shows another element, so
-    // the add of that element belongs to the counterexample.
+    // The read misses the element of a completed add. It shows another element, so the add of that
+    // element is in the counterexample too.
     let lost = [add(0, 1, 1), add(2, 3, 2), read(4, 5, &[2]), add(6, 7, 3)];
     assert_eq!(proof(&lost), [0, 1, 2]);
     // A read shows the later of two adds but not the earlier one. The read is open during both.
@@ -117,7 +117,7 @@ fn a_large_set_takes_steps_in_proportion() {
     assert_heeds_budget(&initial, &calls);
 }
 
-/// Sets are large, so they take most of the memory of a search.
+/// Sets are large, so they dominate the memory use of a search.
 #[test]
 fn a_set_says_how_large_it_is() {
     assert_eq!(empty().heap_bytes(), 0);
@@ -255,8 +255,7 @@ fn mixed(elements: u64, shares: [u64; 3]) -> impl FnMut(u64, &mut Draw) -> Op<u6
 }
 
 /// Tests sets with few and with many elements. 10 or 100 busy clients use each set, and 5 % of the
-/// outcomes are unknown. Each history is checked unchanged, and then with one read that returns a
-/// much earlier state.
+/// outcomes are unknown. Each history is checked unchanged, and then with one very stale read.
 #[test]
 fn busy_sets_are_decided() {
     let initial = Set(BTreeSet::new());

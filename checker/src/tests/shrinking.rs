@@ -112,8 +112,8 @@ fn no_sound_set_accuses_a_legal_history_of_a_spec_without_shapes() {
     sound_sets_of_legal_histories_are_legal(&super::WithoutShapes(EMPTY), budget);
 }
 
-/// A register whose spec does not state the effect of a write. So it is unclear which write led to
-/// the state that a read needs.
+/// A register whose spec gives no shape for writes. So it is unclear which write led to the state
+/// that a read needs.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct UnclearWrites(Plain);
 
@@ -278,8 +278,8 @@ fn sound_parts_of_legal_sound_sets_are_legal() {
     assert!(parts > 5_000 && illegal > 1_000);
 }
 
-/// The calls before a window are summarised once for several windows. The result must be the same
-/// as with a new summary for each window.
+/// Windows that share one summary of the earlier calls must give the same result as windows that
+/// each compute their own.
 #[test]
 fn windows_that_share_their_past_are_those_that_do_not() {
     for seed in 0..300 {

@@ -12,8 +12,8 @@ pub(crate) struct Calls<'a, S: SequentialSpec> {
 }
 
 /// Generates a history. Each call takes effect between its start and its end. A call of unknown
-/// outcome may also never take effect. Some answers are changed afterwards. A call always starts
-/// later than the previous call of its process ended.
+/// outcome may also never take effect. Some answers are then corrupted. A call always starts later
+/// than the previous call of its process ended.
 pub(crate) fn simulate<S: Spec>(
     initial: &S,
     of: &Calls<'_, S>,

@@ -58,8 +58,8 @@ fn proofs_keep_what_their_reads_rely_on() {
     // The read shows a text that no call writes or appends.
     let unknown = [append(0, 1, "a"), append(2, 3, "b"), append(4, 5, "c"), read(6, 7, "a?b")];
     assert_eq!(proof(&unknown), [0, 3]);
-    // First a read shows a text twice, and then a read shows a written text that is not at the
-    // start.
+    // Two cases: a read that shows a text twice, and a read that shows a written text in the middle
+    // of the string.
     assert_eq!(proof(&[append(0, 1, "a"), append(2, 3, "b"), read(4, 5, "aa")]), [0, 2]);
     assert_eq!(proof(&[write(0, 1, "w"), append(2, 3, "a"), read(4, 5, "aw")]), [0, 1, 2]);
     // The read depends on the write that emptied the string.
@@ -84,7 +84,7 @@ fn proofs_keep_what_their_reads_rely_on() {
         read(6, 9, "bac"),
     ];
     assert_eq!(proof(&swapped), [0, 1, 3]);
-    // An append that no read shows must still come between two appends that are shown.
+    // An unobserved append is ordered in real time between two observed appends.
     let between = [append(0, 1, "a"), append(2, 3, "b"), append(4, 5, "c"), read(6, 7, "ac")];
     assert_eq!(proof(&between), [0, 1, 2, 3]);
 }
@@ -114,8 +114,8 @@ fn texts_that_cannot_be_told_apart_are_declined() {
     assert!(!declined(&[write(0, 1, "a"), write(2, 3, "a"), write(4, 5, ""), write(6, 7, "")]));
 }
 
-/// Two appends have the same text, but it is clear which one a read shows. The other one is ruled
-/// out by an earlier read, by the call that wrote the preceding text, or by the preceding string.
+/// Two appends have the same text, but it is clear which one a read shows. An earlier read, the
+/// call that wrote the preceding text, or the preceding string rules out the other append.
 #[test]
 fn repeated_texts_are_told_apart_by_time() {
     let early = [append(0, 1, "a"), read(2, 3, "a"), append(4, 5, "a"), append(6, 7, "b")];
@@ -148,8 +148,8 @@ fn strings_that_only_grow_are_decided() {
     }
     println!("60000 histories of appends of few texts: {tally:?}");
     assert!(tally.legal > 10_000 && tally.illegal > 3_000 && tally.declined == 0, "{tally:?}");
-    // First a read ends in the middle of a text. Then there are two reads that no string can
-    // satisfy together.
+    // Two cases: a read that ends in the middle of a text, and two reads that no string can satisfy
+    // together.
     let within = [append(0, 1, "ab"), append(2, 3, "ab"), read(4, 5, "aba")];
     assert_eq!(proof(&within), [2]);
     let forked = [
@@ -217,7 +217,7 @@ fn states_that_come_again_are_made_again() {
         assert!(!matches!(found, Finding::Illegal { .. }), "{found:?} of {calls:#?}");
         assert_eq!(super::judge(&empty(), calls).ruling, Ruling::Valid);
     }
-    // The same holds for a history that is too long to be searched again.
+    // The same holds for a history that is too long for the confirming search.
     let mut calls = rewritten.to_vec();
     let mut string = "wa".to_owned();
     for number in 0..70 {
@@ -247,7 +247,7 @@ fn repeated_texts_agree_with_all_orders() {
     assert!(tally.legal > 10_000 && tally.illegal > 3_000, "{tally:?}");
 }
 
-/// Tests reads that are wrong on their own.
+/// Tests reads that are illegal on their own.
 #[test]
 fn unexplained_reads_are_wrong_in_every_order() {
     let (mut illegal, mut found) = (0, 0);

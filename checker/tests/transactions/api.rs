@@ -43,7 +43,8 @@ fn lists_are_read_from_text() {
     ] {
         assert_eq!(names(&read_texts(valid)), [""; 0], "{valid:?}");
     }
-    // One text may be a prefix of the other although the lists differ, as in `1, 2` and `1, 23`.
+    // The text of one list may be a prefix of another's although the lists diverge, as in `1, 2`
+    // and `1, 23`.
     for wrong in [["1, 2", "1, 23"], ["1, 23", "1, 2"], ["1 2 23", "1 23"]] {
         assert_eq!(names(&read_texts(&wrong)), ["incompatible-order"], "{wrong:?}");
     }
@@ -119,7 +120,7 @@ fn values_that_were_written_twice_are_not_judged() {
     }
 }
 
-/// A client that repeats a failed transaction often writes the same values.
+/// A client that retries a failed transaction often writes the same values.
 #[test]
 fn a_failed_transaction_may_be_repeated() {
     for data_type in [DataType::List, DataType::Register] {
@@ -167,7 +168,7 @@ fn a_cycle_skips_the_appends_in_between() {
     assert_eq!(report.anomalies[0].transactions, [0, 49, 50]);
 }
 
-/// The steps suffice for the stale read, but not for the weaker levels that are checked afterwards.
+/// The step limit is enough to find the stale read, but not to check the weaker levels afterwards.
 #[test]
 fn a_violation_is_kept_if_weaker_levels_reach_the_limit() {
     let mut history = History::new(DataType::Register);

@@ -30,7 +30,7 @@ fn check_concurrent(data_type: DataType, transactions: &[&[Op]]) -> Report {
     check(&recorded.history(), &Level::ALL, Limits::default(), &|| false)
 }
 
-/// Returns the explanation of each anomaly after its name.
+/// Returns each anomaly as `name: explanation`.
 fn explain(data_type: DataType, report: &Report) -> Vec<String> {
     let names = Names {
         data_type,

@@ -13,7 +13,7 @@ use checker::{Limits, Ruling};
 use random::Random;
 use recorded::Recorded;
 
-/// Compares the rulings on random histories with those of a search that executes every order.
+/// Compares the rulings on random histories with those of the brute-force oracle.
 ///
 /// Returns how many histories violate each level. `ORACLE_HISTORIES` is the number of histories,
 /// and `ORACLE_SEED` the first seed.
@@ -42,7 +42,8 @@ fn compare(data_type: DataType) -> String {
     format!("violations by level: {broken:?}")
 }
 
-/// Checks that each anomaly is still found if the history only has the transactions of its proof.
+/// Checks that each anomaly is still found when the history is restricted to the transactions of
+/// its proof.
 fn proofs_stand_alone(recorded: &Recorded, report: &Report, seed: u64) {
     let contradict = |anomaly: &Anomaly| anomaly.kind == AnomalyKind::IncompatibleOrder;
     // If reads contradict each other, a different read may be the longest in the smaller history.

@@ -7,7 +7,7 @@
 use crate::recorded::{Event, Op, Recorded};
 use checker::transactions::{DataType, Level, Outcome};
 
-/// Which transactions must keep their order in the history.
+/// Which ordering constraints of the history a level must preserve.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
     Any,
@@ -15,7 +15,7 @@ enum Order {
     RealTime,
 }
 
-/// Returns whether the transaction at a place in an order obeys the rules of a level.
+/// Returns whether the transaction at a position in an order satisfies a level.
 type IsLegal = fn(&Execution<'_>, usize) -> bool;
 
 struct Execution<'a> {
@@ -25,7 +25,7 @@ struct Execution<'a> {
     order: &'a [usize],
 }
 
-/// Returns the rules for each transaction at a level, and which transactions must keep their order.
+/// Returns the per-transaction check and the ordering constraint of a level.
 fn rule(level: Level) -> Option<(IsLegal, Order)> {
     let committed: IsLegal = |execution, place| execution.reads_committed(place);
     let atomic: IsLegal = |execution, place| execution.reads_atomic(place);
@@ -101,8 +101,8 @@ impl Execution<'_> {
         &self.recorded.transactions[self.order[place]].ops
     }
 
-    /// Returns whether the reads of a transaction count. With an unknown outcome, they prove
-    /// nothing.
+    /// Returns whether the reads of a transaction are checked. The reads of a transaction of
+    /// unknown outcome prove nothing.
     fn reads_count(&self, place: usize) -> bool {
         self.recorded.transactions[self.order[place]].outcome == Outcome::Ok
     }

@@ -1,7 +1,7 @@
 //! Compares the checker with the published verdicts on histories of other projects.
 //!
-//! The histories lie beside the repository, in `shared/histories/transactions`. In that folder,
-//! `expected.csv` has one row for each file.
+//! The histories are stored next to the repository, in `shared/histories/transactions`. In that
+//! folder, `expected.csv` has one row for each file.
 
 use crate::files;
 use crate::recorded::Recorded;
@@ -9,8 +9,8 @@ use checker::transactions::{DataType, Level, Report, check};
 use checker::{Limits, Ruling};
 use std::path::PathBuf;
 
-/// Anomalies that this checker names differently, because it finds a worse one: the file, the
-/// published name, and the name here.
+/// Anomalies for which this checker reports a more severe class. Each entry holds the file, the
+/// published name and this checker's name.
 const NAMED_DIFFERENTLY: [(&str, &str, &str); 2] = [
     // Two transactions prove the violation, so no search of several minutes is needed: one
     // transaction missed a write that had already ended.

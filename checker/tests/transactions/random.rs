@@ -3,7 +3,7 @@
 use crate::recorded::{Event, Op, Recorded, Transaction};
 use checker::transactions::{DataType, Outcome};
 
-/// A small generator of random numbers (SplitMix64).
+/// A small random number generator (SplitMix64).
 pub(crate) struct Random(pub(crate) u64);
 
 impl Random {
@@ -87,7 +87,7 @@ fn timeline(random: &mut Random, data_type: DataType, keys: u32) -> Recorded {
     Recorded { data_type, transactions, events }
 }
 
-/// Executes the transactions at random times between their begin and end, and fills in the reads.
+/// Executes the transactions at random times between their start and end, and fills in the reads.
 fn execute(random: &mut Random, recorded: &mut Recorded, store: &Store) {
     let mut order = Vec::new();
     for (place, event) in recorded.events.iter().enumerate() {

@@ -1,15 +1,15 @@
 //! Checks one history with every checker that supports it:
 //!
-//! - a search of every order, if there are at most [`MOST_CALLS_FOR_ALL_ORDERS`] operations;
+//! - brute-force search, if there are at most [`MOST_CALLS_FOR_ALL_ORDERS`] operations;
 //! - stateright's tester, if there are at most [`MOST_CALLS_FOR_STATERIGHT`] operations; it treats
 //!   calls with equal times as concurrent, even calls of one process;
-//! - the search alone, with and without knowing which states operations need and lead to;
-//! - the specialised algorithm of the data type, and the algorithm for registers;
+//! - the search alone, with and without preconditions and postconditions;
+//! - the specialised algorithm of the data type, and the register algorithm;
 //! - the whole check, with certificates.
 //!
 //! Legal orders are replayed. Conflicts and counterexamples must be illegal on their own, and the
-//! whole check must call each counterexample invalid again. The soundness of conflicts is only
-//! tested indirectly: no legal history may be reported as illegal.
+//! whole check must find each counterexample invalid when it is rechecked. The soundness of
+//! conflicts is only tested indirectly: no legal history may be reported as illegal.
 //!
 //! If the search cannot decide a larger history in [`MOST_STEPS`], the other checkers decide it. If
 //! that history is illegal, the whole check is skipped, because shrinking the counterexample would
@@ -27,7 +27,7 @@ use crate::{Budget, Call, Finding, Limits, Options, Ruling, Spec, linearizable};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;
 
-/// The maximum number of operations for trying all orders.
+/// The maximum number of operations for brute-force search.
 const MOST_CALLS_FOR_ALL_ORDERS: usize = 8;
 /// The maximum number of operations for stateright's tester.
 const MOST_CALLS_FOR_STATERIGHT: usize = 6;
@@ -39,7 +39,7 @@ const MOST_STEPS: u64 = 100_000;
 pub(super) struct RulingCounts {
     legal: u64,
     illegal: u64,
-    /// The number of histories that were decided by trying all orders.
+    /// The number of histories that brute-force search decided.
     by_orders: u64,
     /// The number of histories that stateright's tester decided.
     by_stateright: u64,
@@ -104,7 +104,7 @@ impl RulingCounts {
         }
     }
 
-    /// Prints the counts. Asserts that the run tested enough.
+    /// Prints the counts, and asserts that the run had enough coverage.
     pub(super) fn conclude(&self, what: &str, algorithms: &[&str], declined_percent: u64) {
         let histories = self.legal + self.illegal + self.undecided;
         let mut decided: Vec<String> = Vec::new();
@@ -198,8 +198,8 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
             let part: Vec<Call<S>> =
                 proof.iter().map(|place| calls[*place as usize].clone()).collect();
             assert_illegal(initial, &part, calls);
-            // The counterexample contains everything that it depends on, so it stays illegal
-            // together with any other calls.
+            // The counterexample includes its dependencies, so it stays illegal when other calls
+            // are added.
             for beside in 0..2 {
                 let kept = |place: &u32| proof.contains(place) || place % 2 == beside;
                 let places = (0..calls.len() as u32).filter(kept);
@@ -212,8 +212,8 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
     }
 }
 
-/// Checks a history with the algorithm for registers. Returns `None` if it declines. If it reports
-/// a conflict, the conflict must be illegal together with its dependencies.
+/// Checks a history with the register algorithm. Returns `None` if it declines. If it reports a
+/// conflict, the conflict must be illegal together with its dependencies.
 fn check_registers<S: Spec>(
     initial: &S,
     calls: &[Call<S>],

@@ -1,12 +1,12 @@
-//! Generates every history of a few operations. Histories that only differ in names are left out.
+//! Enumerates all histories of a few operations, up to renaming.
 //!
-//! The checkers under test only use time to see which call came before which. So one set of
-//! timestamps is enough for each such order. Two histories are also equivalent if they only differ
-//! in the numbers of their calls, or in the names of the two values. Of several equivalent
-//! histories only the first is kept.
+//! The checkers under test use timestamps only to derive the precedence relation, so one set of
+//! timestamps per relation is enough. Histories are also equivalent if they differ only by
+//! renumbering the calls or swapping the two values. Only the first history of each equivalence
+//! class is kept.
 //!
 //! There are three workers, so at most three answered calls are open at once. A call of unknown
-//! outcome never ends before another call starts. Its worker continues at once as a new process.
+//! outcome never precedes another call. Its worker continues at once as a new process.
 
 use super::super::fast::spans;
 use super::super::lists_replay::Item;
@@ -17,10 +17,10 @@ use std::collections::BTreeSet;
 /// The number of workers.
 const WORKERS: usize = 3;
 
-/// The order of some calls in real time, given by an example with times.
+/// A real-time order of some calls, represented by example timestamps.
 struct Timing {
     spans: Vec<(u64, u64)>,
-    /// The renumberings of the calls that keep this order.
+    /// The permutations of the calls that preserve this order.
     symmetries: Vec<Vec<usize>>,
 }
 
@@ -29,15 +29,14 @@ impl Timing {
         self.spans[a].1 < self.spans[b].0
     }
 
-    /// For each pair of calls, returns whether the first came before the second. `numbers`
-    /// renumbers the calls.
+    /// Returns the precedence matrix of the calls, permuted by `numbers`.
     fn relation(&self, numbers: &[usize]) -> Vec<bool> {
         let pairs = numbers.iter().flat_map(|a| numbers.iter().map(move |b| (*a, *b)));
         pairs.map(|(a, b)| self.precedes(a, b)).collect()
     }
 }
 
-/// Returns one example for each possible order in real time.
+/// Returns one representative of each real-time order.
 fn timings(size: usize) -> Vec<Timing> {
     let numberings = permutations(size);
     let mut known = BTreeSet::new();
@@ -55,7 +54,7 @@ fn timings(size: usize) -> Vec<Timing> {
     timings
 }
 
-/// Returns all permutations. The first one changes nothing.
+/// Returns all permutations, starting with the identity.
 fn permutations(size: usize) -> Vec<Vec<usize>> {
     let mut all = vec![Vec::new()];
     for _ in 0..size {
@@ -87,8 +86,8 @@ pub(super) fn every<S: Spec, D: Subject<S>>(size: usize, mut ask: impl FnMut(&[C
     }
 }
 
-/// Returns whether this history comes first among its equivalent histories. These result from
-/// exchanging calls or values.
+/// Returns whether this history is the first of its equivalence class under permuting calls and
+/// swapping values.
 fn is_first(chosen: &[usize], timing: &Timing, exchanged: &[usize]) -> bool {
     timing.symmetries.iter().all(|numbers| {
         let moved = || numbers.iter().map(|number| chosen[*number]);
@@ -123,7 +122,7 @@ fn build<S: Spec>(menu: &[Item<S>], chosen: &[usize], timing: &Timing) -> Option
 
 #[test]
 fn timings_are_all_there() {
-    // These are the numbers of interval orders, which Fishburn counted.
+    // The numbers of interval orders, as counted by Fishburn.
     assert_eq!([1, 2, 3, 4].map(|size| timings(size).len()), [1, 2, 5, 15]);
     let numbered = |timing: &Timing| 24 / timing.symmetries.len();
     assert_eq!(timings(4).iter().map(numbered).sum::<usize>(), 207, "of calls with names");

@@ -14,7 +14,7 @@ pub(crate) mod string;
 pub(crate) mod transactions;
 pub(crate) mod unordered_queue;
 
-/// Exchanges the values 1 and 2. Any other value stays the same.
+/// Swaps the values 1 and 2, and leaves other values unchanged.
 fn other(value: u8) -> u8 {
     match value {
         1 => 2,

@@ -144,7 +144,7 @@ fn a_key_of_which_the_spec_panics_is_undecided() {
     assert_eq!(summary.undecided[0].reason, "the spec panicked");
 }
 
-/// Returns the events of forty writes that are all open while a different value is read.
+/// Returns the events of forty concurrent writes and a read of a value that none of them wrote.
 fn endless(key: &str) -> Vec<Notice<WithoutShapes<Kv>>> {
     let mut notices = Vec::new();
     for process in 0..40 {

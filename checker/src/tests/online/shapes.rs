@@ -1,6 +1,6 @@
-//! Tests specs that do not say for every operation which states it needs and leads to. One is a
-//! counter, where an answer may depend on many calls of unknown outcome at once. The other is a
-//! register that only describes its writes and deletes.
+//! Tests specs with missing preconditions and postconditions. One is a counter, where an answer may
+//! depend on many calls of unknown outcome at once. The other is a register that gives shapes only
+//! for writes and deletes.
 
 use super::super::retype;
 use super::*;
@@ -77,8 +77,7 @@ fn sums_of_unknown_calls_are_judged_as_every_order_judges_them() {
     assert!(illegal > 300 && illegal < 2_700, "{illegal}");
 }
 
-/// A register that describes which states its writes and deletes need and lead to, and nothing
-/// else.
+/// A register that gives shapes only for writes and deletes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OnlyWritesDescribed(Plain);
 

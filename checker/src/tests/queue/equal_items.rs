@@ -1,5 +1,5 @@
-//! Tests queues in which equal items are enqueued many times. There are large histories, and small
-//! ones that can be decided although it is unclear which of the equal items each dequeue returned.
+//! Tests queues with duplicate items. Covers large histories, and small ones that are decidable
+//! even though dequeues cannot be matched to enqueues.
 
 use super::super::draw::Draw;
 use super::super::fast::find;
@@ -132,7 +132,7 @@ fn large_legal_histories_are_decided() {
     }
 }
 
-/// Exchanges the answers of two dequeues. There are some hundred dequeues between them.
+/// Swaps the answers of two dequeues that are several hundred dequeues apart.
 #[test]
 fn a_planted_wrong_answer_is_found() {
     for (seed, items) in [(1, 100), (2, 1_000)] {

@@ -1,4 +1,4 @@
-//! Tests the algorithm for queues without order, with small examples and with large histories.
+//! Tests the algorithm for unordered queues on small examples and large histories.
 
 use super::super::draw::Draw;
 use super::super::fast::{assert_heeds_budget, find};
@@ -160,7 +160,7 @@ fn large_histories_are_decided() {
     }
 }
 
-/// The last dequeue that found an item returns an item that was never enqueued.
+/// Corrupts the last non-empty dequeue to return an item that was never enqueued.
 #[test]
 fn a_planted_wrong_answer_is_found() {
     for seed in 0..10 {

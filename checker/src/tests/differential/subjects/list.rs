@@ -12,7 +12,7 @@ pub(crate) struct Lists {
     filled: bool,
 }
 
-/// Makes a wrong answer: removes an element, inserts one, or swaps two.
+/// Corrupts an answer: removes an element, inserts one, or swaps two.
 pub(super) fn spoiled(mut items: Vec<u8>, draw: &mut Draw) -> Vec<u8> {
     let place = draw.below(1 + items.len() as u64) as usize;
     match draw.below(4) {

@@ -1,5 +1,5 @@
 //! Locks with and without fencing tokens. Each owner acquires and releases in turn, but sometimes
-//! leaves out one of the two.
+//! skips one of the two.
 
 use super::super::super::draw::Draw;
 use super::super::super::lists_replay::{Item, Source};
@@ -12,7 +12,7 @@ pub(crate) struct Locks {
     initial: Lock,
     forgetful_percent: u64,
     /// Whether the lock may refuse an operation. If not, a refusal is replaced by a successful
-    /// answer, as from a broken lock.
+    /// answer, as a broken lock would give.
     refuses: bool,
 }
 

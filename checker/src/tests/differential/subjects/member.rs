@@ -1,4 +1,4 @@
-//! A set of which only one element is used.
+//! Membership of a single element in a set.
 
 use super::super::super::draw::Draw;
 use super::super::super::lists_replay::{Item, Source};

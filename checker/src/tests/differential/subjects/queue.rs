@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 /// Chooses random operations on a queue.
 pub(crate) struct Queues {
     repeats: bool,
-    /// Whether there are only a few items, so that nearly all are repeated.
+    /// Whether items come from a small pool, so that nearly all are duplicates.
     few: bool,
     drains: bool,
     /// Whether the queue has initial items.

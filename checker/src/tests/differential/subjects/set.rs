@@ -1,4 +1,4 @@
-//! Sets that only grow, and some in which elements are also removed.
+//! Grow-only sets, and some sets with removes.
 
 use super::super::super::draw::Draw;
 use super::super::super::lists_replay::{Item, Source};

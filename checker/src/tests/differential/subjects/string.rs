@@ -31,8 +31,7 @@ impl Source<Text> for Strings {
         }
     }
 
-    /// Makes a wrong answer: removes a text, inserts one, swaps two, or adds one that no call
-    /// writes.
+    /// Corrupts an answer: removes a text, inserts one, swaps two, or adds one that no call writes.
     fn wrong(&mut self, _: &Op, ret: Ret, draw: &mut Draw) -> Ret {
         let Ret::Value(string) = ret else { return ret };
         let mut parts: Vec<&str> = string.split_inclusive(',').collect();

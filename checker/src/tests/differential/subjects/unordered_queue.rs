@@ -1,4 +1,4 @@
-//! Queues without order. The items are unique or repeated, and some histories end with a drain.
+//! Unordered queues. The items are unique or repeated, and some histories end with a drain.
 
 use super::super::super::draw::Draw;
 use super::super::super::lists_replay::{Item, Source};
@@ -9,7 +9,7 @@ use crate::{Answer, Call};
 
 type Queue = UnorderedQueue<u8>;
 
-/// Chooses random operations on a queue without order.
+/// Chooses random operations on an unordered queue.
 pub(crate) struct UnorderedQueues {
     seed: u64,
 }
@@ -80,8 +80,8 @@ impl Subject<Queue> for UnorderedQueues {
         (op, ret)
     }
 
-    /// Makes the answers, because the spec does not choose which item a dequeue returns. Each call
-    /// takes effect at some moment between its start and its end, and takes random items.
+    /// Fills in the answers, because the spec does not determine which item a dequeue returns. Each
+    /// call takes effect at some moment between its start and its end, and takes random items.
     fn finish(&self, mut calls: Vec<Call<Queue>>) -> Vec<Call<Queue>> {
         let draw = &mut Draw::new(self.seed);
         let wrong_percent = [0, 10, 25][(self.seed % 3) as usize];
