@@ -1,6 +1,6 @@
-//! Compares the hub with haproxy and with a direct connection: the latency that each adds to a round trip of 1 KiB, the
-//! throughput, and the processor time. It also measures how closely a slow link keeps to its configured pace, and how
-//! long bytes keep arriving after a request to hold their link.
+//! Compares the hub with haproxy and with a direct connection, by added latency for a 1 KiB round trip, throughput and
+//! CPU time. Also measures how closely a slow link matches its configured pace, and how long bytes keep arriving after
+//! a request to hold their link.
 //!
 //! Run it with `cargo bench -p faults --bench compare`; the figures are in `docs/results.md`. The client and the
 //! echo server have a thread each and are the same for all three paths. The paths take turns in every round, so that
@@ -65,8 +65,7 @@ fn echo() -> SocketAddr {
 struct Path {
     name: &'static str,
     address: SocketAddr,
-    /// The `schedstat` files of the path's threads. The first field of each is the time on a processor, in
-    /// nanoseconds.
+    /// The `schedstat` files of the path's threads. The first field of each is the CPU time in nanoseconds.
     clocks: Vec<std::path::PathBuf>,
 }
 
@@ -228,8 +227,8 @@ fn load() -> String {
     load.split(' ').next().unwrap_or_default().to_owned()
 }
 
-/// Measures the time from a call that holds a link to the last byte that still arrives over that link. The sender and
-/// the receiver are separate threads, and other connections are busy meanwhile.
+/// Measures how long bytes keep arriving after a call to hold their link. The sender and the receiver are separate
+/// threads, and other connections keep the hub busy.
 fn calls(hub: &Hub, held: Link, through: SocketAddr, busy: SocketAddr) {
     let start = Instant::now();
     let clock = move || u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
@@ -307,8 +306,8 @@ async fn bulk(through: SocketAddr, bytes: usize) -> f64 {
     bytes as f64 / begin.elapsed().as_secs_f64()
 }
 
-/// Measures how closely a slow link keeps to its pace: with a rate limit, with a latency, and for a bulk transfer
-/// under that latency.
+/// Measures how closely a slow link matches its pace in three cases: a rate limit, a latency, and a bulk transfer under
+/// that latency.
 fn paces(hub: &Hub, slow: Link, through: &Path) {
     // The echo server only replies to complete messages, so every transfer is a multiple of their size.
     const RATE: u64 = 1 << 20;

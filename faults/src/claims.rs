@@ -35,7 +35,7 @@ pub enum Power {
 }
 
 impl Power {
-    /// Says what the harness cannot do without this power, as a sentence fragment: `its links cannot be cut`.
+    /// Describes what the harness cannot do without this power, as a sentence fragment: `its links cannot be cut`.
     #[must_use]
     pub fn lacking(self) -> &'static str {
         match self {
@@ -79,10 +79,10 @@ pub struct Budget {
     /// How many nodes may have damaged files at once. Such a node may refuse to start.
     #[serde(default)]
     pub damaged: usize,
-    /// By how many parts per million a clock may run too fast or too slow.
+    /// The maximum clock drift in either direction, in parts per million.
     #[serde(default)]
     pub drift_ppm: u32,
-    /// Whether the wall clock of any node may be set to any time at any moment.
+    /// Whether the system tolerates arbitrary wall clock steps on any node, at any time.
     #[serde(default)]
     pub wall_steps: bool,
 }
@@ -115,8 +115,8 @@ pub enum Load {
 }
 
 impl Load {
-    /// Returns how many nodes count towards the budget when other faults run at the same time. An outage counts as
-    /// 0, because no other fault runs beside it.
+    /// Returns how many nodes count towards the budget when faults overlap. An outage counts as 0, because it never
+    /// overlaps another fault.
     #[must_use]
     pub fn nodes(self) -> usize {
         match self {

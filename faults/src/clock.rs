@@ -10,19 +10,17 @@
 //!   fault begins or ends. They never go back, and they keep the offset that they have accumulated. Healing restores
 //!   the correct wall clock time.
 //!
-//! The shim adjusts the timeouts of `epoll_wait` to the node's rate. The kernel times all other waits by the machine's
-//! clock. The error of those waits is at most the requested drift, which is within the drift that the system claims to
-//! survive.
+//! The shim adjusts the timeouts of `epoll_wait` to the node's rate. All other waits are timed by the kernel, on the
+//! machine's clock. Their error is at most the requested drift, which the system claims to tolerate.
 //!
 //! The fault counts as effective if the node read a clock while the fault lasted. The shim counts
 //! these readings, and how many of them differed from the machine's time. It cannot tell whether
 //! the difference mattered to the node.
 //!
-//! A clock fault loses and delays nothing, so it does not count towards the fault budget. Leases and timestamp orders
-//! that depend on the clock are tested hardest when the other nodes go on without the affected node. Clock faults are
-//! therefore scheduled to begin together with a fault that separates the leader from the others
-//! ([`Fault::pairs_with_isolation`]). A stopped node may be hit too ([`Fault::reaches_stopped`]): it wakes up to a
-//! different time, like a machine after suspend.
+//! A clock fault loses and delays nothing, so it does not count towards the fault budget. Leases and timestamp ordering
+//! are most likely to break when the other nodes make progress without the affected node. Clock faults are therefore
+//! scheduled together with a fault that isolates the leader ([`Fault::pairs_with_isolation`]). A stopped node may be
+//! hit too ([`Fault::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
 
 pub(crate) mod control;
 mod page;
@@ -59,8 +57,8 @@ struct How {
     /// How far the wall clock is set forwards, in milliseconds. Negative values set it back.
     #[serde(default, skip_serializing_if = "is_zero")]
     step_ms: i64,
-    /// The half-period of a strobe: the wall clock alternates between wrong and right after this time. If it is not
-    /// set, the clock stays wrong until the fault is healed.
+    /// The half-period of a strobe: how often the wall clock switches between the skewed and the correct time. If
+    /// unset, the clock stays skewed until the fault is healed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     strobe_ms: Option<u64>,
     /// How much faster all clocks run, in parts per million. Negative values make them slower.
@@ -230,7 +228,7 @@ impl Fault for Clock {
         seen: &'a Value,
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
-            // Reset the clocks first, so that they are reset even if the readings fail.
+            // Reset the clocks first, so that a failure to read the counters does not leave them skewed.
             set(context, Skew::default())?;
             let how = How::of(context.entry).map_err(EnvironmentError)?;
             Ok(prove(how, seen, &readings(context)?))
@@ -243,7 +241,7 @@ fn clocks<'a>(context: &Context<'a>) -> Result<&'a dyn Clocks, EnvironmentError>
     context.environment.clocks().ok_or_else(missing)
 }
 
-/// Sets the clocks of all affected nodes, even if one of them fails.
+/// Sets the clocks of all affected nodes, continuing past errors.
 fn set(context: &Context<'_>, skew: Skew) -> Result<(), EnvironmentError> {
     let clocks = clocks(context)?;
     let each = context.nodes.iter().map(|&node| clocks.set(node, skew));

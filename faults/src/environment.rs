@@ -1,8 +1,8 @@
 //! The interface between faults and the system under test.
 //!
-//! The harness implements [`Environment`] for real nodes. Tests implement it with a value that
-//! records calls. Faults have no other access to the outside, so the same schedule can be played
-//! against real nodes and in tests. A system that does not support an operation returns an error.
+//! The harness implements [`Environment`] for real nodes. Tests implement it with a fake that records calls. Faults
+//! have no other access to the outside, so the same schedule can be played against real nodes and in tests. A system
+//! that does not support an operation returns an error.
 //!
 //! Every method that waits has its own time limit, and the nemesis adds a longer one.
 
@@ -26,7 +26,7 @@ pub trait Network: Send + Sync {
     /// Restores normal delivery on all links without waiting for a reply, for use in `Drop`.
     fn release(&self);
 
-    /// Returns the open client connections. The list is empty if the network cannot tell them apart.
+    /// Returns the open client connections. Empty if the network does not track individual connections.
     fn client_connections(&self) -> Vec<ClientConnection> {
         Vec::new()
     }
@@ -43,7 +43,7 @@ pub struct AppliedPlan {
     pub clients: BTreeMap<NodeId, ClientCounters>,
 }
 
-/// The system under test, as faults can access it.
+/// The system under test, as seen by faults.
 pub trait Environment: Send + Sync {
     /// Returns all nodes in ascending order, including dead ones.
     fn nodes(&self) -> Vec<NodeId>;
@@ -51,11 +51,11 @@ pub trait Environment: Send + Sync {
     /// Returns the leader as last observed, or `None` if there is no leader or it is unknown.
     fn leader(&self) -> Option<NodeId>;
 
-    /// Returns how many changes of the leader have been observed. The number never decreases. While a caller polls the
-    /// number, the harness queries the nodes more often, so the number is at most a few milliseconds old.
+    /// Returns how many leader changes have been observed. The count never decreases. While a caller polls it, the
+    /// harness queries the nodes more often, so it is at most a few milliseconds out of date.
     fn leader_changes(&self) -> u64;
 
-    /// Completes when the system has served clients since this call, and all nodes have caught up. Unlike the other
+    /// Completes once all nodes have caught up and the system has served clients since this call. Unlike the other
     /// methods, this one may wait forever.
     fn recovered(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {})
@@ -77,7 +77,7 @@ pub trait Environment: Send + Sync {
         None
     }
 
-    /// Returns the control over single messages between the nodes, or `None` if there is none.
+    /// Returns the interface for message faults, or `None` if the environment does not support them.
     fn messages(&self) -> Option<&dyn Messages> {
         None
     }
@@ -100,7 +100,7 @@ pub trait Environment: Send + Sync {
         None
     }
 
-    /// Returns the processor shares of the nodes, or `None` if they cannot be changed.
+    /// Returns the interface for limiting the nodes' CPU time, or `None` if the environment does not support it.
     fn processors(&self) -> Option<&dyn Processors> {
         None
     }

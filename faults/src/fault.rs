@@ -49,7 +49,7 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Waits for the given time. Returns `false`, without further delay, when the fault must be healed.
+    /// Sleeps for the given time. Returns `false` early if the fault must be healed.
     pub async fn sleep(&self, time: Duration) -> bool {
         let mut stopped = self.stopped.clone();
         tokio::select! {
@@ -86,8 +86,8 @@ pub struct Proof {
     pub evidence: Value,
 }
 
-/// Draws a target. The three weights are for these targets: the leader, any node, and the leader together with other
-/// nodes. The third target is only drawn if the budget allows several nodes.
+/// Draws a target. The weights are for the leader, any one node, and the leader plus other nodes, in that order. The
+/// third is only drawn if the budget allows several nodes.
 pub(crate) fn draw_target(
     random: &mut Random,
     nodes: usize,
@@ -117,8 +117,7 @@ pub(crate) fn options_or_default<T: DeserializeOwned + Default>(
     if entry.how.is_null() { Ok(T::default()) } else { options(entry) }
 }
 
-/// Runs an action on every node, one after the other, even if one of them fails. Returns all results or the first
-/// error.
+/// Runs an action on each node in turn, continuing past errors. Returns all results or the first error.
 pub(crate) async fn for_each_node<'a, T>(
     nodes: &[NodeId],
     action: impl Fn(NodeId) -> BoxFuture<'a, Result<T, EnvironmentError>>,
@@ -141,7 +140,7 @@ pub trait Fault: Send + Sync {
     /// Returns a sentence for users that says what the fault does and what it does not test.
     fn about(&self) -> &'static str;
 
-    /// Returns which access to the system the fault needs.
+    /// Returns the access to the system that the fault needs.
     fn power(&self) -> Power;
 
     /// Returns why the fault cannot have an effect on a cluster of this size, or `None` if it can.
@@ -167,20 +166,20 @@ pub trait Fault: Send + Sync {
         self.power().machine()
     }
 
-    /// Returns why `--faults all` leaves out the class even if it is available, or `None` if `all` includes it.
+    /// Returns why `--faults all` excludes the class even when it is available, or `None` if `all` includes it.
     fn left_out_of_all(&self) -> Option<&'static str> {
         None
     }
 
-    /// Returns whether this is a core class. Core classes find the most bugs or take hardly any time. A run with
-    /// `--faults all` always includes them, even if it is too short for all classes. Their faults also occur more often
-    /// than others.
+    /// Returns whether this is a core class: one that finds the most bugs or takes hardly any time. `--faults all`
+    /// always includes the core classes, even in a run that is too short for all classes. Core classes are also
+    /// scheduled more often.
     fn is_core(&self) -> bool {
         false
     }
 
-    /// Returns whether the fault only has an effect if the nodes create new files regularly. The nodes are then
-    /// configured to keep their files small.
+    /// Returns whether the fault needs the nodes to create new files regularly in order to have an effect. If so, the
+    /// nodes are configured to keep their files small.
     fn wants_new_files(&self) -> bool {
         self.power() == Power::Disk
     }
@@ -228,19 +227,19 @@ pub trait Fault: Send + Sync {
         draft.target == Target::Leader && draft.load.nodes() > 0
     }
 
-    /// Returns whether the fault finds the most bugs on an isolated node. If so, randomly drawn schedules start it
-    /// together with a fault that isolates the same node.
+    /// Returns whether the fault is most effective on an isolated node. If so, random schedules pair it with a fault
+    /// that isolates the same node.
     fn pairs_with_isolation(&self) -> bool {
         false
     }
 
-    /// Returns the shortest duration that is likely to have an effect. A schedule gives the first
-    /// fault of the class at least this time, even if the schedule has many classes.
+    /// Returns the shortest duration that is likely to have an effect. The first fault of the class lasts at least this
+    /// long, even in a schedule with many classes.
     fn shortest_duration(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Returns how long a heal usually takes at most. A schedule reserves this time.
+    /// Returns the usual upper bound on how long a heal takes. A schedule reserves this time.
     fn heal_time(&self) -> Duration;
 
     /// Returns whether the affected nodes stop responding, so that no other fault should choose them.
@@ -252,19 +251,19 @@ pub trait Fault: Send + Sync {
         false
     }
 
-    /// Returns whether the fault may choose a node whose process another fault has stopped. The effect then shows when
-    /// the process continues.
+    /// Returns whether the fault may target a node that another fault has paused. The effect then shows when the node
+    /// resumes.
     fn reaches_stopped(&self) -> bool {
         false
     }
 
-    /// Returns whether the fault can be aimed at a node that another fault has taken down, or is about to take down.
-    /// Such a node is chosen only by `same_as`, by the target `all`, or if no other node is left.
+    /// Returns whether the fault may target a node that another fault has taken down, or is about to take down. Such a
+    /// node is chosen only by `same_as`, by the target `all`, or if no other node is left.
     fn reaches_dead(&self) -> bool {
         false
     }
 
-    /// Returns the links on which the fault holds back all bytes if it affects the nodes in `chosen`.
+    /// Returns the links that the fault holds, given the affected nodes in `chosen`.
     fn cut(&self, _entry: &Entry, _nodes: &[NodeId], _chosen: &[NodeId]) -> Vec<Link> {
         Vec::new()
     }

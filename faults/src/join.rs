@@ -4,8 +4,8 @@ use crate::error::BoxFuture;
 use std::future::poll_fn;
 use std::task::Poll;
 
-/// Runs all futures concurrently in one task, so that dropping this future drops all of them. The results are in
-/// the order in which the futures completed.
+/// Runs all futures concurrently in one task, so that dropping this future drops all of them. Returns the results in
+/// completion order.
 pub(crate) async fn run_all<T>(mut futures: Vec<BoxFuture<'_, T>>) -> Vec<T> {
     let mut results = Vec::new();
     poll_fn(|context| {

@@ -11,9 +11,9 @@
 //! The start event is written before the injection begins, and the end event after the heal has taken effect. The
 //! time span between the two events therefore always covers the fault.
 //!
-//! The nemesis does not check whether a schedule keeps the fault budget. That is the job of [`crate::schedule::draw`].
-//! The nemesis checks the budget only for the faults that it adds by itself: repeats of faults that had no effect
-//! ([`Nemesis::play_repeating`]).
+//! The nemesis does not check that a schedule stays within the fault budget. That is the job of
+//! [`crate::schedule::draw`]. It checks the budget only for the faults that it adds itself: repeats of faults that had
+//! no effect ([`Nemesis::play_repeating`]).
 
 mod rounds;
 
@@ -43,7 +43,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 /// The random stream that chooses the nodes of an entry's target.
 pub(crate) const TARGET_STREAM: u64 = 1;
 
-/// How often the observed leader is polled while an entry waits for a change of leader.
+/// How often to poll the observed leader while an entry waits for a leader change.
 const LEADER_POLL: Duration = Duration::from_millis(2);
 /// Time limit for an injection.
 const INJECT_LIMIT: Duration = Duration::from_secs(10);
@@ -68,9 +68,8 @@ pub struct PlayedSchedule {
 pub struct Nemesis;
 
 impl Nemesis {
-    /// The longest time that [`play`](Self::play) may need after its `stop` completes. It covers an
-    /// injection that has just begun, one step of an active fault, all attempts to heal that fault,
-    /// and the final heal of the network.
+    /// The longest that [`play`](Self::play) may take to return after `stop` completes. It covers an injection that has
+    /// just begun, one step of an active fault, all attempts to heal that fault, and the final heal of the network.
     pub const LONGEST_STOP: Duration = INJECT_LIMIT
         .saturating_add(INJECT_LIMIT)
         .saturating_add(HEAL_LIMIT.saturating_add(HEAL_PAUSE).saturating_mul(HEAL_ATTEMPTS))
@@ -86,9 +85,8 @@ impl Nemesis {
         Self::play_with(schedule, None, environment, stop).await
     }
 
-    /// Plays `schedule` like [`play`](Self::play), and repeats faults that had no effect. The repeats of a class stop
-    /// once one of its faults has had an effect. The repeated faults stay within `budget`, and end before the schedule
-    /// does.
+    /// Like [`play`](Self::play), but repeats faults that had no effect, until one fault of their class has an effect.
+    /// The repeats stay within `budget`, and end before the schedule does.
     pub async fn play_repeating(
         schedule: &Schedule,
         budget: &Budget,
@@ -141,7 +139,7 @@ struct Player<'a> {
     active: Mutex<BTreeMap<u64, ActiveFault>>,
     /// Nodes that a fault took down and could not bring back. No other fault may choose them.
     unrecovered: Mutex<BTreeSet<NodeId>>,
-    /// The nodes of each fault that has begun, by the id of its entry.
+    /// The nodes hit by each fault that has begun, keyed by entry id.
     hit: Mutex<BTreeMap<u64, Vec<NodeId>>>,
 }
 
@@ -162,7 +160,7 @@ impl ActiveFault {
     }
 }
 
-/// The receipt of a fault, and why it could not be healed.
+/// A fault's receipt, and the error if it could not be healed.
 type EndedFault = (Receipt, Option<String>);
 
 impl<'a> Player<'a> {
@@ -183,7 +181,7 @@ impl<'a> Player<'a> {
         self.unrecovered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Plays an entry, and repeats it while it has no effect, if `repeats` allows that.
+    /// Plays an entry, and repeats it until it has an effect, as far as `repeats` allows.
     async fn play_until_effective(
         &self,
         entry: &Entry,
@@ -397,7 +395,7 @@ fn event(receipt: &Receipt, phase: &str) -> Value {
 }
 
 async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
-    // An error means that the sender is gone, which only happens together with the player.
+    // An error means that the sender was dropped, which only happens when the player is dropped.
     let _ = flag.wait_for(|&set| set).await;
 }
 

@@ -1,9 +1,8 @@
 //! Seeded random values.
 //!
-//! Each purpose has its own ChaCha stream, so that an additional draw in one place does not change
-//! the values elsewhere. Ranges and shuffles are implemented here, because a library may change
-//! their results between versions, and a seed must give the same plan for years. A golden test
-//! checks this.
+//! Each purpose has its own ChaCha stream, so that an additional draw in one place does not change the values
+//! elsewhere. Ranges and shuffles are implemented here, because a library's results may change between versions, and a
+//! seed must give the same plan for years. A golden test checks this.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -17,7 +16,7 @@ pub(crate) const SHAPE_STREAM: u64 = 2;
 pub struct Random(ChaCha8Rng);
 
 impl Random {
-    /// Creates the stream of `seed` for one purpose. Each purpose has its own number.
+    /// Creates the random stream for a seed and a purpose. Each purpose has its own stream number.
     #[must_use]
     pub fn new(seed: u64, purpose: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
@@ -53,7 +52,7 @@ impl Random {
         Duration::from_millis(low + self.below((high - low).saturating_add(1)))
     }
 
-    /// Returns `true` with a probability of `percent`.
+    /// Returns `true` with the given probability, in percent.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }

@@ -35,15 +35,14 @@ pub struct Receipt {
     pub how: Value,
     /// The nodes that the target was resolved to.
     pub nodes: Vec<NodeId>,
-    /// Why the target could not be resolved literally, for instance `leader` while no leader was
-    /// known.
+    /// Why the target could not be resolved as requested, for instance `leader` while no leader was known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// The links that the fault held, so that they delivered nothing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cut: Vec<Link>,
-    /// When the nemesis saw the event that the entry waited for, if there was one. The time from
-    /// here to `in_effect` includes the requested delay and the duration of the injection.
+    /// When the nemesis observed the entry's trigger event, if there was one. The time from then until `in_effect`
+    /// includes the requested delay and the injection itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event_seen: Option<Nanos>,
     /// When the injection began.

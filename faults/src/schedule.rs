@@ -34,13 +34,13 @@ pub enum Trigger {
     },
     /// After the first change of leader observed at or after `armed`. The fault is injected no later than `latest`.
     OnLeaderChange {
-        /// The time from which changes of leader count.
+        /// When to start watching for a leader change.
         #[serde(rename = "armed_ms", with = "crate::milliseconds")]
         armed: Duration,
         /// The delay between the change and the injection.
         #[serde(rename = "after_ms", with = "crate::milliseconds")]
         after: Duration,
-        /// The latest time of the injection, even without a change of leader.
+        /// The deadline for the injection. It applies even without a leader change.
         #[serde(rename = "latest_ms", with = "crate::milliseconds")]
         latest: Duration,
     },
@@ -92,8 +92,8 @@ pub struct Entry {
     pub duration: Duration,
     /// The nodes that are affected.
     pub target: Target,
-    /// The id of an earlier entry whose nodes are hit again. The target then only says how many nodes are affected. If
-    /// all nodes of the earlier entry are down, the target is resolved as usual.
+    /// The id of an earlier entry whose nodes to reuse. The target then only says how many nodes are affected. If all
+    /// nodes of the earlier entry are down, the target is resolved as usual.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub same_as: Option<u64>,
     /// How the network is partitioned, for faults that partition it.

@@ -17,22 +17,22 @@ pub enum Target {
     Leader,
     /// A random node other than the leader.
     Follower,
-    /// A random minority of the nodes without the leader, as large as possible.
+    /// A random maximal minority that excludes the leader.
     Followers,
-    /// A random minority of the nodes, as large as possible.
+    /// A random maximal minority.
     Minority,
-    /// The leader and random other nodes, together a minority as large as possible.
+    /// A maximal minority of the leader and random other nodes.
     LeaderMinority,
     /// The smallest number of nodes that forms a majority.
     Majority,
     /// Every node.
     All,
-    /// This node, whatever its role is.
+    /// A specific node, regardless of its role.
     Node(NodeId),
 }
 
 impl Target {
-    /// Every target that names no particular node.
+    /// Every target except [`Target::Node`].
     pub const ALL: [Self; 8] = [
         Self::One,
         Self::Leader,
@@ -118,7 +118,7 @@ pub fn minority(nodes: usize) -> usize {
 pub struct Resolved {
     /// The nodes, in ascending order.
     pub nodes: Vec<NodeId>,
-    /// Why the target could not be resolved literally; `None` if it could.
+    /// Why the target could not be resolved as requested; `None` if it could.
     pub note: Option<String>,
 }
 
@@ -159,8 +159,8 @@ pub fn resolve(
     Resolved { nodes: free, note }
 }
 
-/// Chooses among the nodes that an earlier fault affected (`hit`), up to the size of the target.
-/// Returns `None` if all of them are excluded.
+/// Reuses the nodes of an earlier fault (`hit`), up to the size of the target. Returns `None` if all of them are
+/// excluded.
 pub(crate) fn resolve_again(
     target: Target,
     nodes: &[NodeId],

@@ -1,5 +1,5 @@
-//! Tests that thousands of connections that end in every possible way leave no descriptors open.
-//! The test has its own process, because it counts all descriptors of the process.
+//! Tests that thousands of connections, ended in every possible way, leak no descriptors. The test has its own process,
+//! because it counts all descriptors of the process.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, in its helpers too")]
 

@@ -26,7 +26,7 @@ const NOBODY: u32 = 65534;
 /// The environment variable that makes an instance of this program run [`program`]. Its value is the number of the
 /// node.
 const NODE: &str = "NETNS_TEST_NODE";
-/// The prefix of lines that a program writes, because the test runner writes to the same output.
+/// The prefix that distinguishes a program's output from the test runner's.
 const MARK: &str = "@ ";
 /// How long a program waits for the answer to a connection.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -50,7 +50,7 @@ fn place(node: NodeId) -> SocketAddr {
     SocketAddrV4::new(address(node), PORT).into()
 }
 
-/// Returns a command that starts this test program again and runs a single test, which is otherwise ignored.
+/// Returns a command that re-executes this test binary to run one normally ignored test.
 fn again(executable: &Path, test: &str) -> Command {
     let mut command = Command::new(executable);
     command.args(["--exact", test, "--include-ignored", "--nocapture", "--test-threads=1"]);
@@ -175,7 +175,7 @@ impl NamespaceFixture {
     }
 }
 
-/// Returns the reply to expect if all connections were answered and the target saw them come from `source`.
+/// Returns the expected reply when all connections were answered and the target saw `source` as their origin.
 fn answered(count: usize, source: Ipv4Addr) -> String {
     format!("answered {count} as {source}")
 }
@@ -251,7 +251,7 @@ async fn a_port_in_a_namespace_treats_callers_as_the_plan_says() {
         }
     }
     assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
-    // In each of the twenty refusals, the hub checks at the beginning and at the end that the port is closed.
+    // The hub checks that the port is closed at the start and at the end of each of the twenty refusals.
     assert_eq!(lab.counters(1, 2).closed, 40);
 }
 
@@ -414,8 +414,8 @@ fn harness() {
     std::thread::sleep(6 * PATIENCE);
 }
 
-/// Not a test, but a node that a test starts. It answers each caller with the address that it sees and the data that it
-/// received, and connects to other nodes on command.
+/// Not a test, but a node that a test starts. It replies to each caller with the caller's source address and data, and
+/// connects to other nodes on command.
 #[test]
 #[ignore = "a program that other tests start"]
 fn program() {

@@ -1,4 +1,4 @@
-//! The interface by which faults change the clocks of nodes.
+//! The interface that faults use to change the clocks of nodes.
 
 use super::page::{ClockReading, Skew};
 use crate::error::EnvironmentError;
@@ -6,7 +6,7 @@ use history::NodeId;
 
 /// Controls the clocks of the nodes.
 pub trait Clocks: Send + Sync {
-    /// Sets the node's clocks to `skew`, in place of any earlier skew.
+    /// Sets the skew of the node's clocks, replacing any earlier skew.
     ///
     /// # Errors
     /// If the node has no clocks of its own, or its clock page cannot be written.

@@ -1,4 +1,4 @@
-//! The file that connects the harness with the clock shim of a node.
+//! The memory-mapped file that the harness shares with a node's clock shim.
 //!
 //! Each node has one file of two pages. The harness writes clock offsets into the first page, which the node maps
 //! read-only. The node counts its clock readings (*answers*) in the second page, which the harness reads. The harness
@@ -13,9 +13,8 @@
 //! | 48 | slot 1 | 24 | by how much the last answer was ahead |
 //! | | | 32 … 48 | the same for the steady clocks, where wrong means at a wrong rate |
 //!
-//! A change is first written into the slot that is not in effect. A single write of the epoch then switches to that
-//! slot atomically. The steady clocks are continuous over a change, because the new slot starts with their accumulated
-//! offset.
+//! Updates are double-buffered: the harness writes the inactive slot, then switches to it atomically with a single
+//! write of the epoch. The steady clocks do not jump, because the new slot starts with their accumulated offset.
 //!
 //! The file outlives restarts of the node, so a restarted node continues with the same clocks. It is a regular
 //! file in the run folder, so a crashed run leaves nothing in the machine's shared memory.
@@ -41,12 +40,12 @@ const SLOT_BYTES: u64 = 32;
 const EVIDENCE_AT: u64 = 4096;
 const FILE_BYTES: u64 = 8192;
 
-/// The error of a node's clocks compared with the machine's clock. The default is no error.
+/// The offset and drift of a node's clocks relative to the machine's clock. The default is no skew.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Skew {
     /// How far the wall clock is ahead of the machine's, in milliseconds. Negative values mean behind.
     pub step_ms: i64,
-    /// How much faster than the machine's clock all clocks run, in parts per million. Negative values mean slower.
+    /// The drift of all clocks relative to the machine's clock, in parts per million. Negative values mean slower.
     pub rate_ppm: i32,
 }
 
@@ -77,7 +76,7 @@ pub struct ClockPage {
     current: Mutex<Slot>,
 }
 
-/// The skew that is in effect, as the first page stores it.
+/// The current skew, as stored in the first page.
 #[derive(Clone, Copy, Debug, Default)]
 struct Slot {
     epoch: u64,
@@ -159,7 +158,7 @@ impl ClockPage {
     }
 }
 
-/// Returns the time of the machine's monotonic clock. The anchor of a [`Slot`] is a time of this clock.
+/// Returns the machine's monotonic time. The anchor of a [`Slot`] is measured on this clock.
 fn now_ns() -> io::Result<i64> {
     let now = Duration::from(clock_gettime(ClockId::CLOCK_MONOTONIC)?);
     i64::try_from(now.as_nanos()).map_err(io::Error::other)

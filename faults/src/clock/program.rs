@@ -8,7 +8,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// The start of a 64-bit ELF file in the machine's byte order.
+/// The first bytes of a 64-bit ELF file in native byte order.
 const ELF64: [u8; 6] =
     [0x7f, b'E', b'L', b'F', 2, if cfg!(target_endian = "little") { 1 } else { 2 }];
 const SEGMENT_DYNAMIC: u32 = 2;
@@ -22,7 +22,7 @@ const GO_SECTION: &[u8] = b".go.buildinfo\0";
 /// Checks whether the program at `path` would get the time from a preloaded library.
 ///
 /// # Errors
-/// Says why the program would not, as a sentence fragment.
+/// Says why the program would bypass the library, as a sentence fragment.
 pub fn preloadable(path: &Path) -> Result<(), String> {
     let name = path.display();
     let file = File::open(path).map_err(|error| format!("{name} cannot be read: {error}"))?;
@@ -179,7 +179,7 @@ mod tests {
         }
     }
 
-    /// A truncated program, or one with a damaged header, is accepted or refused but causes no panic.
+    /// A truncated program or a damaged header may be accepted or refused, but must not cause a panic.
     #[test]
     fn a_broken_program_is_no_panic() {
         let folder = tempfile::tempdir().unwrap();
@@ -195,7 +195,7 @@ mod tests {
             fs::write(&program, &broken).unwrap();
             let _ = preloadable(&program);
             fs::write(&program, &whole[..place * whole.len() / 64]).unwrap();
-            // A program that keeps more than an eighth of its length may be accepted. The missing part may contain only
+            // A program truncated to more than an eighth of its length may be accepted, because it may lack only
             // sections, which the dynamic linker does not use.
             let taken = preloadable(&program);
             assert!(place > 8 || taken.is_err(), "cut at {place}/64");

@@ -1,8 +1,8 @@
 //! The content of one version of a file, as reference-counted pages. The live and the durable version of a file
-//! (`file.rs`) share the pages that are equal, so a sync copies references instead of bytes.
+//! (`file.rs`) share unchanged pages, so a sync copies references instead of bytes.
 //!
-//! A page that was never written is a hole: it reads as zeros and takes no space. Invariant: in the page with the end
-//! of the file, all bytes after the end are zero. A file that is truncated and grows again therefore never shows old
+//! A page that was never written is a hole: it reads as zeros and takes no space. Invariant: in the file's last page,
+//! all bytes past the end of the file are zero. A file that is truncated and grows again therefore never shows old
 //! bytes.
 
 use std::collections::BTreeMap;
@@ -87,8 +87,8 @@ impl Content {
         self.pages.get(&number)
     }
 
-    /// Replaces a page by a page of another version of the file, or by a hole. If the other version is longer, the
-    /// bytes after the end of this version are set to zero.
+    /// Replaces a page with a page from another version of the file, or with a hole. Bytes past the end of this version
+    /// are zeroed.
     pub(super) fn set_page(&mut self, number: u64, page: Option<Arc<Page>>) {
         let Some(mut page) = page else {
             self.pages.remove(&number);

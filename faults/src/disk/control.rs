@@ -1,5 +1,4 @@
-//! Functions that the disk faults share: they send commands to disks and compare the counters of
-//! disks.
+//! Helpers shared by the disk faults, for sending commands to disks and comparing their counters.
 
 use super::{DiskCommand, DiskCounters, DiskReply, Disks};
 use crate::error::EnvironmentError;
@@ -39,12 +38,12 @@ pub(crate) async fn command_all(
     Ok(replies)
 }
 
-/// Heals the disk of every chosen node, even if one of them does not reply.
+/// Heals the disk of every chosen node, continuing past disks that do not reply.
 pub(crate) async fn heal_all(context: &Context<'_>) -> Result<Vec<NodeReply>, EnvironmentError> {
     command_each(context, DiskCommand::Heal).await
 }
 
-/// Lets the disk of every chosen node drop its clean pages from memory, even if one of the disks does not reply.
+/// Evicts the clean pages of every chosen node's disk, continuing past disks that do not reply.
 pub(crate) async fn evict_all(context: &Context<'_>) -> Result<(), EnvironmentError> {
     command_each(context, DiskCommand::Evict).await.map(drop)
 }
@@ -64,8 +63,8 @@ async fn command_each(
     failed.map_or(Ok(replies), Err)
 }
 
-/// Kills the chosen nodes that still run. A node that exited by itself is skipped, and the restart
-/// reports it.
+/// Kills the chosen nodes that are still running. A node that exited on its own is skipped; the restart reports that
+/// exit.
 pub(crate) async fn kill_all(context: &Context<'_>) -> Vec<ObservedProcess> {
     let mut killed = Vec::new();
     for &node in context.nodes {
@@ -74,7 +73,7 @@ pub(crate) async fn kill_all(context: &Context<'_>) -> Vec<ObservedProcess> {
     killed
 }
 
-/// Restarts every chosen node that is down, even if one of them fails.
+/// Restarts every chosen node that is down, continuing past errors.
 pub(crate) async fn restart_all(
     context: &Context<'_>,
 ) -> Result<Vec<ObservedProcess>, EnvironmentError> {
@@ -118,7 +117,7 @@ fn counter_growth(before: &Value, after: &[NodeReply], counter: fn(&DiskCounters
     after.iter().map(|reply| counter(&reply.answer.figures).saturating_sub(first(reply.node))).sum()
 }
 
-/// Returns the proof of a fault, which counts as effective if a counter of the disks grew.
+/// Builds a proof that is effective if the given disk counter increased.
 pub(crate) fn prove_by_counter(
     before: &Value,
     after: &[NodeReply],

@@ -1,9 +1,9 @@
-//! One file in two versions: the *live* one, which processes see, and the *durable* one, which a power loss leaves.
+//! A file in two versions: the *live* one, which processes see, and the *durable* one, which survives a power loss.
 //!
-//! A write changes the live version and marks its pages as dirty. A sync copies the dirty pages to the durable
-//! version. If a sync fails, Linux marks the pages as clean although it did not write them. Processes then still read
-//! the new bytes, and later syncs succeed without writing them. The old bytes come back when the pages leave the
-//! memory ([`File::evict`]) or the power fails. Only another write to the same page makes it dirty again.
+//! A write changes the live version and marks its pages as dirty. A sync copies the dirty pages to the durable version.
+//! If a sync fails, Linux marks the pages as clean although it did not write them. Processes then still read the new
+//! bytes, and later syncs succeed without writing them. The old bytes come back when the pages are evicted
+//! ([`File::evict`]) or the power fails. Only another write to the same page makes it dirty again.
 
 use super::content::{Content, PAGE, SECTOR, pages_of};
 use super::{LostData, Torn};
@@ -17,9 +17,9 @@ pub(super) struct File {
     durable: Content,
     /// Pages that may differ between the live and the durable version. The next sync writes them.
     dirty: BTreeSet<u64>,
-    /// Pages that a failed sync did not write and that count as clean. No page is both here and in `dirty`.
+    /// Pages that a failed sync marked as clean without writing them. Disjoint from `dirty`.
     unwritten: BTreeSet<u64>,
-    /// Whether the file was truncated to nothing since it was last closed.
+    /// Whether the file was truncated to zero length since it was last closed.
     emptied: bool,
 }
 
@@ -42,7 +42,7 @@ impl File {
         self.mark_dirty(pages_of(offset, bytes.len() as u64));
     }
 
-    /// Allocates the pages of a range, and lets the file grow to the end of the range unless `keep_size` is set.
+    /// Allocates the pages of a range. Extends the file to the end of the range unless `keep_size` is set.
     pub(super) fn allocate(&mut self, offset: u64, length: u64, keep_size: bool) {
         self.live.allocate(offset, length);
         self.mark_dirty(pages_of(offset, length));
@@ -75,12 +75,12 @@ impl File {
         }
     }
 
-    /// Fails a sync: nothing is written, and the dirty pages count as clean from then on.
+    /// Simulates a failed sync: marks the dirty pages as clean without writing them.
     pub(super) fn fail_sync(&mut self) {
         self.unwritten.append(&mut self.dirty);
     }
 
-    /// Makes the file durable if it was truncated to nothing since it was last closed, as ext4 does.
+    /// Syncs the file if it was truncated to zero length since it was last closed, as ext4 does.
     pub(super) fn close(&mut self) {
         if std::mem::take(&mut self.emptied) {
             self.sync();
@@ -116,7 +116,7 @@ impl File {
         pairs.filter(|(live, durable)| live != durable).count() as u64
     }
 
-    /// Simulates a power loss. Of the dirty sectors, those that `torn` chooses are kept.
+    /// Simulates a power loss. `torn` chooses which dirty sectors survive.
     pub(super) fn lose(&mut self, torn: Torn, random: &mut Random, lost: &mut LostData) {
         let dirty = self.changed(&self.dirty);
         let kept = torn.keep(&dirty, random);

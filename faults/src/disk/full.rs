@@ -71,7 +71,7 @@ impl Fault for DiskFull {
         check_crash_budget(entry.target, nodes, budget)
     }
 
-    /// The fault has no effect until the nodes have used up the space that they reserved in advance.
+    /// The fault has no effect until the nodes have used up their preallocated space.
     fn shortest_duration(&self) -> Duration {
         Duration::from_millis(2500)
     }
@@ -107,14 +107,13 @@ impl Fault for DiskFull {
     }
 }
 
-/// Returns the load of a fault that takes these nodes down together. It is an outage if there are more nodes than
-/// the budget allows.
+/// Returns the load of taking all target nodes down at once: an outage if they exceed the budget.
 pub(crate) fn crash_load(target: Target, nodes: usize, budget: &Budget) -> Load {
     let hit = target.size(nodes);
     if hit > budget.down { Load::Outage } else { Load::Nodes(hit) }
 }
 
-/// Refuses a target with more nodes than may crash at once.
+/// Checks that the target does not exceed the crash budget.
 pub(crate) fn check_crash_budget(
     target: Target,
     nodes: usize,

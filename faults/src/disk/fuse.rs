@@ -1,7 +1,7 @@
 //! Encodes and decodes FUSE messages, version 7.31, in the machine's byte order (`linux/fuse.h`).
 //!
-//! A request is a header, the arguments of its operation, and names that end with a zero byte. A
-//! reply is a header and the result of the operation. This module knows nothing about files.
+//! A request consists of a header, the operation's arguments, and NUL-terminated names. A reply consists of a header
+//! and the operation's result. This module knows nothing about files.
 
 use super::model::Attributes;
 use nix::errno::Errno;
@@ -17,7 +17,7 @@ const HEADER_BYTES: usize = 40;
 /// The kernel features to enable: writes of more than one page, and requests of more than 32 pages.
 const WANTED_FEATURES: u32 = 1 << 5 | 1 << 22;
 
-/// The numbers of the FUSE operations.
+/// The FUSE opcodes.
 pub(super) mod op {
     pub(crate) const LOOKUP: u32 = 1;
     pub(crate) const FORGET: u32 = 2;
@@ -137,8 +137,8 @@ impl Body {
         let kind = if of.directory { 0o040_000 } else { 0o100_000 };
         let links = if of.directory { 2 } else { 1 };
         self.u64(inode).u64(of.size).u64(of.taken / 512);
-        // The times of access, modification and change. The file system has no clock, so the number
-        // of the last write is used instead.
+        // atime, mtime and ctime. The file system has no clock, so the sequence number of the last write stands in for
+        // the time.
         self.u64(0).u64(of.written).u64(of.written).u32(0).u32(0).u32(0);
         self.u32(kind | of.mode).u32(links);
         self.u32(owner).u32(nix::unistd::getegid().as_raw());
@@ -156,7 +156,7 @@ pub(super) fn init_reply(mut arguments: Arguments<'_>) -> Option<Vec<u8>> {
     }
     let mut body = Body::default();
     body.u32(MAJOR).u32(MINOR).u32(read_ahead).u32(offered & WANTED_FEATURES);
-    // Background requests: at most 12 at once, and the kernel slows down from 9 on.
+    // Allow 12 background requests, with a congestion threshold of 9.
     body.u32(12 | 9 << 16).u32(WRITE_LIMIT_BYTES as u32).u32(1);
     body.u32((WRITE_LIMIT_BYTES / 4096) as u32);
     for _ in 0..8 {
@@ -165,8 +165,7 @@ pub(super) fn init_reply(mut arguments: Arguments<'_>) -> Option<Vec<u8>> {
     Some(body.0)
 }
 
-/// Returns the reply to a lookup. The kernel may not cache any of it, so a power loss is visible at
-/// once.
+/// Returns the reply to a lookup. It disables caching in the kernel, so a power loss is visible at once.
 pub(super) fn lookup_reply(inode: u64, of: Attributes, owner: u32) -> Vec<u8> {
     let mut body = Body::default();
     body.u64(inode).u64(0).u64(0).u64(0).u32(0).u32(0).attributes(inode, of, owner);
@@ -194,8 +193,7 @@ pub(super) fn write_reply(bytes: u32) -> Vec<u8> {
     body.0
 }
 
-/// Returns the reply to a directory listing: the entries from number `from` on, as many as fit into
-/// `limit` bytes.
+/// Returns the reply to a directory listing: as many entries as fit in `limit` bytes, starting at index `from`.
 pub(super) fn directory_reply(all: &[(String, u64, bool)], from: u64, limit: usize) -> Vec<u8> {
     let mut body = Body::default();
     let from = usize::try_from(from).unwrap_or(usize::MAX);

@@ -10,17 +10,17 @@
 //! | [`mount`] | a mounted model, which answers the kernel and obeys the fault that controls it |
 //! | [`namespace`] | private mounts that end with their processes |
 //!
-//! Each mount is one thread that serves both the kernel and the harness, which controls the mount. The thread needs no
-//! lock. To delay a reply, it stores the request and continues with other requests. The content is kept in memory, up
-//! to the capacity of the mount. The disks test what a program makes durable, and not how fast it writes.
+//! Each mount has one thread, which serves both the kernel and the harness and needs no locks. To delay a reply, the
+//! thread queues the request and continues with other requests. The content is kept in memory, up to the capacity of
+//! the mount. The disks test what a program makes durable, not how fast it writes.
 //!
 //! The module implements the FUSE protocol itself instead of using a crate. To release killed
 //! processes from a hung disk, the module must control every single reply, and the libraries do not
 //! offer that.
 //!
-//! Not supported: links, devices, extended attributes and direct I/O. Programs that ask for them
-//! get `ENOSYS`. There are no file times either: the number of the last write is returned instead.
-//! File locks are handled by the kernel alone.
+//! Not supported: links, devices, extended attributes and direct I/O. Programs that ask for them get `ENOSYS`. There
+//! are no file times either: the sequence number of the last write is returned instead. File locks are left to the
+//! kernel.
 
 pub(crate) mod bit_flip;
 mod content;
@@ -46,13 +46,13 @@ use std::path::Path;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Promises {
-    /// Nothing. Only synced data is durable, and a name only after a sync of its directory.
+    /// No extra guarantees. Data is durable only once it is synced, and a name only once its directory is synced.
     #[default]
     Posix,
-    /// The guarantees of ext4 in its default mode. A sync writes the journal, which makes all earlier names durable. A
-    /// rename over an existing file makes the content of the renamed file durable, and so does closing a file that was
-    /// truncated to nothing. On real ext4, a sync that changes no attribute may skip the journal. This model always
-    /// writes the journal, to avoid false alarms for programs that rely on it.
+    /// The guarantees of ext4 in its default mode. A sync commits the journal, which makes all earlier names durable. A
+    /// file's content also becomes durable when the file is renamed over an existing file, or closed after a truncation
+    /// to zero length. On real ext4, a sync that changes no attribute may skip the journal. This model always commits
+    /// the journal, to avoid false alarms for programs that rely on it.
     Ext4,
 }
 
@@ -63,9 +63,9 @@ pub enum Torn {
     /// None of the unsynced bytes.
     #[default]
     Nothing,
-    /// A prefix of the unsynced sectors, which have 512 bytes each.
+    /// A prefix of the unsynced 512-byte sectors.
     Sectors,
-    /// A prefix of the unsynced pages, which have 4 KiB each.
+    /// A prefix of the unsynced 4 KiB pages.
     Pages,
     /// Any subset of the unsynced sectors.
     Subset,
@@ -77,8 +77,8 @@ pub enum Torn {
 pub enum DiskCommand {
     /// Change nothing and return the counters.
     Look,
-    /// Fail the next sync that would write changes to a file with a durable name. That sync returns `EIO` and writes
-    /// nothing. The changes can still be read, but count as written.
+    /// Fail the next sync of a dirty file that has a durable name. That sync returns `EIO` and writes nothing. The
+    /// changes can still be read, but their pages are marked as clean.
     FailSync,
     /// Drop all clean pages from memory. Changes that a failed sync did not write are lost.
     Evict,
@@ -98,10 +98,10 @@ pub enum DiskCommand {
     Lose {
         /// Which unsynced bytes survive.
         torn: Torn,
-        /// The seed for the random choice of the unsynced bytes that survive.
+        /// The seed for choosing which unsynced bytes survive.
         seed: u64,
     },
-    /// Copy all files into the folder under the mount, so that they can be read after the disk is unmounted.
+    /// Copy all files into the underlying folder of the mount point, so that they can be read after unmounting.
     Keep,
 }
 
@@ -143,7 +143,7 @@ pub struct DiskReply {
     /// What a power loss changed, if the command was [`DiskCommand::Lose`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<LostData>,
-    /// Digest of the files that the power loss must leave.
+    /// Digest of the files expected after the power loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<u64>,
     /// Digest of the files that a process reads after the power loss. The environment adds it as an independent check.
@@ -260,7 +260,7 @@ impl Image {
         self.0.insert(path, Some(bytes));
     }
 
-    /// Returns a 64-bit hash of the image (FNV-1a). Two different images almost never share it.
+    /// Returns a 64-bit hash of the image (FNV-1a). Collisions are very unlikely.
     #[must_use]
     pub fn digest(&self) -> u64 {
         let mut digest = 0xcbf2_9ce4_8422_2325_u64;

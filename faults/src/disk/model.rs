@@ -1,4 +1,4 @@
-//! A file system as a value: what processes see, and what a power loss would leave.
+//! An in-memory model of a file system: what processes see, and what would survive a power loss.
 //!
 //! Every file and directory has two versions. The *live* version is what processes see, and the *durable* version is
 //! what survives a power loss. A write, a truncation, a new name, a rename and a removal change only the live version.
@@ -90,7 +90,7 @@ impl Tree {
         }
     }
 
-    /// Makes the disk full, or restores its capacity.
+    /// Marks the disk as full, or restores its capacity.
     pub fn fill(&mut self, full: bool) {
         self.filled = full.then(|| self.taken());
     }
@@ -238,7 +238,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Reads bytes from a file. The result is shorter at the end of the file.
+    /// Reads bytes from a file. Returns fewer bytes at the end of the file.
     ///
     /// # Errors
     /// `ENOENT`, `EISDIR`.
@@ -298,7 +298,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Changes the permission bits. The change is durable at once, because a power loss does not test permissions.
+    /// Changes the permission bits. The change is durable at once, because permissions are not under test.
     ///
     /// # Errors
     /// `ENOENT`.
@@ -317,8 +317,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Makes all names durable if the file system guarantees this. On ext4, every sync writes the
-    /// journal, which contains all names.
+    /// Makes all names durable if the file system guarantees this. On ext4, every sync commits the journal, which
+    /// contains all names.
     fn sync_all_names(&mut self) {
         if self.promises != Promises::Ext4 {
             return;
@@ -333,8 +333,8 @@ impl Tree {
         self.synced_together.clear();
     }
 
-    /// Fails a sync of a file, as Linux does on ext4 and XFS. Nothing is written, processes still read the new
-    /// bytes, and later syncs succeed without writing them.
+    /// Simulates a failed sync of a file, as on ext4 and XFS. Nothing is written, processes still read the new bytes,
+    /// and later syncs succeed without writing them.
     ///
     /// # Errors
     /// `ENOENT`, `EISDIR`.
@@ -352,8 +352,8 @@ impl Tree {
         }
     }
 
-    /// Notes that a process closed a file. On ext4, a file that was truncated to nothing and written anew becomes
-    /// durable when it is closed.
+    /// Records that a process closed a file. On ext4, a file that was truncated to zero length and rewritten becomes
+    /// durable on close.
     pub fn close(&mut self, inode: u64) {
         if self.promises == Promises::Ext4
             && let Ok(file) = self.file_mut(inode)
@@ -362,7 +362,7 @@ impl Tree {
         }
     }
 
-    /// Returns whether a sync of this file would write changes and the file has a durable name.
+    /// Returns whether the file is dirty and has a durable name.
     #[must_use]
     pub fn has_news(&self, inode: u64) -> bool {
         let named = |inode_: &Inode| match &inode_.kind {
@@ -372,7 +372,8 @@ impl Tree {
         self.file(inode).is_ok_and(File::is_dirty) && self.inodes.values().any(named)
     }
 
-    /// Makes the names in a directory durable. Also syncs every directory that renames have connected to this one.
+    /// Makes the names in a directory durable. Also syncs every directory that is linked to this one by unsynced
+    /// renames.
     ///
     /// # Errors
     /// `ENOENT`, `ENOTDIR`.
@@ -457,7 +458,7 @@ impl Tree {
         })
     }
 
-    /// Returns all files that a power loss would leave if no unsynced sectors survived.
+    /// Returns the durable files: what a power loss leaves if no unsynced sectors survive.
     #[must_use]
     pub fn durable(&self) -> Image {
         self.image(|inode| match &inode.kind {

@@ -1,10 +1,9 @@
-//! A mounted file system that answers the kernel, and carries out the commands of its controller, the harness.
+//! A mounted file system, which serves requests from the kernel and commands from its controller, the harness.
 //!
 //! One thread serves both the kernel and the controller in a loop. If a request must wait, because a fault delays syncs
-//! or the disk hangs, the thread stores it and goes on with other requests. A killed process cannot exit while it waits
-//! for a reply. The loop therefore checks every `KILLED_CHECK_INTERVAL` which waiting threads were killed, and releases
-//! them. Their requests are discarded. A power loss depends on this, because it kills all processes while the disk
-//! hangs.
+//! or the disk hangs, the thread queues it and goes on with other requests. A killed process cannot exit while it waits
+//! for a reply. Every `KILLED_CHECK_INTERVAL`, the loop therefore releases the waiting threads that were killed, and
+//! discards their requests. A power loss depends on this, because it kills all processes while the disk hangs.
 //!
 //! The kernel caches neither names nor attributes of the mount, and drops its cached content of a file when the file
 //! is opened, so processes see the true content after a power loss. Writes are passed on at once, so the writes of a
@@ -26,14 +25,14 @@ use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// How often stored requests are checked for killed threads.
+/// How often to check whether the threads behind pending requests were killed.
 const KILLED_CHECK_INTERVAL: Duration = Duration::from_millis(10);
-/// The longest time that the loop waits if no request is stored.
+/// The poll timeout when no request is pending.
 const IDLE_WAIT: Duration = Duration::from_secs(1);
-/// How long files may stay open after the death of the processes that used the disk.
+/// How long files may stay open after the processes that used the disk have died.
 const CLOSE_LIMIT: Duration = Duration::from_secs(2);
-/// How many requests of the kernel are handled before the stored requests are checked again. The controller's commands
-/// are read only in a turn that stays below this limit.
+/// How many kernel requests to handle before checking the pending requests again. The controller's commands are read
+/// only in iterations that stay below this limit.
 const REQUESTS_PER_TURN: usize = 64;
 /// The longest command, in bytes.
 const COMMAND_LIMIT_BYTES: usize = 4096;
@@ -48,7 +47,7 @@ type ControlReply = std::result::Result<DiskReply, String>;
 /// A mounted file system, in the mount namespace of the thread that mounted it.
 pub struct Mount {
     device: File,
-    /// The folder under the mount.
+    /// The underlying folder that the mount hides.
     covered_folder: OwnedFd,
     tree: Tree,
     references: BTreeMap<u64, References>,
@@ -64,15 +63,14 @@ pub struct Mount {
     figures: DiskCounters,
 }
 
-/// How many lookups and open files of an inode the kernel has not released yet. An inode without a name is kept until
-/// both numbers are 0.
+/// The kernel's outstanding lookups and opens of an inode. An unlinked inode is kept until both counts are 0.
 #[derive(Clone, Copy, Default)]
 struct References {
     lookups: u64,
     opens: u64,
 }
 
-/// A request that is not answered yet. It is due at a certain time, or when the disk is healed.
+/// A deferred request. It is answered at its due time, or when the disk is healed.
 struct PendingRequest {
     request: Vec<u8>,
     header: Header,
@@ -112,9 +110,9 @@ impl Mount {
         })
     }
 
-    /// Answers the kernel and the controller until the controller closes its connection. Each command and each reply
-    /// is one line of JSON. A reply is a [`DiskReply`], or a string that says what went wrong. The first reply is sent
-    /// without a command and says that the disk is mounted.
+    /// Serves the kernel and the controller until the controller closes its connection. Each command and each reply is
+    /// one line of JSON. A reply is a [`DiskReply`] or an error message. The first reply is unsolicited, and signals
+    /// that the disk is mounted.
     ///
     /// # Errors
     /// If the connection to the kernel or to the controller breaks.
@@ -148,7 +146,7 @@ impl Mount {
             .map_or(KILLED_CHECK_INTERVAL, |due| due.saturating_duration_since(Instant::now()));
         let busy = !self.pending.is_empty() || self.power_loss.is_some();
         let limit = if busy { next.min(KILLED_CHECK_INTERVAL) } else { IDLE_WAIT };
-        // Round up, because a timeout that is too short would wake the loop for nothing.
+        // Round up, to avoid waking before the deadline.
         let limit = PollTimeout::try_from(limit + Duration::from_micros(999));
         let limit = limit.unwrap_or(PollTimeout::from(10_u16));
         let mut watched = [
@@ -177,7 +175,7 @@ impl Mount {
         }
     }
 
-    /// Answers a request, or stores it for later.
+    /// Answers a request, or defers it.
     fn handle_request(&mut self, request: &[u8]) {
         let Some((header, arguments)) = Header::parse(request) else { return };
         let is_sync = matches!(header.operation, op::FSYNC | op::FSYNCDIR);
@@ -194,7 +192,7 @@ impl Mount {
         self.pending.push(PendingRequest { request: request.to_vec(), header, due });
     }
 
-    /// Answers the stored requests that are due, and releases killed threads.
+    /// Answers the pending requests that are due, and releases killed threads.
     fn answer_due(&mut self) {
         let now = Instant::now();
         for pending in std::mem::take(&mut self.pending) {
@@ -225,7 +223,7 @@ impl Mount {
         }
     }
 
-    /// Sends a reply to the kernel. An error means that no thread waits for the reply any more, so it is ignored.
+    /// Sends a reply to the kernel. Errors are ignored: they mean that the requesting thread is no longer waiting.
     fn send(&mut self, unique: u64, result: KernelReply) {
         let _ = self.device.write(&fuse::encode_reply(unique, result));
     }
@@ -384,7 +382,7 @@ impl Mount {
         self.count_no_space(allocated).map(empty_body)
     }
 
-    /// Counts a result of `ENOSPC`.
+    /// Counts the result if it is `ENOSPC`.
     fn count_no_space<T>(
         &mut self,
         result: std::result::Result<T, Errno>,
@@ -431,7 +429,7 @@ impl Mount {
         Ok(true)
     }
 
-    /// Carries out a command. Returns `None` if the reply has to wait.
+    /// Executes a command. Returns `None` if the reply is deferred.
     fn execute(&mut self, command: DiskCommand) -> Option<ControlReply> {
         match command {
             DiskCommand::Look => {}
@@ -467,8 +465,8 @@ impl Mount {
         self.tree.fill(false);
     }
 
-    /// Simulates the requested power loss once no file is open. Otherwise a process could see the content of an open
-    /// file change, which no real power loss causes.
+    /// Simulates the pending power loss once all files are closed. Otherwise a process could see an open file change,
+    /// which cannot happen in a real power loss.
     fn lose_if_closed(&mut self) -> Option<ControlReply> {
         let PendingPowerLoss { torn, seed, latest } = self.power_loss?;
         let open: u64 = self.references.values().map(|references| references.opens).sum();

@@ -22,7 +22,7 @@ pub const NEEDS: &str = "FUSE and a mount namespace";
 /// What to do if FUSE or a mount namespace is not available.
 const HINT: &str = "run as root, or allow user namespaces and reading and writing /dev/fuse";
 
-/// The ID maps for a new user namespace. They are prepared before a fork, because nothing may be allocated after it.
+/// The ID maps for a new user namespace. They are prepared before the fork, because the child must not allocate.
 #[derive(Clone, Debug)]
 pub struct IdMaps {
     uid_map: String,
@@ -91,7 +91,7 @@ pub fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
     let mut text = [0_u8; 96];
     let mut left = &mut text[..];
     let fd = device.as_raw_fd();
-    // Nodes that root starts may change their user. Only processes in the namespace see the mount.
+    // Nodes started as root may switch to another user. The mount is still visible only inside the namespace.
     let others = if uid.is_root() { ",allow_other" } else { "" };
     write!(left, "fd={fd},rootmode=40000,user_id={uid},group_id={gid}{others}")
         .map_err(|_| Errno::E2BIG)?;
@@ -101,8 +101,8 @@ pub fn mount_fuse(place: &Path) -> nix::Result<OwnedFd> {
     Ok(device)
 }
 
-/// Checks whether a process on this machine can mount FUSE in a private namespace. A child process tries it and ends
-/// at once, which also removes the mount.
+/// Checks whether a process on this machine can mount FUSE in a private namespace. A child process attempts the mount
+/// and exits at once, which also unmounts it.
 ///
 /// # Errors
 /// Says what the machine does not allow, and what to do about it.

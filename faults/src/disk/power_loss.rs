@@ -34,8 +34,7 @@ pub struct PowerLoss;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct How {
-    /// The delay of each sync shortly before the power loss, in milliseconds. The phase of slow syncs lasts twice
-    /// as long as this delay.
+    /// The delay of each sync just before the power loss, in milliseconds. Syncs are slowed for twice this long.
     slow_ms: u64,
     /// Which unsynced bytes survive.
     torn: Torn,

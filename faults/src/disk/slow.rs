@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The longest delay of a sync, in milliseconds. With a longer delay, the disk would count as hung.
+/// The longest delay of a sync, in milliseconds. Anything longer amounts to a hung disk.
 const MAX_SYNC_DELAY_MS: u64 = 1000;
 
 /// The fault class `disk-slow`.

@@ -1,7 +1,7 @@
 //! Administrative operations on a running cluster: membership changes, leadership transfers and snapshots.
 //!
 //! Each call returns once the cluster confirms that the operation is complete, or gives up with an error. A failed call
-//! may be repeated: the new call keeps the steps that were completed and does the rest.
+//! may be retried, and the retry skips the steps that were already completed.
 
 use crate::error::{BoxFuture, EnvironmentError};
 use crate::process::control::ObservedProcess;
@@ -9,7 +9,7 @@ use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// One membership of a node in the cluster. A node that is removed and added again becomes a new member.
+/// One incarnation of a node in the cluster. A node that is removed and added again becomes a new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Member {
     /// The node.
@@ -64,9 +64,9 @@ pub struct Handover {
 pub struct SnapshotTaken {
     /// The node.
     pub node: NodeId,
-    /// The last log index covered by the node's newest snapshot before the request; 0 if it had no snapshot.
+    /// The last log index in the node's newest snapshot before the request; 0 if it had no snapshot.
     pub before: u64,
-    /// The last log index covered by the node's newest snapshot after the request, according to the node's status.
+    /// The last log index in the node's newest snapshot after the request, as reported by the node.
     pub after: u64,
 }
 
@@ -81,8 +81,8 @@ pub trait Administration: Send + Sync {
     /// Removes the node from the cluster. Returns the configuration without it.
     fn remove(&self, node: NodeId) -> BoxFuture<'_, Result<Members, EnvironmentError>>;
 
-    /// Ends the process of a removed node and starts a new one with an empty data folder and a new identity. If the
-    /// new process already runs, this only reports its state.
+    /// Terminates the process of a removed node, and starts a new one with an empty data folder and a new identity. If
+    /// the new process is already running, this only reports its state.
     fn replace(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>>;
 
     /// Adds the replaced node as a learner, waits until it has caught up, and promotes it to a voter. Returns the

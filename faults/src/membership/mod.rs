@@ -1,4 +1,4 @@
-//! Changes that an operator makes: members replaced, leadership handed over, snapshots taken.
+//! Administrative faults: replacing members, transferring leadership and taking snapshots.
 //!
 //! These faults need a system that supports the operations in `administration`.
 

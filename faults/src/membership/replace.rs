@@ -5,8 +5,8 @@
 //! up as a learner, and then becomes a voter. Only one node is replaced at a time, so the others always keep a
 //! majority.
 //!
-//! If the outcome of a removal is unknown, the fault completes the removal instead of undoing it. Completing it is the
-//! only way to reach the same final configuration whether or not the first attempt took effect.
+//! If the outcome of a removal is unknown, the fault completes the removal instead of undoing it. Only this leads to
+//! the same final configuration whether or not the first attempt took effect.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};

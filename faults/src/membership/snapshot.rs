@@ -73,7 +73,7 @@ impl Fault for Snapshot {
                 EnvironmentError("this cluster cannot be administered".to_owned())
             })?;
             let (mut taken, mut failed) = (Vec::new(), None);
-            // Ask all nodes at once, even if one of them is slow or fails because of another fault.
+            // Ask all nodes concurrently, because another fault may make one of them slow or fail.
             let calls = context.nodes.iter().map(|&node| administration.snapshot(node));
             for result in run_all(calls.collect()).await {
                 match result {

@@ -1,4 +1,4 @@
-//! The message rules that are in effect, with the counters of each.
+//! The active message rules and their counters.
 
 use super::rule::{MessageCounts, MessageFate, MessageRule};
 use crate::network::link::Link;
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 
-/// A rule in effect.
+/// An active rule.
 #[derive(Debug)]
 pub(super) struct ActiveRule {
     pub(super) rule: MessageRule,
@@ -43,14 +43,13 @@ impl ActiveRule {
         lost
     }
 
-    /// Returns the random stream that decides whether an old message is replayed on a link at this
-    /// moment.
+    /// Returns the random stream for replay decisions on a link at tick `moment`.
     pub(super) fn draws(&self, link: Link, moment: u64) -> crate::random::Random {
         super::rule::stream(!self.seed, link, moment)
     }
 }
 
-/// All rules in effect, by the id of the fault that set them.
+/// All active rules, keyed by the id of the fault that set them.
 #[derive(Debug, Default)]
 pub(super) struct ActiveRules {
     active: Mutex<BTreeMap<u64, Arc<ActiveRule>>>,
@@ -62,8 +61,7 @@ impl ActiveRules {
         self.active.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts a rule into effect on some links. If a link has several rules, the one with the highest
-    /// id applies.
+    /// Activates a rule on the given links. If a link has several rules, the one with the highest id applies.
     pub(super) fn begin(&self, id: u64, links: BTreeSet<Link>, rule: MessageRule, seed: u64) {
         let active = ActiveRule { rule, seed, links, counts: Mutex::default() };
         self.active().insert(id, Arc::new(active));

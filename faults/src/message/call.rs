@@ -32,9 +32,8 @@ pub(super) async fn forward_call(
             }
         }
         Err(CallFailure::Reset(reason)) => respond.send_reset(reason),
-        // A connection was lost. Without a relay, the caller would see its connection end, rather
-        // than a reset of this call. So wait here until the relay closes the caller's connection,
-        // which also ends this task.
+        // A connection was lost. Without a relay, the caller would see its connection close, not a reset of this call.
+        // So wait until the relay closes the caller's connection, which also ends this task.
         Err(CallFailure::Gone) => pending().await,
     }
 }
@@ -54,8 +53,7 @@ async fn pass_on(
             return given_up.map_or_else(|error| Err(error.into()), |_| Ok(RequestEnd::Sent));
         }
     };
-    // A target that accepts no more calls has not processed this one. `REFUSED_STREAM` tells the
-    // caller that.
+    // If the target accepts no more calls, it has not processed this one. Report that as `REFUSED_STREAM`.
     let refused = |broken| match broken {
         CallFailure::Gone => CallFailure::Reset(Reason::REFUSED_STREAM),
         reset @ CallFailure::Reset(_) => reset,
@@ -72,8 +70,8 @@ async fn pass_on(
             asked = &mut request, if asking => match asked {
                 Ok(RequestEnd::Dropped) => return Ok(RequestEnd::Dropped),
                 Err(CallFailure::Gone) => return Err(CallFailure::Gone),
-                // After a reset of the request, the reply decides how the call ends. Either the
-                // reply was reset too, or it has already arrived.
+                // If the request was reset, the reply decides how the call ends: it was either reset too, or has
+                // already arrived.
                 Ok(RequestEnd::Sent) | Err(CallFailure::Reset(_)) => asking = false,
             },
         }

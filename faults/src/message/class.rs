@@ -97,8 +97,8 @@ impl Fault for Message {
     }
 }
 
-/// Draws a rule. Many rules reorder messages, because reordering finds the most bugs. Few rules
-/// delay messages so much that no leader can be elected.
+/// Draws a rule. Most rules reorder messages, because reordering finds the most bugs. Delays long enough to prevent an
+/// election are rare.
 fn draw_rule(random: &mut Random) -> MessageRule {
     let latest = random.weighted(&[(20, 0), (30, 40), (30, 100), (20, 200)]).unwrap_or(100);
     let mut some = |often: u64, percents: [u32; 3]| {

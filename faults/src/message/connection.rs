@@ -24,8 +24,8 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(1);
 const WINDOWS: (u32, u32) = (1 << 20, 4 << 20);
 /// The maximum number of concurrent calls on a connection.
 const MAX_CALLS: u32 = 128;
-/// The limit for cancelled calls on a connection. It is higher than the default of the HTTP/2 library, because callers
-/// cancel the calls whose replies are lost on purpose.
+/// The limit on cancelled calls per connection. It is above the HTTP/2 library's default, because callers cancel every
+/// call whose reply the relay drops.
 const MAX_RESETS: usize = 4096;
 
 type CallerConnection = server::Connection<TcpStream, Bytes>;

@@ -1,8 +1,8 @@
 //! Splits the data of a call into gRPC messages.
 //!
-//! Each message has a byte that says whether it is compressed, four bytes of length (big endian), and the content. The
-//! relay parses only this framing, and never the content. A message longer than [`MESSAGE_LIMIT_BYTES`] is not
-//! reassembled: its bytes are passed on as they arrive, like data that is not gRPC.
+//! Each message consists of a one-byte compression flag, a four-byte big-endian length, and the payload. The relay
+//! parses only this framing, never the payload. A message longer than [`MESSAGE_LIMIT_BYTES`] is not reassembled: its
+//! bytes are forwarded as they arrive, like non-gRPC data.
 
 use bytes::{Bytes, BytesMut};
 
@@ -20,7 +20,7 @@ pub(super) enum Piece {
     Part(Bytes),
 }
 
-/// Splits data into messages. The pieces, in order, contain exactly the bytes of the data.
+/// Splits data into messages. Concatenating the pieces gives exactly the input.
 #[derive(Debug, Default)]
 pub(super) struct Framer {
     buffer: BytesMut,
@@ -60,7 +60,7 @@ impl Framer {
         (self.buffer.len() >= whole).then(|| Piece::Message(self.buffer.split_to(whole).freeze()))
     }
 
-    /// Returns the remaining bytes. There are some if the data ended in the middle of a message.
+    /// Returns the remaining bytes. Empty unless the data ended in the middle of a message.
     pub(super) fn rest(&mut self) -> Bytes {
         self.buffer.split().freeze()
     }

@@ -1,4 +1,4 @@
-//! HTTP/2 operations that requests and replies share.
+//! HTTP/2 helpers shared by requests and replies.
 
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
@@ -12,7 +12,7 @@ use std::future::poll_fn;
 pub(super) enum CallFailure {
     /// One side reset the stream.
     Reset(Reason),
-    /// A connection was lost, and all calls on it.
+    /// The connection was lost, along with all its calls.
     Gone,
 }
 
@@ -58,8 +58,7 @@ async fn closed(to: &mut SendStream<Bytes>) -> CallFailure {
         .map_or_else(CallFailure::from, CallFailure::Reset)
 }
 
-/// Reads the next data of a stream; `None` at the end. The data no longer counts towards the
-/// sender's flow control window.
+/// Reads the next chunk of a stream and releases its flow control capacity. Returns `None` at the end of the stream.
 pub(super) async fn next(from: &mut RecvStream) -> Result<Option<Bytes>, CallFailure> {
     let Some(data) = from.data().await else { return Ok(None) };
     let data = data?;
@@ -67,7 +66,7 @@ pub(super) async fn next(from: &mut RecvStream) -> Result<Option<Bytes>, CallFai
     Ok(Some(data))
 }
 
-/// Makes a call with a single message, and discards the reply.
+/// Makes a unary call and discards the reply.
 pub(super) async fn call(
     sender: SendRequest<Bytes>,
     head: &Parts,

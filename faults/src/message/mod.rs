@@ -48,9 +48,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Controls the messages between the nodes.
 pub trait Messages: Send + Sync {
-    /// Puts a rule into effect on the messages of some links, under the id of the fault that it belongs to. The rule
-    /// applies to every message that arrives from now on. If a link has several rules, the one with the highest id
-    /// applies.
+    /// Activates a rule on the given links, under the id of its fault. The rule applies to every message that arrives
+    /// from now on. If a link has several rules, the one with the highest id applies.
     fn begin(&self, id: u64, links: BTreeSet<Link>, rule: MessageRule, seed: u64);
 
     /// Ends a rule and sends all delayed messages at once. Returns the rule's counters for each link; empty if the rule

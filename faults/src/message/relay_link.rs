@@ -1,5 +1,5 @@
-//! The state shared by all connections that one node dials to another. It holds the message numbers, old messages kept
-//! for replay, and the streams and connections on which to replay them.
+//! The state shared by all connections from one node to another: message sequence numbers, old messages kept for
+//! replay, and the streams and connections to replay them on.
 //!
 //! All of this state is bounded, and so is the number of calls that the relay makes by itself.
 
@@ -17,11 +17,11 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 
-/// The maximum number of old messages that are remembered for replays.
+/// The maximum number of old messages kept for replay.
 const MAX_REMEMBERED: usize = 256;
-/// The maximum size of all remembered messages together, in bytes.
+/// The maximum total size of the messages kept for replay, in bytes.
 const MAX_REMEMBERED_BYTES: usize = 1 << 20;
-/// The shortest time between two remembered messages, so that the memory covers several seconds.
+/// The minimum interval between messages kept for replay, so that the buffer spans several seconds.
 const REMEMBER_INTERVAL: Duration = Duration::from_millis(20);
 /// The maximum number of gRPC methods for which a link keeps state.
 const MAX_METHODS: usize = 64;
@@ -55,9 +55,9 @@ struct Memory {
 
 #[derive(Debug, Default)]
 struct Method {
-    /// The highest message number that was passed on.
+    /// The highest message number forwarded so far.
     highest: u64,
-    /// Sends further messages into the open request of this method; `None` if no request has had more than one message.
+    /// Injects messages into this method's open request stream; `None` if no request has had more than one message.
     stream: Option<mpsc::Sender<Bytes>>,
 }
 
@@ -78,7 +78,7 @@ impl RelayLink {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Assigns a number to a message that arrived, and may remember the message for a replay.
+    /// Assigns a sequence number to an incoming message, and may keep the message for replay.
     pub(super) fn number_request(&self, head: &Arc<Parts>, message: &Bytes) -> u64 {
         let mut memory = self.memory();
         let now = Instant::now();
@@ -89,13 +89,12 @@ impl RelayLink {
         self.requests.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Assigns a number to a reply that arrived.
+    /// Assigns a sequence number to an incoming reply.
     pub(super) fn next_reply_number(&self) -> u64 {
         self.replies.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Records that a message was passed on. Returns whether a later message of the same method was passed on before
-    /// it.
+    /// Records that a message was forwarded. Returns whether a later message of the same method overtook it.
     pub(super) fn count_forwarded(&self, path: &str, number: u64) -> bool {
         let mut memory = self.memory();
         let Some(method) = memory.method(path) else { return false };
@@ -104,8 +103,7 @@ impl RelayLink {
         overtaken
     }
 
-    /// Records that a request is a stream with more than one message. `stream` sends further messages into that
-    /// request.
+    /// Records that a request is streaming (has more than one message). `stream` injects messages into that request.
     pub(super) fn set_stream(&self, path: &str, stream: mpsc::Sender<Bytes>) {
         if let Some(method) = self.memory().method(path) {
             method.stream = Some(stream);
@@ -125,7 +123,7 @@ impl RelayLink {
         let Some((head, message)) = memory.old.get(place).cloned() else { return };
         let stream = memory.method(head.uri.path()).and_then(|method| method.stream.as_ref());
         if let Some(stream) = stream.filter(|stream| !stream.is_closed()) {
-            // If too many messages already wait for the stream, this replay is skipped.
+            // Skip the replay if the stream's queue is full.
             drop(stream.try_send(message));
             return;
         }
@@ -137,8 +135,7 @@ impl RelayLink {
         });
     }
 
-    /// Makes a call on behalf of the relay and ignores the reply. `sent` is called when the request was sent
-    /// completely.
+    /// Makes a call on behalf of the relay and ignores the reply. Calls `sent` once the whole request has been sent.
     pub(super) fn call(
         &self,
         sender: SendRequest<Bytes>,
@@ -151,7 +148,7 @@ impl RelayLink {
         tokio::spawn(async move {
             let _permit = permit;
             let call = http2::call(sender, &head, message, || sent(link));
-            // Errors and timeouts are ignored, because `sent` has already counted a request that was sent.
+            // Ignore errors and timeouts: if the request was sent, `sent` has already counted it.
             drop(timeout(OWN_CALL_LIMIT, call).await);
         });
     }

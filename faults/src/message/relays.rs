@@ -15,7 +15,7 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-/// The maximum number of connections at the same time.
+/// The maximum number of concurrent connections.
 const MAX_CONNECTIONS: usize = 1024;
 /// How often the relays decide at random whether to replay an old message.
 const REPLAY_INTERVAL: Duration = Duration::from_millis(50);
@@ -23,8 +23,7 @@ const REPLAY_INTERVAL: Duration = Duration::from_millis(50);
 const REPLAY_PERCENT: u64 = 25;
 /// How long dropping [`Relays`] waits for their thread to end.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);
-/// The pause after a connection could not be accepted, for instance because no descriptors are
-/// left.
+/// The backoff after a failed accept, for instance when out of file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
 /// The relays of one run. See the [module](super).
@@ -37,8 +36,8 @@ pub struct Relays {
 }
 
 impl Relays {
-    /// Opens a port for each link and starts the thread. Connections to the port are relayed to the
-    /// address that is given for the link.
+    /// Opens a port for each link and starts the thread. Connections to a port are relayed to its link's address in
+    /// `upstreams`.
     ///
     /// # Errors
     /// If a port cannot be opened or the thread cannot be started.
@@ -65,8 +64,7 @@ impl Relays {
         Ok(Self { addresses, rules, stop: Some(stop), thread: Some(thread) })
     }
 
-    /// Returns the address at which the first node of a link dials the second, or `None` for links
-    /// without a relay.
+    /// Returns the address that the link's sender dials to reach the receiver, or `None` if the link has no relay.
     #[must_use]
     pub fn address(&self, link: Link) -> Option<SocketAddr> {
         self.addresses.get(&link).copied()
@@ -108,8 +106,7 @@ async fn serve(ports: Vec<(Arc<RelayLink>, TcpListener)>) {
     let relays: Vec<Arc<RelayLink>> = ports.iter().map(|(relay, _)| Arc::clone(relay)).collect();
     let mut listeners = JoinSet::new();
     for (relay, port) in ports {
-        // This only fails if no descriptors are left. Then the port is closed, and connections to
-        // it fail.
+        // This only fails when out of file descriptors. The port is then closed, and connections to it fail.
         let Ok(port) = tokio::net::TcpListener::from_std(port) else { continue };
         listeners.spawn(listen(relay, port, Arc::clone(&permits)));
     }

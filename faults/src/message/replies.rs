@@ -1,6 +1,5 @@
-//! Forwards replies from the target to the caller, and drops some of them. Replies are never
-//! delayed: they have already passed the hub, so a link that is held during the delay could not
-//! stop them any more.
+//! Forwards replies from the target to the caller, and drops some of them. Replies are never delayed: they have already
+//! passed the hub, so a delayed reply would leak through a hold that begins in the meantime.
 
 use super::frame::{Framer, Piece};
 use super::http2::{self, CallFailure};

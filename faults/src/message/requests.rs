@@ -4,9 +4,9 @@
 //! may overtake it meanwhile. A request ends only after all delayed messages were sent, so no message is lost
 //! unless the rule says so.
 //!
-//! Until a second message or the end of the request arrives, it is unknown whether the request is a stream. A duplicate
-//! of the first message therefore waits. In a stream the duplicate becomes one more message; otherwise it is sent as a
-//! separate call.
+//! The relay cannot tell whether a request is streaming until a second message or the end of the request arrives. A
+//! duplicate of the first message waits until then. In a stream the duplicate becomes one more message; otherwise it is
+//! sent as a separate call.
 
 use super::active::ActiveRule;
 use super::frame::{Framer, Piece};
@@ -23,9 +23,9 @@ use tokio::time::{Instant, sleep_until};
 
 /// The maximum number of delayed messages of one call.
 const MAX_DELAYED: usize = 1024;
-/// The maximum size of all delayed messages of one call, in bytes.
+/// The maximum total size of one call's delayed messages, in bytes.
 const MAX_DELAYED_BYTES: usize = 4 << 20;
-/// The maximum number of old messages that wait to be replayed into a stream.
+/// The maximum number of old messages queued for replay into a stream.
 const MAX_QUEUED_REPLAYS: usize = 16;
 
 /// How a request ended.
@@ -37,7 +37,7 @@ pub(super) enum RequestEnd {
     Dropped,
 }
 
-/// The request of one call, while it is forwarded.
+/// The forwarding state of one call's request.
 pub(super) struct Requests {
     relay: Arc<RelayLink>,
     head: Arc<Parts>,
@@ -46,8 +46,7 @@ pub(super) struct Requests {
     to: SendStream<Bytes>,
     framer: Framer,
     ended: bool,
-    /// Delayed messages by the time when they are due. The number distinguishes messages that are due at the
-    /// same time.
+    /// Delayed messages, keyed by due time. The number breaks ties.
     delayed: BTreeMap<(Instant, u64), DelayedMessage>,
     delayed_bytes: usize,
     /// How many messages arrived. `lost` says how many of them were dropped.
@@ -213,7 +212,7 @@ impl Requests {
         }
         let now = Instant::now();
         let delayed = std::mem::take(&mut self.delayed).into_values();
-        // Keep the order in which the messages were due.
+        // Preserve the order of the original due times.
         self.delayed = delayed.zip(0..).map(|(delayed, place)| ((now, place), delayed)).collect();
     }
 
@@ -239,8 +238,7 @@ impl Requests {
     }
 }
 
-/// Returns the next old message to replay into this stream. Waits forever while the request has a single
-/// message.
+/// Returns the next old message to replay into this stream. Never completes while the request has only one message.
 async fn replay(replays: &mut Option<mpsc::Receiver<Bytes>>) -> Option<Bytes> {
     match replays {
         Some(replays) => replays.recv().await,

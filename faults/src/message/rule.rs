@@ -5,7 +5,7 @@ use crate::random::Random;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The highest allowed probability of losing a message. To lose more, the link should be cut instead.
+/// The highest allowed loss probability. For more loss, cut the link instead.
 const MAX_LOSS: f64 = 0.5;
 /// The longest allowed delay, in milliseconds.
 const MAX_DELAY_MS: u64 = 2000;
@@ -19,16 +19,16 @@ const REPLY_BIT: u64 = 1 << 63;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MessageRule {
-    /// The probability that a message of a request is lost. If it is the only message, the whole call is lost.
+    /// The probability of dropping a request message. If it is the only message, the whole call is lost.
     pub drop_request: f64,
-    /// The probability that a message of a reply is lost. The request has taken effect by then.
+    /// The probability of dropping a reply message. The request has taken effect by then.
     pub drop_reply: f64,
-    /// The probability that a message of a request is duplicated. If it is the only message, the call is made twice.
+    /// The probability of duplicating a request message. If it is the only message, the call is made twice.
     pub duplicate: f64,
-    /// The shortest and the longest delay for messages of a request, in milliseconds. Each message has its own random
-    /// delay, so messages overtake each other.
+    /// The minimum and maximum delay of request messages, in milliseconds. Each message gets its own random delay, so
+    /// messages overtake each other.
     pub delay_ms: [u64; 2],
-    /// Whether messages from the last seconds are occasionally sent again.
+    /// Whether messages from the last few seconds are occasionally replayed.
     pub replay: bool,
 }
 

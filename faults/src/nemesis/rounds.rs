@@ -16,8 +16,8 @@ const QUIET_END: Duration = Duration::from_millis(700);
 const MAX_ATTEMPTS: u32 = 4;
 
 impl Nemesis {
-    /// Plays the rounds in order, and again from the start, until `work` is nearly over or `stop` completes. Faults get
-    /// consecutive ids. Towards the end, classes that have had no effect are played first.
+    /// Cycles through the rounds until `work` is nearly over or `stop` completes. Faults get consecutive ids. Towards
+    /// the end, classes that have had no effect are played first.
     ///
     /// No further fault is injected if the cluster does not recover ([`Environment::recovered`]), or if a fault could
     /// not be healed.

@@ -1,13 +1,12 @@
 //! The holder: a process that creates the network namespaces and the sockets in them.
 //!
-//! The holder is a fork of this process that never executes another program, so the crate needs no binary of its own.
-//! After the fork it makes only system calls, and all memory that it needs is allocated before the fork. The holder
-//! closes all inherited descriptors except for its end of a socket pair, and exits when that end reads end-of-file. It
-//! runs in its own session with all signals blocked, so that Ctrl-C in a terminal does not take the sockets away from
-//! the hub before the run is cleaned up.
+//! The holder is a fork of this process that never calls exec, so the crate needs no binary of its own. After the fork
+//! it makes only system calls; all its memory is allocated beforehand. The holder closes all inherited descriptors
+//! except its end of a socket pair, and exits on EOF there. It runs in its own session with all signals blocked, so
+//! that Ctrl-C in a terminal does not take the sockets away from the hub before the run is cleaned up.
 //!
-//! The holder closes its copy of a socket before the hub gets to use the socket. Otherwise a listening socket would
-//! accept connections even after the hub had closed it, because a copy was still open.
+//! The holder closes its copy of each socket before the hub uses it. Otherwise the copy would keep a listening socket
+//! accepting connections after the hub had closed it.
 
 use super::rights::{self, MAX_DESCRIPTORS};
 use super::{NamespaceError, loopback};
@@ -39,7 +38,7 @@ const REPLY_LIMIT_SECONDS: i64 = 5;
 /// How long the holder may take to exit before it is killed.
 const END_LIMIT: Duration = Duration::from_secs(1);
 
-/// The steps that the kernel may refuse, by the number that the holder reports.
+/// The setup steps that the kernel may refuse, indexed by the number that the holder reports.
 const STEPS: [&str; 4] = [
     "leaving the inherited descriptors",
     "entering a network namespace",
@@ -49,21 +48,21 @@ const STEPS: [&str; 4] = [
 
 /// The size of a request: the number of the namespace, and how many sockets to create.
 const REQUEST_BYTES: usize = 3;
-/// The size of a reply: the number of the failed step and the error, or zeros. Each request gets two replies. The
-/// second confirms that the holder has closed its copies of the descriptors sent in the first.
+/// The size of a reply: the index of the failed step and the errno, or zeros on success. Each request gets two replies.
+/// The second confirms that the holder has closed its copies of the descriptors sent in the first.
 const REPLY_BYTES: usize = 8;
 
 /// The parent's handle to the holder process.
 #[derive(Debug)]
 pub(super) struct Holder {
     pid: Pid,
-    /// The socket to the holder. `None` once a reply did not arrive in time, because the late reply could be mistaken
-    /// for the reply to another request.
+    /// The socket to the holder. `None` after a timeout, because a late reply could be mistaken for the reply to
+    /// another request.
     pair: Mutex<Option<OwnedFd>>,
 }
 
 impl Holder {
-    /// Starts the process, which then reports one namespace for each address.
+    /// Starts the holder, which then sends back one namespace for each address.
     pub(super) fn start(id_maps: &IdMaps, addresses: &[Ipv4Addr]) -> io::Result<Self> {
         let flags = SockFlag::SOCK_CLOEXEC;
         let (ours, theirs) = socketpair(AddressFamily::Unix, SockType::SeqPacket, None, flags)?;
@@ -94,7 +93,7 @@ impl Holder {
         Err(NamespaceError::Forbidden { what, why: Errno::from_raw(error) })
     }
 
-    /// Requests new TCP sockets for IPv4 in a namespace.
+    /// Requests new IPv4 TCP sockets in a namespace.
     pub(super) fn request_sockets(&self, namespace: u16, count: usize) -> io::Result<Vec<OwnedFd>> {
         let [low, high] = namespace.to_ne_bytes();
         let request = [low, high, count.min(MAX_DESCRIPTORS) as u8];
@@ -164,7 +163,7 @@ impl Drop for Holder {
         // Any other result means that the process is no longer a child of this one.
         while let Ok(WaitStatus::StillAlive) = waitpid(self.pid, Some(WaitPidFlag::WNOHANG)) {
             if Instant::now() >= deadline {
-                // The process has not been reaped yet, so its id cannot belong to another process.
+                // The process has not been reaped yet, so its pid cannot have been reused.
                 let _ = kill(self.pid, Signal::SIGKILL);
                 let _ = waitpid(self.pid, None);
                 return;
@@ -196,8 +195,7 @@ fn create_namespaces(
     addresses: &[Ipv4Addr],
     namespaces: &mut Vec<OwnedFd>,
 ) -> Result<(), (usize, Errno)> {
-    // The holder also works without these two calls, and neither can fail in a process that was
-    // just forked.
+    // These two calls are optional, and neither can fail in a freshly forked process.
     let _ = (setsid(), set_name(c"hub-sockets"));
     let _ = sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None);
     close_all_but(pair.as_raw_fd()).map_err(|error| (0, error))?;

@@ -1,7 +1,7 @@
 //! Sets up the loopback device of a new network namespace with the addresses of the nodes.
 //!
-//! This takes two kinds of messages to the kernel (rtnetlink). They are encoded by hand, because
-//! the process that sends them may not allocate. Nothing in this module allocates.
+//! The setup takes two kinds of rtnetlink messages. They are encoded by hand, because the sending process must not
+//! allocate. Nothing in this module allocates.
 
 use nix::errno::Errno;
 use nix::libc;
@@ -16,8 +16,7 @@ const DEVICE: [u8; 4] = 1_u32.to_ne_bytes();
 /// The size of a message header: length, kind, flags, sequence number and sender.
 const HEADER_BYTES: usize = 16;
 
-/// Activates the loopback device of the current namespace and adds these addresses, each as a
-/// `/32`.
+/// Brings up the loopback device of the current namespace and adds these addresses, each as a `/32`.
 pub(super) fn prepare(addresses: &[Ipv4Addr]) -> nix::Result<()> {
     let flags = SockFlag::SOCK_CLOEXEC;
     let kernel = socket(AddressFamily::Netlink, SockType::Raw, flags, SockProtocol::NetlinkRoute)?;
@@ -41,7 +40,7 @@ fn ask(kernel: &OwnedFd, message: &[u8]) -> nix::Result<()> {
     }
 }
 
-/// Returns an `RTM_NEWLINK` message that activates the device (`IFF_UP`).
+/// Returns an `RTM_NEWLINK` message that brings the device up (`IFF_UP`).
 fn activate_message() -> [u8; HEADER_BYTES + 16] {
     let mut message = [0; HEADER_BYTES + 16];
     write_header(&mut message, libc::RTM_NEWLINK, 0);
@@ -54,7 +53,7 @@ fn activate_message() -> [u8; HEADER_BYTES + 16] {
     message
 }
 
-/// Returns an `RTM_NEWADDR` message for an address that is only valid on this host.
+/// Returns an `RTM_NEWADDR` message for an address with host scope.
 fn add_address_message(address: Ipv4Addr) -> [u8; HEADER_BYTES + 24] {
     let mut message = [0; HEADER_BYTES + 24];
     write_header(&mut message, libc::RTM_NEWADDR, libc::NLM_F_CREATE | libc::NLM_F_EXCL);

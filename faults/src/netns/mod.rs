@@ -28,9 +28,9 @@
 //! - a namespace exists as long as a process or socket is in it, or a [`Namespaces`], a [`NamespaceHandle`] or a hub
 //!   refers to it. Nothing is left behind.
 //!
-//! Limits: if a node listens on `0.0.0.0` at a port that the hub uses in the node's namespace, the port is already
-//! taken. (A pair of connected devices would solve this.) Only TCP over IPv4 is carried; all other traffic between
-//! nodes is lost.
+//! Limits: a node cannot listen on `0.0.0.0` at a port that the hub uses in the node's namespace, because the port is
+//! already taken. (A veth pair would solve this.) Only TCP over IPv4 is carried; all other traffic between nodes is
+//! lost.
 
 mod holder;
 mod loopback;
@@ -48,7 +48,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::sync::{Arc, Mutex};
 
-/// Time limit for a connection that only checks whether a port is open, in milliseconds.
+/// The connect timeout when probing whether a port is open, in milliseconds.
 const CONNECT_LIMIT_MS: u8 = 50;
 
 /// What [`probe`] checks for, in a few words.
@@ -162,7 +162,7 @@ impl Namespaces {
         self.namespace(node).ok_or(io::ErrorKind::NotFound)?.stream_socket()
     }
 
-    /// Returns whether a process in the namespace of `node` accepts connections at this port of the node's address.
+    /// Returns whether `node` is listening on this port of its address, inside its namespace.
     #[must_use]
     pub fn is_listening(&self, node: NodeId, port: u16) -> bool {
         let call = || -> io::Result<bool> {
@@ -207,7 +207,7 @@ impl NamespaceHandle {
     /// system calls. In a process with several threads, it works only for root.
     ///
     /// # Errors
-    /// If this process is in an unrelated user namespace, or belongs to another user than the namespace.
+    /// If this process is in an unrelated user namespace, or its user does not own the namespace.
     pub fn enter(&self) -> nix::Result<()> {
         if let Some(user) = &self.user {
             setns(user.as_ref(), CloneFlags::CLONE_NEWUSER)?;
@@ -233,7 +233,7 @@ pub(crate) struct NodeNamespace {
     index: u16,
     net: Arc<OwnedFd>,
     holder: Arc<Holder>,
-    /// Unused sockets. The holder creates several at a time, so that most sockets need no request.
+    /// A pool of unused sockets. The holder creates them in batches, which saves most round trips.
     spare_sockets: Mutex<Vec<OwnedFd>>,
 }
 

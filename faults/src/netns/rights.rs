@@ -1,6 +1,6 @@
 //! Sends descriptors from one process to another, together with a few bytes (`SCM_RIGHTS`).
 //!
-//! The sending process may not allocate, so the message is built on the stack.
+//! The sending process must not allocate, so the message is built on the stack.
 
 use nix::errno::Errno;
 use nix::libc;
@@ -11,8 +11,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 /// The maximum number of descriptors in one message.
 pub(super) const MAX_DESCRIPTORS: usize = 16;
 
-/// The size of a buffer for the descriptors of a message and their header, in 64-bit words. The header needs that
-/// alignment.
+/// The size of the control message buffer (header and descriptors), in 64-bit words to align the header.
 const CONTROL_WORDS: usize = 2 + MAX_DESCRIPTORS / 2;
 
 /// Sends `text` with at most [`MAX_DESCRIPTORS`] descriptors, which stay open in this process. Makes a single system
@@ -51,8 +50,8 @@ pub(super) fn send(socket: BorrowedFd<'_>, text: &[u8], rights: &[RawFd]) -> nix
     Errno::result(sent).map(drop)
 }
 
-/// Receives a message. Returns the number of bytes written to `text`, which is 0 if the other end is gone, and the
-/// descriptors, which are closed on exec.
+/// Receives a message. Returns the number of bytes written to `text` (0 if the other end is gone) and the descriptors,
+/// which are close-on-exec.
 pub(super) fn receive(
     socket: BorrowedFd<'_>,
     text: &mut [u8],

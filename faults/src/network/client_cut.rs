@@ -90,7 +90,7 @@ struct Observed {
     connections: Vec<ConnectionBytes>,
 }
 
-/// A single connection that is cut off, and how many bytes had passed in each direction.
+/// A connection that is cut off, with its byte counts in each direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ConnectionBytes {
     id: u64,
@@ -198,7 +198,7 @@ impl Fault for ClientCut {
     }
 }
 
-/// Returns the load of a client cut. A node that no client can reach counts towards the budget, and a single
+/// Returns the load of a client cut. Cutting off all clients of a node counts towards the budget; cutting a single
 /// connection does not.
 fn load(how: How, chosen: usize) -> Load {
     Load::Nodes(if how.whom == ClientScope::All { chosen } else { 0 })

@@ -80,7 +80,7 @@ impl Fault for Flap {
         Ok(())
     }
 
-    /// Returns enough time for two holds, even with the longest period that can be drawn.
+    /// Returns enough time for two holds, even with the longest random period.
     fn shortest_duration(&self) -> Duration {
         Duration::from_millis(1200)
     }

@@ -69,8 +69,8 @@ pub enum LinkMode {
     Hold,
 }
 
-/// What happens to the connections over a held link when the link is released. In real networks,
-/// connections survive a short outage, because TCP retransmits, and break in a long one.
+/// What happens to the connections over a held link when the link is released. In real networks, TCP retransmission
+/// carries connections through a short outage, but a long outage breaks them.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
@@ -90,16 +90,15 @@ pub enum Heal {
 pub struct LinkRule {
     /// Whether the link delivers bytes or holds them.
     pub mode: LinkMode,
-    /// The delay between the arrival of a byte and its delivery, in whole milliseconds. The order is kept. The
-    /// delay does not limit the throughput until too many bytes are queued.
+    /// The latency added to each byte, in whole milliseconds. Order is preserved. The delay limits throughput only once
+    /// the queue is full.
     #[serde(with = "crate::milliseconds")]
     pub delay: Duration,
     /// What happens to connections when the hold ends.
     pub heal: Heal,
     /// Further limits on speed, such as jitter or a rate.
     pub pace: Pace,
-    /// If set, the link is held and released in turn while `mode` is `Hold`. Otherwise it is held
-    /// all the time.
+    /// If set, the link alternates between held and released while `mode` is `Hold`. Otherwise it is held continuously.
     pub flap: Option<FlapPeriod>,
     /// How new connections from the sender are treated. While the link is held, this also applies to new
     /// connections from the receiver, because a connection needs both directions.
@@ -163,10 +162,9 @@ impl LinkRule {
         !self.delay.is_zero() || !self.pace.is_plain()
     }
 
-    /// Combines two rules. The result holds the link if either rule does. It alternates between holding and delivering
-    /// only if neither rule holds the link all the time. The delays are added. For new connections, the harsher
-    /// [`AcceptPolicy`] applies. When the hold ends, the harsher [`Heal`] applies. A rule that does not hold the link
-    /// has no influence on the heal.
+    /// Combines two rules. The result holds the link if either rule does, and flaps only if neither rule holds the link
+    /// continuously. The delays add up. The harsher [`AcceptPolicy`] and the harsher [`Heal`] win, but a rule that does
+    /// not hold the link has no influence on the heal.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         let seed = if self.holds() { self.pace.seed } else { other.pace.seed };
@@ -210,7 +208,7 @@ pub struct NetworkPlan {
     pub rules: BTreeMap<Link, LinkRule>,
     /// Rules for all client connections of a node.
     pub clients: BTreeMap<NodeId, ClientRule>,
-    /// Rules for single client connections, by the number that the hub assigned. They take precedence over
+    /// Rules for individual client connections, keyed by the id that the hub assigned. They take precedence over
     /// `clients`.
     pub connections: BTreeMap<u64, ClientRule>,
 }
@@ -295,20 +293,19 @@ pub struct LinkCounters {
     pub reset: u64,
     /// Connection attempts by the sender that got no answer. Updated whenever a plan takes effect.
     pub unanswered: u64,
-    /// How often the hub verified that the sender's connections to the receiver are refused, by trying to connect
-    /// itself.
+    /// How often the hub connected to its own port and confirmed that the sender's connections are refused.
     pub closed: u64,
-    /// Dialled connections that the rule would refuse or leave unanswered, but that the hub had to accept to identify
-    /// the caller. The hub then kept them waiting or reset them.
+    /// Dialled connections that the hub had to accept to identify the caller, although the rule would refuse them or
+    /// leave them unanswered. The hub then reset them or kept them waiting.
     #[serde(default)]
     pub taken: u64,
     /// Chunks of data that were passed on with a delay, because the link was slow.
     pub slowed: u64,
-    /// Delayed chunks that were passed on earlier than the rule's delay allows.
+    /// Delayed chunks that were forwarded earlier than the rule's delay allows.
     pub prompt: u64,
     /// How many times a flapping link was held.
     pub flaps: u64,
-    /// Bytes that were passed on while a flapping link was held. There should be none.
+    /// Bytes forwarded while a flapping link was held. Should be 0.
     pub leaked_bytes: u64,
 }
 
@@ -350,12 +347,12 @@ pub struct ClientCounters {
 /// An open client connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientConnection {
-    /// The number of the connection, as used in [`NetworkPlan::connections`].
+    /// The id of the connection, as used in [`NetworkPlan::connections`].
     pub id: u64,
     /// The node that the client connected to.
     pub node: NodeId,
     /// The address of the client's socket. A client can recognise its own connection by it.
     pub source: SocketAddr,
-    /// Bytes passed on so far, from the client to the node and in the opposite direction.
+    /// Bytes forwarded so far: client to node, then node to client.
     pub forwarded_bytes: [u64; 2],
 }

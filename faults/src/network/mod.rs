@@ -1,6 +1,6 @@
 //! Faults of the network between nodes, and between clients and nodes.
 //!
-//! Each class makes a plan of rules for links (`link`), which the proxies carry out ([`crate::proxy`]).
+//! Each class builds a plan of link rules (`link`), which the proxies enforce ([`crate::proxy`]).
 
 pub(crate) mod client_cut;
 pub(crate) mod flap;

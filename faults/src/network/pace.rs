@@ -1,10 +1,10 @@
 //! The speed of a link, and how the link treats new connections.
 //!
 //! TCP never loses, repeats or reorders the bytes of a stream. A bad network therefore affects only timing: bytes
-//! arrive late, in small pieces, or after the pause of a retransmission. [`Pace`] describes these effects. Their random
-//! values are drawn for each slot of 10 ms from the seed, the link and the slot number. They are not drawn for each
-//! read, because the division of a stream into reads depends on thread timing. As a result, all connections over a link
-//! are delayed together, and a seed gives the same delays under any load.
+//! arrive late, in small pieces, or after a retransmission timeout. [`Pace`] describes these effects. Random values are
+//! drawn per 10 ms slot, from the seed, the link and the slot number. They are not drawn per read, because read
+//! boundaries depend on thread timing. As a result, all connections over a link are delayed together, and a seed gives
+//! the same delays under any load.
 //!
 //! A link deliberately never drops bytes.
 
@@ -14,9 +14,9 @@ use std::time::Duration;
 
 /// How long the random delay of a link stays the same.
 pub const SLOT: Duration = Duration::from_millis(10);
-/// How long TCP on Linux waits before it retransmits lost data. Each further loss doubles the wait.
+/// TCP's retransmission timeout on Linux. Each further loss doubles it.
 const RETRANSMISSION: Duration = Duration::from_millis(200);
-/// How many times in a row a retransmission can be lost too. The longest stall is therefore 200 ms × 2⁴.
+/// The maximum number of consecutive lost retransmissions. The longest stall is therefore 200 ms × 2⁴.
 const MAX_DOUBLINGS: u32 = 4;
 /// The upper limit of exponentially distributed delays, as a multiple of their mean.
 const EXPONENTIAL_LIMIT: f64 = 8.0;
@@ -49,8 +49,8 @@ pub struct Pace {
     /// The pause between two writes, if `slice_bytes` limits their size.
     #[serde(rename = "slice_pause_ms", with = "crate::milliseconds")]
     pub slice_pause: Duration,
-    /// The percentage of [`SLOT`]s whose data is delayed as if it had been lost and retransmitted: by 200 ms, and by
-    /// twice as much for each further loss.
+    /// The percentage of [`SLOT`]s whose data is delayed as if it had been lost and retransmitted. The delay is 200 ms,
+    /// and doubles with each further loss.
     pub stall_percent: u8,
     /// The seed of all random values.
     pub seed: u64,
@@ -69,14 +69,14 @@ impl Pace {
         if self.jitter.is_zero() && self.stall_percent == 0 {
             return Duration::ZERO;
         }
-        // 32 bits are enough for slots of 10 ms over more than a year.
+        // 32 bits of 10 ms slots last more than a year.
         let mut random =
             Random::new(self.seed, u64::from(link_number) << 32 | (slot & 0xffff_ffff));
         let jitter = self.jitter.mul_f64(self.drawn(&mut random));
         jitter + self.stall(&mut random)
     }
 
-    /// Returns a random value in units of the jitter.
+    /// Draws the extra delay, as a multiple of the jitter.
     fn drawn(&self, random: &mut Random) -> f64 {
         // A double holds 53 bits. The result is always below 1, so the logarithm is finite.
         let even = (random.draw() >> 11) as f64 / (1_u64 << 53) as f64;
@@ -136,7 +136,7 @@ pub enum AcceptPolicy {
     Hang,
 }
 
-/// The period of a hold that alternates with normal delivery.
+/// The timing of a flapping link, which alternates between holding and delivering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FlapPeriod {
@@ -149,7 +149,7 @@ pub struct FlapPeriod {
 }
 
 impl FlapPeriod {
-    /// Returns whether the link is held at this time after the start, and when that changes next.
+    /// Returns whether the link is held at this offset from the start, and the offset of the next transition.
     #[must_use]
     pub(crate) fn at(&self, since: Duration) -> (bool, Duration) {
         let least = Duration::from_millis(1);

@@ -5,11 +5,11 @@
 //! attempt to cross means that bytes were read from a sender or were waiting, or that a connection was dialled. The hub
 //! reads the counters at exactly the moments when the plan takes effect and when it ends.
 //!
-//! A new connection over a held link is either accepted and then waits, or the connection attempt gets no answer, as in
-//! a real network. The entry's `how` says which, and drawn schedules use each in half of the cases. An unanswered
-//! attempt tests the caller's connect timeout. The caller then connects only when its kernel retries, which may be a
-//! second or more after the heal. With an accepted connection, traffic resumes at once after the heal, while the nodes
-//! on the two sides still have different states.
+//! A new connection over a held link is either accepted and left waiting, or gets no answer, as in a real network. The
+//! entry's `how` says which, and random schedules use each half of the time. An unanswered attempt tests the caller's
+//! connect timeout. The caller then connects only when its kernel retries, which may be a second or more after the
+//! heal. With an accepted connection, traffic resumes immediately after the heal, while the two sides still have
+//! different states.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};
@@ -61,8 +61,8 @@ fn partition_load(shape: PartitionShape, chosen: usize, nodes: usize, budget: &B
     }
 }
 
-/// Returns whether the system claims to survive a partition that leaves no majority. This is the case if it claims to
-/// survive the loss of any minority.
+/// Returns whether the system claims to survive a partition that leaves no majority. It does if it claims to survive
+/// the loss of any minority.
 fn survives_no_majority(nodes: usize, budget: &Budget) -> bool {
     budget.down >= Budget::majority(nodes).down
 }
@@ -255,7 +255,7 @@ impl HeldLink {
     }
 }
 
-/// Returns whether there are held links, and nothing was sent over any of them.
+/// Returns whether the fault held some links, and all of them were idle.
 pub(crate) fn are_unused(deltas: &[TrafficDelta]) -> bool {
     let links: Vec<HeldLink> = deltas.iter().filter_map(HeldLink::new).collect();
     !links.is_empty() && !links.iter().any(|link| link.leaked() || link.was_tried())

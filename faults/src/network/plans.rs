@@ -5,8 +5,8 @@ use crate::error::EnvironmentError;
 use crate::network::link::NetworkPlan;
 use std::collections::BTreeMap;
 
-/// The network plans of all active faults. Each fault adds its own plan and removes it again. The network always
-/// follows the combination of the remaining plans.
+/// The network plans of all active faults. Each fault adds its own plan and later removes it. The network always
+/// follows the combination of the current plans.
 #[derive(Debug, Default)]
 pub struct ActivePlans(tokio::sync::Mutex<BTreeMap<u64, NetworkPlan>>);
 

@@ -30,13 +30,13 @@ pub enum PartitionShape {
     OneWayRing,
     /// Two random halves, whatever the target is. With an odd number of nodes, one half is larger by one.
     RandomHalves,
-    /// The chosen node and some others, together fewer than a third of all nodes, are separated from the rest.
+    /// A group that includes the chosen node and has fewer than a third of all nodes is separated from the rest.
     MinorityThird,
-    /// Two sides that are listed in the entry's `how`. A drawn schedule uses every split that
-    /// leaves a majority once before it repeats any.
+    /// Two sides, given in the entry's `how`. A random schedule goes through all splits that leave a majority before
+    /// repeating one.
     Split,
-    /// Groups that are all too small for a majority. Two groups are as large as possible, and one of those two contains
-    /// the chosen nodes.
+    /// No group is large enough for a majority. Two groups are as large as possible, and one of them contains the
+    /// chosen nodes.
     NoMajority,
 }
 
@@ -87,7 +87,7 @@ impl PartitionShape {
     }
 
     /// Returns whether some node can still lead, which requires two-way communication with a majority. In some rings,
-    /// every node hears a majority, but too few of those nodes hear it too.
+    /// every node hears a majority, but is heard by too few nodes of that majority.
     #[must_use]
     pub(crate) fn permits_leader(self, nodes: usize) -> bool {
         match self {
@@ -115,8 +115,8 @@ impl PartitionShape {
         }
     }
 
-    /// Returns the links that the shape cuts. `chosen` has the nodes that the target was resolved to, or one
-    /// side of a split. Everything else is chosen at random.
+    /// Returns the links that the shape cuts. `chosen` is the resolved target, or one side of a split. Everything else
+    /// is chosen at random.
     #[must_use]
     pub fn links(self, nodes: &[NodeId], chosen: &[NodeId], random: &mut Random) -> BTreeSet<Link> {
         let rest: Vec<NodeId> = nodes.iter().copied().filter(|n| !chosen.contains(n)).collect();
@@ -202,12 +202,12 @@ fn one_way_ring(nodes: &[NodeId], random: &mut Random) -> BTreeSet<Link> {
     order.iter().zip(next).map(|(&from, &to)| Link::new(from, to)).collect()
 }
 
-/// Returns the largest number of nodes that is less than a third.
+/// Returns the largest group size below a third of `nodes`.
 fn below_a_third(nodes: usize) -> usize {
     nodes.div_ceil(3).saturating_sub(1)
 }
 
-/// The largest cluster for which all ways to split the nodes are enumerated.
+/// The largest cluster size for which all splits are enumerated.
 const ENUMERATED_NODES: usize = 5;
 
 /// Returns the smaller sides of all splits that leave a majority, in random order. For larger clusters, returns

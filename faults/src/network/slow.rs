@@ -1,9 +1,9 @@
 //! Slow: the traffic to and from some nodes is delayed, has jitter or a limited rate, arrives in small pieces, or
 //! stalls as if packets were lost.
 //!
-//! Nothing is lost or reordered (see [`Pace`]). Failure detectors are designed to tolerate slow
-//! nodes, but timeouts, leases and flow control often are not. The fault counts as effective if the
-//! hub delayed some data, and delivered more than half of that data no earlier than requested.
+//! Nothing is lost or reordered (see [`Pace`]). Failure detectors are designed to tolerate slow nodes, but timeouts,
+//! leases and flow control often are not. The fault counts as effective if the hub delayed some data, and more than
+//! half of that data got the full requested delay.
 
 use crate::claims::{Budget, Load, Power};
 use crate::error::{BoxFuture, EnvironmentError};
@@ -36,15 +36,15 @@ struct How {
     slice_bytes: u32,
     /// The pause between two writes, if `slice_bytes` limits their size.
     slice_pause_ms: u64,
-    /// The percentage of slots of 10 ms whose data is delayed as if it had been lost and retransmitted.
+    /// The percentage of 10 ms slots whose data is delayed as if it had been lost and retransmitted.
     stall_percent: u8,
-    /// Whether the traffic with the clients of the nodes is slow too.
+    /// Whether the nodes' client traffic is slowed too.
     clients: bool,
 }
 
 /// The longest allowed delay. It exceeds the usual timeouts of nodes and clients, so a larger value must be a mistake.
 const MAX_DELAY_MS: u64 = 10_000;
-/// The longest delay with which a cluster works as usual. It is a third of the shortest default election timeout.
+/// The longest delay that does not disrupt a cluster: a third of the shortest default election timeout.
 const HARMLESS_DELAY_MS: u64 = 100;
 /// The smallest allowed slice. With smaller ones, nearly all traffic would be packet headers.
 const MIN_SLICE_BYTES: u32 = 16;
@@ -66,7 +66,7 @@ impl How {
         LinkRule { pace, ..LinkRule::delayed(ms(self.latency_ms)) }
     }
 
-    /// Returns whether heartbeats and elections still succeed, so that the nodes do not count as lost.
+    /// Returns whether heartbeats and elections still succeed, so that the nodes do not count as down.
     fn is_harmless(&self) -> bool {
         let Self { latency_ms, jitter_ms, distribution, clients, .. } = *self;
         let only_latency = Self { latency_ms, jitter_ms, distribution, clients, ..Self::default() };

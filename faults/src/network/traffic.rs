@@ -1,5 +1,5 @@
-//! Functions that the network faults share: which traffic a fault affects, and what passed while the fault was in
-//! effect.
+//! Helpers shared by the network faults, for selecting the affected traffic and measuring what got through during a
+//! fault.
 //!
 //! The hub reads its counters at exactly the moments when a plan takes effect. The difference between two readings is
 //! therefore exactly what happened under that plan.
@@ -24,7 +24,7 @@ pub(crate) enum TrafficDirection {
     ToClients(NodeId),
 }
 
-/// The counters of one direction: how much they grew between two readings, or a single reading.
+/// The counters of one direction: either a single reading, or the difference between two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TrafficDelta {
     #[serde(rename = "wire")]
@@ -51,7 +51,7 @@ pub(crate) async fn hold_links(
     Ok(read_counters(&applied, context.cut.iter().copied().map(TrafficDirection::Link)))
 }
 
-/// Removes the fault's plan from the network. Returns what happened since the reading in `seen`.
+/// Removes the fault's plan from the network. Returns the counter deltas since the reading in `seen`.
 pub(crate) async fn end_plan(
     context: &Context<'_>,
     seen: &Value,
@@ -76,8 +76,8 @@ pub(crate) fn read_counters(
     json!(directions.into_iter().map(reading).collect::<Vec<_>>())
 }
 
-/// Returns what happened in each direction since the reading in `seen`. The result is empty if there is no reading,
-/// because the fault never took effect.
+/// Returns the counter deltas of each direction since the reading in `seen`. Empty if the fault never took effect, so
+/// that there is no reading.
 pub(crate) fn deltas_since(seen: &Value, now: &AppliedPlan) -> Vec<TrafficDelta> {
     let before = Vec::<TrafficDelta>::deserialize(seen).unwrap_or_default();
     let after = read_counters(now, before.iter().map(|delta| delta.direction));

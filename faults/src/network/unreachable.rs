@@ -1,8 +1,8 @@
-//! Unreachable: no new connections to some nodes are possible, while existing connections continue or are reset once.
+//! Unreachable: some nodes cannot be dialled. Existing connections either continue or are reset once.
 //!
 //! A full accept queue, a reloaded firewall or a proxy with outdated routes can cause this. How fast callers recover
-//! depends on what they see. An attempt without an answer costs a connect timeout, and after the heal also the time
-//! until the caller's next attempt.
+//! depends on what they see. An unanswered attempt costs a connect timeout, and after the heal, the wait until the
+//! caller's next retry.
 //!
 //! The fault counts as effective if no connection got through, and at least one was attempted. The hub counts attempts
 //! that get no answer or are reset. It cannot count attempts that are refused. Instead, it connects to the port itself
@@ -47,7 +47,7 @@ enum Established {
 struct How {
     accept: AcceptPolicy,
     established: Established,
-    /// Whether clients are prevented from connecting too.
+    /// Whether clients are blocked too.
     clients: bool,
 }
 
@@ -58,7 +58,7 @@ impl Default for How {
 }
 
 impl How {
-    /// Returns the network plan for new connections, with the rule `established` for existing ones.
+    /// Returns the plan that blocks new connections and applies `established` to existing ones.
     fn plan(&self, nodes: &[NodeId], chosen: &[NodeId], established: LinkRule) -> NetworkPlan {
         let dialled = LinkRule { accept: self.accept, ..established };
         let mut plan = NetworkPlan::default();

@@ -27,7 +27,7 @@ pub struct ObservedProcess {
     pub state: ProcessState,
 }
 
-/// How long a process runs, and how long it is stopped, in each period.
+/// A duty cycle: how long a process runs, and how long it is stopped, in each period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CpuShare {
     /// How long the process runs in each period, in milliseconds; at least 1.
@@ -47,11 +47,10 @@ pub struct ProcessUsage {
     pub stopped: bool,
 }
 
-/// Controls how much the processes of the nodes may run.
+/// Limits the CPU time of the nodes' processes.
 pub trait Processors: Send + Sync {
-    /// Lets the node's process run only for its share of each period. If `ration` is `None`, the
-    /// process runs all the time again, and the call returns once the process is seen not to be
-    /// stopped.
+    /// Limits the node's process to its share of each period. `None` lifts the limit; the call then returns once the
+    /// process is observed running.
     fn ration(
         &self,
         node: NodeId,

@@ -25,15 +25,15 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The random stream that chooses how long a restarted node runs before a loop kills it again.
+/// The random stream that chooses a node's uptime between kills in a crash loop.
 const LOOP_STREAM: u64 = 3;
 /// The longest time between a restart and the next kill in a loop.
 const MAX_UPTIME: Duration = Duration::from_millis(15);
-/// How long a kill is retried while the restarted process does not exist yet.
+/// How long to retry a kill while the restarted process does not exist yet.
 const KILL_RETRY_LIMIT: Duration = Duration::from_secs(2);
 /// The pause between two attempts to kill a restarted process.
 const KILL_RETRY_PAUSE: Duration = Duration::from_millis(2);
-/// The most kills of one node in a loop.
+/// The maximum number of kills per node in a crash loop.
 const MAX_KILLS: u32 = 20;
 
 /// The fault class `crash`.
@@ -45,7 +45,7 @@ pub struct Crash;
 #[serde(deny_unknown_fields)]
 struct How {
     kind: CrashPattern,
-    /// How often a loop kills each node.
+    /// How many times a crash loop kills each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     times: Option<u32>,
 }
@@ -206,7 +206,7 @@ impl Fault for Crash {
             let mut kills = KillsAndRestarts::deserialize(seen).unwrap_or_default();
             let restarts = context.nodes.iter().map(|&node| context.environment.restart(node));
             let mut failed = None;
-            // Restart all nodes, even if one of them fails.
+            // Restart all nodes, continuing past errors.
             for restarted in run_all(restarts.collect()).await {
                 match restarted {
                     Ok(sighting) => kills.restarted.push(sighting),
@@ -219,7 +219,7 @@ impl Fault for Crash {
     }
 }
 
-/// Restarts each node before it kills the next one. The first node is already down.
+/// Performs a rolling restart: each node is back before the next is killed. The first node is already down.
 async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(), EnvironmentError> {
     let mut kills = KillsAndRestarts::deserialize(&*seen).unwrap_or_default();
     let turns = u32::try_from(context.nodes.len()).unwrap_or(1);
@@ -241,7 +241,7 @@ async fn crash_one_by_one(context: &Context<'_>, seen: &mut Value) -> Result<(),
     Ok(())
 }
 
-/// Restarts and kills the nodes until each was killed `times` times. The nodes have already been killed once.
+/// Restarts and kills the nodes until each has been killed `times` times, counting the kill at injection.
 async fn crash_again(
     context: &Context<'_>,
     times: u32,

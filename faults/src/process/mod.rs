@@ -1,4 +1,4 @@
-//! Faults of node processes: they are killed, stopped, or get too little processor time.
+//! Process faults: nodes are killed, paused, or starved of CPU time.
 
 pub(crate) mod control;
 pub(crate) mod crash;

@@ -33,11 +33,11 @@ const MAX_ALONE_PERCENT: u32 = 90;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct How {
-    /// The last part of the pause, in percent, in which the nodes run again but are still cut off from the others. If
-    /// it is 0, the nodes are never cut off.
+    /// The final percentage of the fault during which the nodes are running again but still cut off from the others. If
+    /// 0, the nodes are never cut off.
     #[serde(default)]
     alone_percent: u32,
-    /// Whether several nodes can reach each other while they are cut off from the others.
+    /// Whether the affected nodes can reach each other while they are cut off from the rest.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     together: bool,
 }
@@ -192,7 +192,7 @@ async fn hold(context: &Context<'_>) -> Result<Value, EnvironmentError> {
     traffic::hold_links(context, rule).await
 }
 
-/// Releases the held links. Returns a proof that the nodes were cut off, if there were any links.
+/// Releases the held links. Returns a proof that the nodes were cut off, or `None` if no links were held.
 async fn release(context: &Context<'_>, seen: &Value) -> Result<Option<Proof>, EnvironmentError> {
     if context.cut.is_empty() {
         return Ok(None);
@@ -200,11 +200,11 @@ async fn release(context: &Context<'_>, seen: &Value) -> Result<Option<Proof>, E
     let before = Observed::deserialize(seen).unwrap_or_default().links;
     let deltas = traffic::end_plan(context, &before).await?;
     let proof = partition::prove(&deltas);
-    // If nothing was sent over the held links, the nodes still ran in isolation, so the fault counts as effective.
+    // The nodes ran in isolation even if the held links were idle, so that case counts as effective too.
     Ok(Some(Proof { effective: proof.effective || partition::are_unused(&deltas), ..proof }))
 }
 
-/// Resumes every node. Nodes that already run are only observed.
+/// Resumes every node. For a node that is already running, only reports its state.
 async fn resume_all(context: &Context<'_>) -> Result<Vec<ObservedProcess>, EnvironmentError> {
     for_each_node(context.nodes, |node| context.environment.resume(node)).await
 }

@@ -1,10 +1,9 @@
 //! Starve: nodes may run for only a part of every 100 ms.
 //!
-//! Such a node is late with everything, but no other node considers it dead. It answers heartbeats
-//! now and then, and its timeouts expire while it does not run. The process is alternately stopped
-//! with SIGSTOP and resumed with SIGCONT, which needs no privileges and leaves nothing behind. All
-//! threads of the node stop at the same moments, as in a virtual machine that gets no processor
-//! time. Processes that compete for a processor are interleaved more finely.
+//! A starved node is late with everything, but no other node considers it dead. It answers heartbeats now and then, and
+//! its timeouts expire while it is stopped. The process is alternately stopped with SIGSTOP and resumed with SIGCONT,
+//! which needs no privileges and leaves nothing behind. All threads of the node stop together, as in a virtual machine
+//! that gets no CPU time. Real CPU contention between processes would interleave them more finely.
 //!
 //! The fault counts as effective if the process was observed to be stopped for about the requested
 //! share of the time. The processor time of the process is reported too, but proves nothing: an
@@ -23,10 +22,9 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The interval between observations of a process. It has no common factor with the period, so the observations are
-/// spread over the whole period.
+/// How often to sample the process state. It is coprime with the period, so the samples spread over the whole period.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(13);
-/// The smallest number of observations that proves anything.
+/// The minimum number of samples needed for a proof.
 const MIN_OBSERVATIONS: u64 = 5;
 /// The length of a period in milliseconds. In each period, the process first runs and is then stopped.
 const PERIOD_MS: u64 = 100;
@@ -39,7 +37,7 @@ pub struct Starve;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct How {
-    /// The percentage of the time in which each node runs, from 1 to 99.
+    /// The percentage of time that each node runs, from 1 to 99.
     run_percent: u64,
 }
 
@@ -173,7 +171,7 @@ impl Fault for Starve {
         Box::pin(async move {
             let processors = processors(context)?;
             let whole = context.nodes.iter().map(|&node| processors.ration(node, None));
-            // Restore all nodes, even if one of them fails.
+            // Restore all nodes, continuing past errors.
             let healed: Vec<Result<(), EnvironmentError>> = run_all(whole.collect()).await;
             healed.into_iter().collect::<Result<(), _>>()?;
             let how = How::of(context.entry).map_err(EnvironmentError)?;

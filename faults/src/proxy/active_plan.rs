@@ -1,9 +1,8 @@
-//! The state that all connections of the hub share: the plan in effect, and the connection resets that earlier plans
-//! caused.
+//! The state shared by all connections of the hub: the current plan, and the connection resets caused by earlier plans.
 //!
-//! [`ActivePlan`] lives on the hub's thread. The plan changes only between two steps of a connection, never during a
-//! step. Connections notice a change of the plan by its epoch. When a flapping link is due to be held or released,
-//! [`ActivePlan`] changes the plan by itself.
+//! [`ActivePlan`] lives on the hub's thread. The plan changes only between a connection's steps, never during one.
+//! Connections detect a change by comparing epochs. [`ActivePlan`] also changes the plan itself when a flapping link is
+//! due to be held or released.
 
 use super::counters::{add, count};
 use super::port::{Caller, Port};
@@ -42,13 +41,13 @@ impl Direction {
     }
 }
 
-/// How often heals have reset the connections of a link or client: `all` counts heals that reset all connections, and
-/// `some` counts heals that reset a random selection.
+/// How many heals have reset the connections of a link or client. `all` counts heals that reset every connection, and
+/// `some` counts heals that reset a random subset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Resets {
     pub(super) all: u64,
     pub(super) some: u64,
-    /// The seed of the last heal that reset a random selection.
+    /// The seed of the last heal that reset a random subset.
     pub(super) seed: u64,
 }
 
@@ -87,7 +86,7 @@ struct Inner {
     /// The combination of `base` and `top`, with each flap in its current phase.
     plan: RefCell<NetworkPlan>,
     next_flap: Cell<Option<Instant>>,
-    /// The links that a flap holds at the moment, with the number of bytes forwarded before the hold.
+    /// The flapping links that are currently held, each with its forwarded byte count at the start of the hold.
     flapped: RefCell<BTreeMap<Link, u64>>,
     resets: RefCell<BTreeMap<RuleScope, Resets>>,
     /// When each seed took effect. Only the seeds of rules that slow or flap a link are included.
@@ -152,7 +151,7 @@ impl ActivePlan {
         changed.map(|()| applied)
     }
 
-    /// Returns when a flapping link is held or released next.
+    /// Returns the time of the next flap transition.
     pub(super) fn next_flap(&self) -> Option<Instant> {
         self.0.next_flap.get()
     }
@@ -160,7 +159,7 @@ impl ActivePlan {
     /// Holds or releases each flapping link that is due.
     pub(super) fn flap(&self) {
         self.switch_plan();
-        // If a port cannot be changed now, the next plan tries again and reports the error.
+        // If a port cannot be updated now, the next plan retries and reports the error.
         let _ = self.set_ports();
     }
 
@@ -200,7 +199,7 @@ impl ActivePlan {
         }
     }
 
-    /// Lifts the hold of every flapping link that is between two holds, and computes the time of the next flap.
+    /// Releases every flapping link that is in its delivering phase, and computes the time of the next transition.
     fn apply_flaps(&self, plan: &mut NetworkPlan, now: Instant) {
         let since = self.0.since.borrow();
         let mut flapped = self.0.flapped.borrow_mut();
@@ -231,7 +230,7 @@ impl ActivePlan {
                 }
             }
         }
-        // For links that the plan no longer contains, count the bytes that passed while a flap held them.
+        // For links that have left the plan, count the bytes that leaked during their last hold.
         flapped.retain(|&link, before| {
             let counters =
                 self.0.shared.link_counters(link).filter(|_| !plan.rules.contains_key(&link));

@@ -1,9 +1,8 @@
 //! Blocks of loopback addresses, each reserved for one run, with two addresses for each node.
 //!
-//! On Linux, all of `127.0.0.0/8` is loopback. Nodes that share the machine's network can therefore
-//! have an address each, and use the same ports. Other nodes reach a node at `127.A.B.N`, where the
-//! hub listens. The node itself listens on `127.A.C.N`. Here N is the number of the node, and C is
-//! B + 1.
+//! On Linux, all of `127.0.0.0/8` is loopback. Nodes that share the machine's network can therefore each have their own
+//! address, and use the same ports. Other nodes reach a node at `127.A.B.N`, where the hub listens. The node itself
+//! listens on `127.A.C.N`. Here N is the number of the node, and C is B + 1.
 //!
 //! Invariant: a block belongs to one run at a time. It is reserved by binding a name in the kernel's abstract socket
 //! namespace. Such names belong to a network namespace, just like the addresses, and disappear with the process.
@@ -17,8 +16,7 @@ use std::net::Ipv4Addr;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-/// How many blocks `127.A.B.*` are tried before the reservation fails: all blocks of two successive
-/// values of A.
+/// How many blocks `127.A.B.*` to try before giving up. This covers two consecutive values of A.
 const MAX_TRIES: u32 = 256;
 /// The lowest value of A in the blocks `127.A.B.*`. People rarely use such high values by hand.
 const FIRST_A: u8 = 128;
@@ -28,7 +26,7 @@ const A_COUNT: u8 = 64;
 /// A reserved block of addresses. It is released on drop.
 #[derive(Debug)]
 pub struct AddressBlock {
-    /// The first three numbers of the addresses at which nodes reach each other.
+    /// The first three octets of the addresses that peers dial.
     prefix: [u8; 3],
     _name: UnixListener,
 }
@@ -39,10 +37,10 @@ impl AddressBlock {
     /// # Errors
     /// If no name can be bound, or too many blocks are taken.
     pub fn reserve() -> io::Result<Self> {
-        // Processes start at different blocks to avoid collisions. Nothing else depends on the start.
+        // Each process starts at a different block to avoid collisions. Nothing else depends on the starting point.
         let begin = std::process::id().wrapping_mul(37);
         let mut last = io::Error::from(io::ErrorKind::AddrInUse);
-        // Every second number is skipped, because a block consists of an even B and the odd number after it.
+        // Step by 2, because a block uses an even B and the odd number after it.
         for number in (0..MAX_TRIES).map(|step| begin.wrapping_add(2 * step)) {
             let [low, high, ..] = number.to_le_bytes();
             let (a, b) = (FIRST_A + high % A_COUNT, low & !1);

@@ -1,9 +1,9 @@
 //! Identifies the callers of a port that several nodes share, before any bytes are passed on.
 //!
-//! The hub knows the two addresses of an accepted connection, but not the processes. The code that starts the nodes
-//! knows their processes, and answers through [`Callers`]. The hub never guesses: if the caller cannot be identified,
-//! the connection is reset and counted. Until the answer arrives, the hub does not read from the connection, but it
-//! accepts other connections.
+//! The hub knows the two addresses of an accepted connection, but not which process dialled it. The code that starts
+//! the nodes knows their processes, and answers through [`Callers`]. The hub never guesses: if the caller cannot be
+//! identified, the connection is reset and counted. While the hub waits for the answer, it does not read from the
+//! connection, but keeps accepting others.
 
 use super::connection::Connection;
 use super::counters::count;
@@ -29,9 +29,9 @@ pub struct AcceptedConnection {
 
 /// Identifies the callers of shared ports.
 pub trait Callers: Send + Sync {
-    /// Returns the node whose process owns the caller's end of the connection. Returns `None` if no process owns it
-    /// any more, or if it belongs to several nodes or to another program. The method must answer within a bounded
-    /// time, and must not block the calling thread.
+    /// Returns the node whose process owns the caller's end of the connection. Returns `None` if that end has no owner
+    /// any more, or belongs to several nodes or to another program. Must complete in bounded time, and must not block
+    /// the calling thread.
     fn who(&self, call: AcceptedConnection) -> BoxFuture<'_, Option<NodeId>>;
 }
 

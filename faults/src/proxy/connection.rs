@@ -1,10 +1,9 @@
 //! One connection through the hub: the caller's socket, the target's socket, and a flow in each direction.
 //!
 //! A single task owns the connection. The connection first *hangs* while the caller's link is held. On a shared port,
-//! the hub accepts every connection to identify its caller. Such a connection also hangs while the plan says that the
-//! caller must get no answer. Then the task *dials* the target, and finally *carries* bytes until both directions have
-//! ended. If the target cannot be reached, the caller gets a reset, which follows the rules of the link from the target
-//! to the caller.
+//! where the hub must accept every connection to identify its caller, it also hangs while the plan leaves that caller
+//! unanswered. Then the task *dials* the target, and finally *carries* bytes until both directions have ended. If the
+//! target cannot be reached, the caller gets a reset, subject to the rule of the link from the target to the caller.
 
 use super::active_plan::{ActivePlan, Direction};
 use super::counters::count;
@@ -23,7 +22,7 @@ use std::task::{Context, Poll, Waker};
 use tokio::time::{Instant, Sleep, sleep_until};
 
 thread_local! {
-    /// The buffer for all reads. It is never held while a task waits.
+    /// The buffer for all reads. It is never borrowed across an await.
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; CHUNK_BYTES]);
 }
 
@@ -141,7 +140,7 @@ impl Connection {
         }
     }
 
-    /// Follows the plan if it has changed. Returns `true` if a heal resets this connection.
+    /// Picks up any change of the plan. Returns `true` if a heal resets this connection.
     fn refresh(&mut self) -> bool {
         let mut cut = false;
         for flow in [&mut self.forth, &mut self.back] {
@@ -199,8 +198,8 @@ impl Connection {
             let forth = self.forth.step(dialler, target, &self.active_plan, scratch, now);
             (forth, self.back.step(target, dialler, &self.active_plan, scratch, now))
         });
-        // If a socket has just failed, run both directions again: one of them may have to report
-        // this to the other socket.
+        // If a socket has just failed, step both directions again: one of them may have to propagate the failure to the
+        // other socket.
         forth.again |= before != (dialler.broken, target.broken);
         (forth, back)
     }

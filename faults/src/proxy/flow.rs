@@ -1,10 +1,9 @@
-//! One direction of one connection: a queue of bytes that were read but not written yet, and the end of
-//! the stream after them.
+//! One direction of one connection: a queue of bytes that were read but not yet written, followed by the end of the
+//! stream.
 //!
-//! [`Flow::step`] does everything that is possible at the moment and never waits. It checks the plan
-//! before every single write. A plan can only change between two steps, so nothing is written after a
-//! plan that holds the link takes effect. If the link is not slow, bytes are written in the same step in
-//! which they are read, without a copy.
+//! [`Flow::step`] makes as much progress as it can without blocking. It checks the plan before every write. A plan can
+//! only change between steps, so nothing is written once a hold has taken effect. If the link is not slow, bytes are
+//! read and written in the same step, without a copy.
 //!
 //! | state | reads | writes |
 //! |---|---|---|
@@ -24,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The size of one read, and the most that is read from a held link.
+/// The size of one read, which is also the limit for reading from a held link.
 pub(super) const CHUNK_BYTES: usize = 64 * 1024;
 /// The size limit for the queue of a delayed direction.
 const QUEUE_BYTES: usize = 1024 * 1024;
@@ -33,7 +32,7 @@ const QUEUE_BYTES: usize = 1024 * 1024;
 const PACED_QUEUE_BYTES: usize = 64 * 1024;
 /// Distinguishes the random draws of `Heal::Mixed` from the draws of random delays.
 const MIXED_HEAL_SALT: u64 = 0x6d69_7865_6420_6865;
-/// How many reads a step does before other connections get their turn.
+/// The maximum number of reads in a step before yielding to other connections.
 const READS_PER_STEP: usize = 8;
 
 /// How a stream ends.
@@ -54,7 +53,7 @@ pub(super) struct FlowInterest {
     pub(super) write: bool,
     /// The time at which queued bytes are due.
     pub(super) wake: Option<Instant>,
-    /// Whether there is more to do at once. Other connections get their turn first.
+    /// Whether more work is ready. The task yields to other connections first.
     pub(super) again: bool,
 }
 
@@ -77,8 +76,8 @@ pub(super) struct Flow {
     pacer: Pacer,
     /// Identifies the connection in random draws.
     connection_seed: u64,
-    /// The counters of the client connection, and the index of this direction: 0 towards the node, 1
-    /// towards the client.
+    /// The byte counters of a client connection, and this direction's index in them: 0 towards the node, 1 towards the
+    /// client.
     forwarded_bytes: Option<(ForwardedBytes, usize)>,
     queue: VecDeque<Chunk>,
     queued: usize,
@@ -124,8 +123,7 @@ impl Flow {
         self.current_rule.rule.holds()
     }
 
-    /// Reads the plan again if it has changed. Returns `true` if a heal has reset the connection since
-    /// the last call.
+    /// Reloads the plan if it has changed. Returns `true` if a heal has reset the connection since the last call.
     pub(super) fn refresh(&mut self, active_plan: &ActivePlan) -> bool {
         if self.epoch == active_plan.epoch() {
             return false;
@@ -178,7 +176,7 @@ impl Flow {
         self.queued = 0;
     }
 
-    /// Does everything that is possible at the moment.
+    /// Makes as much progress as possible without blocking.
     pub(super) fn step(
         &mut self,
         from: &mut ProxySocket,
@@ -297,8 +295,8 @@ impl Flow {
         }
     }
 
-    /// Detects a sender that has disappeared after ending its stream normally. The receiver may still be writing, so it
-    /// gets a reset. Returns `true` the first time this is detected.
+    /// Detects a sender that has disappeared after sending FIN. The receiver may still be writing, so it gets a reset.
+    /// Returns `true` on the first detection.
     fn notice_late_reset(&mut self, from: &ProxySocket, now: Instant) -> bool {
         let finishing = self.end.is_some_and(|(_, end)| end == StreamEnd::Finish);
         let told = self.done == Some(StreamEnd::Reset);

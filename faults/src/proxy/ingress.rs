@@ -56,7 +56,7 @@ impl Ingress {
         Ok(ingress)
     }
 
-    /// In the namespace of each node, opens these port numbers on the addresses of all other nodes.
+    /// In each node's namespace, opens these ports on the addresses of all other nodes.
     pub(super) fn within(namespaces: &Namespaces, numbers: &BTreeSet<u16>) -> io::Result<Self> {
         check_numbers(numbers)?;
         let nodes: Vec<NodeId> = namespaces.nodes().collect();
@@ -91,7 +91,7 @@ impl Ingress {
         Ok(ingress)
     }
 
-    /// Opens these port numbers for every node, on the address at which the other nodes call it.
+    /// Opens these ports on the address that peers dial for each node.
     pub(super) fn shared(
         nodes: &[NodeId],
         block: &AddressBlock,

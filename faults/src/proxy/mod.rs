@@ -1,8 +1,8 @@
 //! The hub: a proxy for all connections between nodes, and from clients to nodes.
 //!
 //! The hub listens on loopback. It has one port for each ordered pair of nodes (caller and target), and one port per
-//! node for clients, so the port identifies the caller. The ports stay the same for the whole run. The address on which
-//! a node really listens changes at each restart ([`Hub::set_upstream`]).
+//! node for clients, so the port identifies the caller. The ports stay the same for the whole run. A node's upstream
+//! address changes at each restart ([`Hub::set_upstream`]).
 //!
 //! Some systems allow only one address per node, which all peers share. Their nodes run in network namespaces
 //! ([`crate::netns`], [`Hub::start_within`]). If namespaces are not available, they run on separate loopback addresses,
@@ -76,7 +76,7 @@ const APPLY_LIMIT: Duration = Duration::from_secs(5);
 /// How long dropping the [`Hub`] waits for its thread to end.
 const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);
 
-/// The addresses on which a node really listens.
+/// The addresses that a node itself listens on, behind the hub.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Upstream {
     /// The address for peers.
@@ -85,13 +85,13 @@ pub struct Upstream {
     pub client: SocketAddr,
 }
 
-/// The hub could not start, does not follow the plan, or is gone.
+/// An error in starting the hub, applying a plan, or reaching the hub's thread.
 #[derive(Debug, thiserror::Error)]
 pub enum HubError {
     /// A port could not be opened, or the thread could not be started.
     #[error("the proxies could not start: {0}")]
     Start(#[from] std::io::Error),
-    /// A port does not treat new connections as the plan says.
+    /// A port could not be configured to treat new connections as the plan says.
     #[error("a port of the proxies does not follow the plan: {0}")]
     Port(std::io::Error),
     /// The hub's thread has ended or does not reply.
@@ -134,9 +134,8 @@ impl Hub {
         Self::open(Ingress::loopback(nodes)?)
     }
 
-    /// Starts the hub for nodes in `namespaces`, which connect to these ports at each other's
-    /// [address](crate::netns::address). Each node must be started inside its namespace (through a
-    /// [`crate::netns::NamespaceHandle`]).
+    /// Starts the hub for nodes in `namespaces`. The nodes dial each other's [address](crate::netns::address) on these
+    /// ports. Each node must be started inside its namespace (through a [`crate::netns::NamespaceHandle`]).
     ///
     /// # Errors
     /// As for [`Hub::start`], or if no port is given, a port is 0, or the namespaces are gone.
@@ -144,9 +143,9 @@ impl Hub {
         Self::open(Ingress::within(namespaces, &ports.iter().copied().collect())?)
     }
 
-    /// Starts the hub for nodes that share this process's network. Each node has two addresses in `block`: the other
-    /// nodes connect to these ports of the first ([`AddressBlock::known`]), and the node itself listens on the second
-    /// ([`AddressBlock::own`]). `callers` identifies who opened each connection.
+    /// Starts the hub for nodes that share this process's network. Each node has two addresses in `block`: peers dial
+    /// the first ([`AddressBlock::known`]) on these ports, and the node itself listens on the second
+    /// ([`AddressBlock::own`]). `callers` identifies the caller of each connection.
     ///
     /// # Errors
     /// As for [`Hub::start`], or if no port is given, a port is 0, or a node's number is not between 1 and 254.
@@ -174,7 +173,7 @@ impl Hub {
     }
 
     /// Returns the address at which `dialler` reaches `target`, or `None` for unknown nodes. If the target has several
-    /// ports, the address has the first of them.
+    /// ports, returns the first.
     #[must_use]
     pub fn peer_address(&self, dialler: NodeId, target: NodeId) -> Option<SocketAddr> {
         self.peers.get(&Link::new(dialler, target)).copied()
@@ -186,9 +185,9 @@ impl Hub {
         self.clients.get(&node).copied()
     }
 
-    /// Sets the addresses on which `node` listens. While they are `None`, the node counts as down and new connections
-    /// to it are reset. Existing connections end by themselves. With namespaces or shared ports, peers always reach the
-    /// port that they called, so only the address for clients is used.
+    /// Sets the addresses on which `node` listens. `None` marks the node as down: new connections to it are reset, and
+    /// existing ones end by themselves. With namespaces or shared ports, peers always reach the port that they dialled,
+    /// so only the client address is used.
     pub fn set_upstream(&self, node: NodeId, upstream: Option<Upstream>) {
         self.shared.set_upstream(node, upstream);
     }
@@ -224,7 +223,7 @@ impl Hub {
         tokio::time::timeout(APPLY_LIMIT, asked).await.unwrap_or(Err(HubError::Gone))
     }
 
-    /// Removes all rules except for the base plan, without waiting until that takes effect. For use in `Drop`.
+    /// Removes all rules except the base plan, without waiting for the change to take effect. For use in `Drop`.
     pub fn release(&self) {
         let Some(commands) = &self.commands else { return };
         let deadline = Instant::now() + Duration::from_millis(500);
@@ -251,7 +250,7 @@ impl Hub {
         Some(ClientCounters { inward: inward.read(), outward: outward.read() })
     }
 
-    /// Returns the open client connections, ordered by number.
+    /// Returns the open client connections, ordered by id.
     #[must_use]
     pub fn client_connections(&self) -> Vec<ClientConnection> {
         self.shared.client_connections()
@@ -306,8 +305,8 @@ async fn serve(
     open: Vec<PortWithCallers>,
     mut inbox: mpsc::Receiver<Command>,
 ) {
-    // Registering a port only fails if no descriptors are left. The hub needs all of its ports, so the thread ends, and
-    // every later command fails with `HubError::Gone`.
+    // Registering a port only fails when out of file descriptors. The hub needs all of its ports, so the thread exits,
+    // and every later command fails with `HubError::Gone`.
     let ports = open.into_iter().map(|port| Port::new(port).map(Rc::new));
     let Ok(ports) = ports.collect::<Result<Vec<_>, _>>() else { return };
     let active_plan = ActivePlan::new(shared, ports.clone());

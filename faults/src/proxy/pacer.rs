@@ -1,8 +1,8 @@
 //! Computes when the bytes of a slow direction are due, from the delay, jitter, stalls, rate limit
 //! and write size.
 //!
-//! The times never decrease within a direction, so bytes never overtake each other. The rate limit
-//! applies to the whole link: its connections queue behind each other, as on a real wire.
+//! Due times never decrease within a direction, so bytes are never reordered. The rate limit applies to the whole link:
+//! its connections queue behind each other, as on a real wire.
 
 use super::active_plan::{ActivePlan, CurrentRule, Direction};
 use crate::network::pace::{Pace, SLOT};
@@ -19,7 +19,7 @@ const PIECES_PER_SECOND: u64 = 50;
 #[derive(Debug)]
 pub(super) struct Pacer {
     link_number: u32,
-    /// The time before which no further bytes may be delivered, because earlier bytes are due then.
+    /// The latest due time so far. Later bytes must not be delivered before it.
     last: Option<Instant>,
     /// When the link finishes sending its queued bytes; `None` without a rate limit.
     busy_until: Option<Rc<Cell<Instant>>>,
@@ -56,7 +56,7 @@ impl Pacer {
         self.last.unwrap_or(due)
     }
 
-    /// Returns how many of these bytes form the next piece, and when the piece is due.
+    /// Returns the size of the next piece of these bytes, and its due time.
     pub(super) fn piece(
         &mut self,
         current_rule: &CurrentRule,

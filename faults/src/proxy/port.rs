@@ -50,7 +50,7 @@ use tokio::net::{TcpListener, TcpStream};
 /// after.
 const CONNECT_LIMIT: Duration = Duration::from_millis(20);
 
-/// The two ends of the connections to a port. Without a dialler, the port is for clients.
+/// The dialler and the target of a port's connections. A client port has no dialler.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller {
     pub(super) target: NodeId,
@@ -58,7 +58,7 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Returns the two directions of the caller's connection with this number.
+    /// Returns both directions of the caller's connection with this id.
     pub(super) fn directions(self, connection: u64) -> [Direction; 2] {
         match self.dialler {
             Some(dialler) => {
@@ -73,7 +73,7 @@ impl Caller {
         }
     }
 
-    /// Returns the direction whose counters include the caller's connection attempts.
+    /// Returns the direction that the caller's connection attempts are counted under.
     pub(super) fn direction(self) -> Direction {
         self.directions(0)[0]
     }
@@ -122,7 +122,7 @@ pub(super) struct PortWithCallers {
     pub(super) allowed_callers: PortCallers,
 }
 
-/// Returns a number for a new connection, unique among all hubs of the process.
+/// Returns an id for a new connection, unique among all hubs of the process.
 pub(super) fn next_connection() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Relaxed)
@@ -133,7 +133,7 @@ pub(super) fn next_connection() -> u64 {
 pub(super) struct CallerState {
     pub(super) caller: Caller,
     pub(super) route: Rc<Route>,
-    /// How many connections from the caller were accepted. The number identifies them in random draws.
+    /// How many connections from the caller were accepted. The count identifies each connection in random draws.
     accepted: Cell<u64>,
 }
 
@@ -173,7 +173,7 @@ struct State {
     listener: Option<TcpListener>,
     /// The hub's own connections that fill the accept queue.
     fillers: Vec<(SocketAddr, OwnedFd)>,
-    /// The number of unanswered attempts that the link's counters already include.
+    /// The kernel's count of unanswered attempts when the link's counters were last updated.
     dropped: u32,
     waker: Option<Waker>,
 }
@@ -211,7 +211,7 @@ impl Port {
         only.map(|caller_state| caller_state.caller)
     }
 
-    /// Returns the state of this node as a caller, or `None` if the node may not use the port.
+    /// Returns the caller state for `node`, or `None` if the node may not use the port.
     pub(super) fn caller_state(&self, node: NodeId) -> Option<&CallerState> {
         self.caller_states.iter().find(|caller_state| caller_state.caller.dialler == Some(node))
     }
@@ -336,8 +336,7 @@ impl Port {
         }
     }
 
-    /// Checks whether this is one of the hub's own connections that fill the accept queue. If so, it is removed from
-    /// the list, because it is no longer needed.
+    /// Returns whether this is one of the hub's own filler connections. If so, also removes it from `fillers`.
     fn is_filler(&self, stream: &TcpStream) -> bool {
         let fillers = &mut self.state.borrow_mut().fillers;
         let before = fillers.len();
@@ -413,7 +412,7 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
                     ));
                 }
             },
-            // No descriptors are left, or the caller is already gone. Both are temporary.
+            // Out of file descriptors, or the caller is already gone. Both are transient.
             Err(_) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
@@ -422,7 +421,7 @@ pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
 /// Returns whether the accept queue is full.
 fn is_full(listener: &impl AsRawFd) -> io::Result<bool> {
     // For a listening socket, `tcpi_unacked` is the length of the accept queue and `tcpi_sacked` is its limit. They
-    // come after eight single bytes and four other words.
+    // follow eight one-byte fields and four 32-bit fields.
     let info: [u32; 8] =
         socket_option_words(listener, nix::libc::IPPROTO_TCP, nix::libc::TCP_INFO)?;
     Ok(info[6] > info[7])

@@ -1,4 +1,4 @@
-//! One of the two sockets of a connection. No operation in this module waits.
+//! One of the two sockets of a connection. All operations are non-blocking.
 
 use nix::sys::socket::{MsgFlags, Shutdown, recv, setsockopt, shutdown, sockopt};
 use std::io::{self, ErrorKind};
@@ -7,8 +7,8 @@ use std::task::{Context, Poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// The size of the kernel's send buffer for each receiver. When a link is held, bytes in this buffer have already left
-/// the hub and cannot be stopped. The fixed size limits how many such bytes there are.
+/// The size of the kernel's send buffer for each receiver. Bytes in this buffer have already left the hub, so a hold
+/// cannot stop them. Fixing the size bounds how many can get through.
 pub(super) const SEND_BUFFER_BYTES: usize = 256 * 1024;
 
 /// One socket of a connection. Unless it is closed with [`ProxySocket::close`], dropping it resets the connection:
@@ -23,14 +23,14 @@ pub(super) struct ProxySocket {
 
 impl ProxySocket {
     pub(super) fn new(stream: TcpStream) -> Self {
-        // The hub also works without these two options. They only fail if the socket is dead, which the next read or
+        // These two options are not essential. Setting them only fails if the socket is dead, which the next read or
         // write reports.
         let _ = setsockopt(&stream, sockopt::TcpNoDelay, &true);
         let _ = setsockopt(&stream, sockopt::SndBuf, &SEND_BUFFER_BYTES);
         Self { stream: Some(stream), broken: false }
     }
 
-    /// Returns a value without a socket, for a target that the hub has not connected to yet.
+    /// Returns a placeholder for a target that the hub has not connected to yet.
     pub(super) fn absent() -> Self {
         Self { stream: None, broken: false }
     }
@@ -50,16 +50,14 @@ impl ProxySocket {
         readable || writable
     }
 
-    /// Reads bytes. Returns 0 at the end of the stream, and `None` if there is nothing to read at the
-    /// moment.
+    /// Reads bytes. Returns 0 at the end of the stream, and `None` if the read would block.
     pub(super) fn read(&mut self, into: &mut [u8]) -> io::Result<Option<usize>> {
         let mut read = None;
         let last = self.attempt(|stream| {
             stream.try_io(Interest::READABLE, || {
                 match recv(stream.as_raw_fd(), into, MsgFlags::empty())? {
-                    // After a short read, the next read would find nothing. `WouldBlock` makes
-                    // Tokio wait instead. Tokio remembers the end of the stream separately, so the
-                    // end is not missed.
+                    // After a short read, the socket is drained. Returning `WouldBlock` makes Tokio wait instead of
+                    // reading again. Tokio tracks EOF separately, so it is not missed.
                     bytes if bytes > 0 && bytes < into.len() => {
                         read = Some(bytes);
                         Err(ErrorKind::WouldBlock.into())
@@ -71,7 +69,7 @@ impl ProxySocket {
         Ok(last.or(read))
     }
 
-    /// Writes bytes. Returns how many were written, or `None` if there is no space at the moment.
+    /// Writes bytes. Returns how many were written, or `None` if the write would block.
     pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<Option<usize>> {
         self.attempt(|stream| stream.try_write(bytes))
     }

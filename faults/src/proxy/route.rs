@@ -49,7 +49,7 @@ pub(super) enum TargetAddress {
     Peers,
     /// The address for clients, as set after the node's last start.
     Clients,
-    /// A fixed address, at the port that the caller called.
+    /// A fixed address, with the port that the caller dialled.
     Fixed(SocketAddrV4),
 }
 

@@ -1,5 +1,5 @@
-//! Adds combinations of faults to a schedule that is being drawn: prepared combinations, called *recipes*, and faults
-//! that begin together with another fault.
+//! Adds fault combinations while a schedule is being drawn: predefined combinations (*recipes*), and faults that
+//! accompany another fault.
 
 use crate::claims::Load;
 use crate::fault::Draft;
@@ -13,31 +13,28 @@ use crate::target::Target;
 use std::ops::Range;
 use std::time::Duration;
 
-/// The random stream that chooses the fault combinations that follow a change of leader.
+/// The random stream that chooses the recipes that follow a leader change.
 const RECIPE_STREAM: u64 = 102;
-/// The random stream that spreads fault combinations over the run.
+/// The random stream that spreads recipes over the run.
 const SPREAD_STREAM: u64 = 104;
 
-/// The probability that a fault combination follows a fault that unseats the leader, in percent.
+/// The probability that a recipe follows a fault that deposes the leader, in percent.
 const RECIPES_PERCENT: u64 = 60;
-/// The step by which a fault combination is postponed while the fault budget has no room for it.
+/// How far to postpone a recipe each time it does not fit into the fault budget.
 const RECIPE_STEP: Duration = Duration::from_millis(500);
-/// The maximum number of fault combinations to try after a fault that unseats the leader. The first one that fits into
-/// the fault budget is used.
+/// How many recipes to try after a fault that deposes the leader. The first that fits into the fault budget is used.
 const MAX_RECIPES: usize = 3;
-/// The probability that the second fault combination of a schedule is a partition that leaves no majority, in percent.
-/// The first one cuts the leader off.
+/// The probability that a schedule's second recipe is a partition that leaves no majority, in percent. The first recipe
+/// cuts the leader off.
 const NO_MAJORITY_PERCENT: u64 = 60;
-/// How long a fault combination waits for a change of leader. With the default timeouts, an election takes 300 to 600
-/// ms.
+/// How long a recipe waits for a leader change. With the default timeouts, an election takes 300 to 600 ms.
 const LEADER_CHANGE_WAIT: Duration = Duration::from_millis(1500);
-/// How long a fault that accompanies a leader's pause continues after the pause ends. The leader is thus still affected
-/// when it resumes.
+/// How long an accompanying fault outlasts a leader's pause, so that the leader is still affected when it resumes.
 const AFTER_RESUME: Duration = Duration::from_millis(600);
-/// The shortest delay between the start of a fault and the start of an accompanying fault. By then the first fault is
-/// in effect, and no new leader has been elected.
+/// The minimum delay between the start of a fault and the start of an accompanying fault. By then the first fault is in
+/// effect, but no new leader has been elected.
 const JOIN_DELAY: Duration = Duration::from_millis(50);
-/// How many times a fault is drawn to get one with the required target.
+/// How many times to redraw a fault to get the required target.
 const MAX_DRAFTS: usize = 6;
 
 /// How much time at the end of a schedule is reserved for the last recipe.
@@ -60,7 +57,7 @@ pub(super) struct Combiner {
     last: Vec<&'static Recipe>,
     spread: Random,
     followers: Random,
-    /// How many placed faults have already been checked for whether they unseat the leader.
+    /// How many placed faults [`Self::follow_up`] has already examined.
     considered: usize,
 }
 
@@ -95,9 +92,8 @@ impl Combiner {
         }
     }
 
-    /// Divides the run into `count` parts, and adds a recipe to each part in `turns` if there is room. In the first
-    /// part and in every second part after it, a recipe that cuts the leader off is preferred. In the remaining parts,
-    /// the other recipes are preferred.
+    /// Divides the run into `count` parts, and adds a recipe to each part in `turns` if there is room. Even parts
+    /// (counting from 0) prefer recipes that cut the leader off, and odd parts prefer the other recipes.
     pub(super) fn spread(&mut self, placement: &mut Placement<'_>, turns: Range<u32>, count: u32) {
         for turn in turns {
             let part = placement.last_heal / count;
@@ -116,15 +112,15 @@ impl Combiner {
                 // These faults do not postpone the next fault in their lanes, because the schedule would then have
                 // fewer faults.
                 steps.into_iter().for_each(|step| placement.add(step));
-                // Move the used recipe to the end, so that the recipes that had no room come first in the next part.
+                // Move the used recipe to the end, so that recipes that did not fit are tried first in the next part.
                 let used = self.recipes.remove(place);
                 self.recipes.push(used);
             }
         }
     }
 
-    /// Looks at the faults that were placed since the last call. For each of them that unseats the leader, adds faults
-    /// that accompany it, and often a recipe that follows it.
+    /// Follows up on the faults placed since the last call. Each one that deposes the leader gets accompanying faults,
+    /// and often a recipe after it.
     pub(super) fn follow_up(&mut self, placement: &mut Placement<'_>, lanes: &mut [Lane]) {
         while self.considered < placement.faults.len() {
             let first = placement.faults[self.considered].clone();
@@ -134,8 +130,7 @@ impl Combiner {
                 continue;
             }
             join(placement, lanes, &first);
-            // A recipe that waited for a change of leader is not followed by another one. Otherwise, the chain would
-            // never end.
+            // Add no recipe after a fault that itself waited for a leader change, or the chain would never end.
             if wanted && matches!(first.trigger, Trigger::At { .. }) {
                 self.add_recipe(placement, lanes, &first);
             }
@@ -223,7 +218,7 @@ fn steps(
     (steps.len() == recipe.steps.len()).then_some(steps)
 }
 
-/// Places one step of a recipe. The fault class draws all options that the recipe does not define.
+/// Places one step of a recipe. The fault class draws any options that the recipe leaves unset.
 fn fitted_step(
     placement: &Placement<'_>,
     step: &Step,
@@ -261,7 +256,7 @@ fn fitted_step(
     placement.fitted_with(fault, draft, trigger, shared_nodes)
 }
 
-/// Returns the trigger for a step of a recipe whose earlier steps are `steps`.
+/// Returns the trigger for a recipe step. `steps` holds the earlier steps, which are already placed.
 fn trigger(step: &Step, moment: Moment, steps: &[PlacedFault], random: &mut Random) -> Trigger {
     let After(soonest, last) = step.when;
     let after = random.between(Duration::from_millis(soonest), Duration::from_millis(last));
@@ -280,7 +275,7 @@ fn trigger(step: &Step, moment: Moment, steps: &[PlacedFault], random: &mut Rand
     }
 }
 
-/// Returns the target for a single node that replaces a target for several nodes.
+/// Returns the single-node fallback for a multi-node target.
 fn single_node_target(target: Target) -> Option<Target> {
     match target {
         Target::Followers => Some(Target::Follower),

@@ -1,8 +1,8 @@
 //! Draws a random schedule from a seed.
 //!
-//! The schedule is built under the fault budget: the faults that may be in effect at the same time never separate more
-//! nodes from the majority than the budget allows. Each fault counts from its earliest start to its latest end. Beyond
-//! the budget, a correct system may stop making progress, and the run would show nothing.
+//! The schedule respects the fault budget: overlapping faults never separate more nodes from the majority than the
+//! budget allows. Each fault counts from its earliest start to its latest end. Beyond the budget, a correct system may
+//! stop making progress, and the run would show nothing.
 //!
 //! 1. Combinations of faults ([`crate::schedule::recipes`]) are spread evenly over the run. The first combination cuts
 //!    the leader off until another leader is elected, which is how most bugs are found. The last one tests whether the
@@ -11,13 +11,12 @@
 //! 3. Each class has its own lane ([`crate::schedule::lane`]): a sequence of faults with gaps between them. The lanes
 //!    fill the rest of the run. Core classes ([`crate::Fault::is_core`]) have shorter gaps than the others.
 //!
-//! A fault that unseats the leader is often followed by another combination, which begins right after the change of
-//! leader.
+//! A fault that deposes the leader is often followed by another combination, which begins right after the leader
+//! change.
 //!
-//! A fault also often begins just before another one is healed, because the nodes that return at the heal have missed
-//! operations. To make room for such a fault, the last moments of a partition ([`crate::UNCOUNTED_END`]) do not count
-//! towards the budget. The cluster may therefore lack a majority for less than half a second, which a correct system
-//! survives.
+//! A fault also often begins just before another one is healed, because the nodes that rejoin at the heal are behind.
+//! To make room for such a fault, the last moments of a partition ([`crate::UNCOUNTED_END`]) do not count towards the
+//! budget. The cluster may therefore lack a majority for less than half a second, which a correct system survives.
 //!
 //! No fault is active at the end of the work phase, so that operations are seen to succeed after the last heal.
 
@@ -35,7 +34,7 @@ use std::time::Duration;
 /// The random stream that orders the first round, which has one fault of each class.
 const ORDER_STREAM: u64 = 100;
 
-/// A schedule has one combination of faults for each period of this length.
+/// How much schedule time to allow per fault combination.
 const COMBINATION_TIME: Duration = Duration::from_secs(7);
 /// Replaces `COMBINATION_TIME` in schedules with at least [`MANY_CLASSES`] classes. With many classes, many different
 /// combinations are possible, and combinations find most bugs.
@@ -44,12 +43,11 @@ const MANY_CLASSES: usize = 6;
 /// Limits for the duration of a fault in the first round, in milliseconds. The first limit that leaves room for all
 /// classes is used.
 const FIRST_ROUND_LIMITS: [u64; 6] = [4000, 2500, 1500, 800, 400, 200];
-/// How many of the [`FIRST_ROUND_LIMITS`] let faults last long enough to find most bugs.
+/// How many of the [`FIRST_ROUND_LIMITS`] are long enough to find most bugs.
 const LONG_LIMITS: usize = 3;
-/// The time over which the starts of the first round are spread, so that its faults do not all begin at once.
+/// The window over which the first round's start times are spread, so that its faults do not all begin at once.
 const FIRST_ROUND_SPREAD: Duration = Duration::from_secs(2);
-/// How long a fault may be postponed until the fault budget has room for it. After that, another fault is drawn
-/// instead.
+/// How long a fault may be postponed to fit into the fault budget. After that, another fault is drawn instead.
 const MAX_POSTPONEMENT: Duration = Duration::from_secs(30);
 
 /// Draws the schedule for these settings.
@@ -107,7 +105,7 @@ impl<'a> ScheduleBuilder<'a> {
     /// Draws the schedule with this many combinations. Returns `None` if the combinations leave no room for the first
     /// fault of each class.
     fn draw(mut self, combinations: u32) -> Option<Schedule> {
-        // An outage needs a time without any other fault, so outages are placed while the schedule has few faults.
+        // An outage must not overlap any other fault, so place outages while the schedule is still sparse.
         if self.limits <= LONG_LIMITS {
             self.combiner.end(&mut self.placement);
         }
@@ -186,7 +184,7 @@ impl<'a> ScheduleBuilder<'a> {
         Some(placement)
     }
 
-    /// Draws faults until the schedule is full. Each step adds a fault of the class whose next fault may begin first.
+    /// Draws faults until the schedule is full. Each step adds a fault from the lane that is ready first.
     fn fill(&mut self) {
         loop {
             self.combiner.follow_up(&mut self.placement, &mut self.lanes);
@@ -201,8 +199,8 @@ impl<'a> ScheduleBuilder<'a> {
     }
 }
 
-/// Returns when the next fault of a class starts. This is normally as soon as the lane allows. In half of the cases,
-/// the fault instead starts just before the next heal of another fault.
+/// Returns the trigger for a lane's next fault: normally as soon as the lane allows, but half of the time just before
+/// another fault's next heal.
 fn next_trigger(lane: &mut Lane, placement: &Placement<'_>) -> Trigger {
     let edge = lane.random.between(UNCOUNTED_END / 8, UNCOUNTED_END);
     let before_heal = lane.random.chance(50);
@@ -212,7 +210,7 @@ fn next_trigger(lane: &mut Lane, placement: &Placement<'_>) -> Trigger {
     Trigger::At { time }
 }
 
-/// Places the fault at the earliest time from `trigger` on at which the budget has room for it.
+/// Places the fault at the earliest time at or after `trigger` where it fits into the budget.
 fn place(placement: &mut Placement<'_>, lane: &mut Lane, draft: Draft, mut trigger: Trigger) {
     while trigger.latest() + SHORTEST_FAULT <= placement.last_heal
         && trigger.latest() <= lane.next + MAX_POSTPONEMENT

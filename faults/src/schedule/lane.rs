@@ -1,5 +1,4 @@
-//! A lane is the sequence of faults of one class in a schedule that is being drawn. Each lane has
-//! its own random stream.
+//! Lanes: the per-class sequences of faults in a schedule that is being drawn. Each lane has its own random stream.
 
 use crate::claims::Load;
 use crate::fault::{Draft, Fault};
@@ -14,12 +13,11 @@ use std::time::Duration;
 const LANE_STREAM: u64 = 200;
 /// The probability that two faults of one class overlap, if the class permits it, in percent.
 const OVERLAP_PERCENT: u64 = 15;
-/// A gap of this length has room for another fault.
+/// The shortest gap that has room for another fault.
 const ROOM: Duration = Duration::from_secs(3);
-/// The factor by which the gaps between faults are lengthened for non-core classes.
+/// The gap multiplier for non-core classes.
 const RARE_GAPS: u32 = 4;
-/// The factor by which the gaps are lengthened for a class whose faults mostly accompany a fault of another class. The
-/// lane of such a class adds only the unpaired faults.
+/// The gap multiplier for classes whose faults mostly accompany other faults. Their lanes add only the unpaired faults.
 const UNPAIRED_GAPS: u32 = 10;
 
 /// A sequence of faults of one class.
@@ -40,7 +38,7 @@ impl Lane {
         self.fault.draw(&mut self.random, settings.nodes, &settings.budget)
     }
 
-    /// Does the same as [`wait_after`](Self::wait_after), unless the lane has room for other faults before `placed`.
+    /// Like [`wait_after`](Self::wait_after), but does nothing if the lane has room for other faults before `placed`.
     pub(super) fn wait_after_next(&mut self, placed: &PlacedFault) {
         if placed.start() <= self.next + ROOM {
             self.wait_after(placed);
@@ -64,7 +62,7 @@ impl Lane {
     }
 }
 
-/// Returns the time before the first fault, in which clients can write some data.
+/// Returns the warm-up time before the first fault, which lets clients write some data.
 pub(super) fn lead(settings: &Settings) -> Duration {
     whole_milliseconds(Duration::from_millis(500).min(settings.work / 30))
 }

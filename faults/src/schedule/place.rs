@@ -1,5 +1,4 @@
-//! The faults of a schedule that is being drawn, each with its start time, and what is left of the fault budget at each
-//! time.
+//! Tracks the faults placed so far while a schedule is drawn, and the remaining fault budget over time.
 
 use crate::claims::Load;
 use crate::fault::{Draft, Fault};
@@ -18,7 +17,7 @@ const SPLIT_STREAM: u64 = 103;
 
 /// The shortest duration of a drawn fault.
 pub(super) const SHORTEST_FAULT: Duration = Duration::from_millis(100);
-/// The step by which a fault is postponed while the budget has no room for it.
+/// How far to postpone a fault each time it does not fit into the budget.
 pub(super) const POSTPONE_STEP: Duration = Duration::from_millis(200);
 
 /// A fault at a fixed place in the schedule.
@@ -28,7 +27,7 @@ pub(super) struct PlacedFault {
     pub(super) draft: Draft,
     pub(super) trigger: Trigger,
     pub(super) duration: Duration,
-    /// The index in [`Placement::faults`] of an earlier fault whose nodes are hit again.
+    /// The index in [`Placement::faults`] of an earlier fault whose nodes this fault reuses.
     pub(super) same_as: Option<usize>,
     /// See [`Span::shared_nodes`].
     pub(super) shared_nodes: Option<usize>,
@@ -56,7 +55,7 @@ impl PlacedFault {
         Span { shared_nodes: self.shared_nodes, ..span }
     }
 
-    /// Returns the entry for the schedule, without a reference to another entry.
+    /// Returns the schedule entry for this fault, with `same_as` unset.
     pub(super) fn entry(&self, id: u64, seed: u64) -> Entry {
         let draft = &self.draft;
         Entry {
@@ -82,8 +81,7 @@ pub(super) struct Placement<'a> {
     pub(super) last_heal: Duration,
     pub(super) faults: Vec<PlacedFault>,
     timeline: BudgetTimeline,
-    /// The classes of the faults, sorted by the time when their heal begins. The number distinguishes heals that begin
-    /// at the same time.
+    /// The class of each fault, keyed by the time when its heal begins. The number breaks ties.
     heals: BTreeMap<(Duration, usize), &'static str>,
 }
 
@@ -150,8 +148,8 @@ impl<'a> Placement<'a> {
         (duration >= SHORTEST_FAULT && self.timeline.has_room_for(&placed.span())).then_some(placed)
     }
 
-    /// Finds the earliest start between `from` and `until` at which the budget has room for the whole fault. Does not
-    /// add the fault to the schedule.
+    /// Finds the earliest start between `from` and `until` where the fault fits into the budget without being
+    /// shortened. Does not add the fault to the schedule.
     pub(super) fn earliest(
         &self,
         fault: &'static dyn Fault,
@@ -170,7 +168,7 @@ impl<'a> Placement<'a> {
         None
     }
 
-    /// Returns when the first fault of a class other than `class` begins to heal in this time span.
+    /// Returns the start of the first heal between `from` and `to`, ignoring faults of `class`.
     pub(super) fn next_heal(&self, from: Duration, to: Duration, class: &str) -> Option<Duration> {
         let mut heals = self.heals.range((from, 0)..(to, 0));
         heals.find(|(_, other)| **other != class).map(|((time, _), _)| *time)

@@ -1,11 +1,11 @@
 //! Recipes: combinations of faults that have found bugs in other systems.
 //!
-//! Some recipes begin within milliseconds after a change of leader, when the new leader has hardly established itself.
-//! They need another fault that unseats the old leader. [`crate::schedule::draw`] uses a fault that it has already
-//! drawn, and lets the recipe wait for the change of leader. The new leader is identified only when the change happens.
+//! Some recipes begin within milliseconds of a leader change, when the new leader has hardly established itself. They
+//! need another fault to depose the old leader. [`crate::schedule::draw`] uses a fault that it has already drawn, and
+//! makes the recipe wait for the leader change. The new leader is identified only when the change happens.
 //!
-//! Other recipes begin at any time. Most of them bring back a node with an old or a restored state, and make it the
-//! leader, because clients seldom see the wrong state of a follower.
+//! Other recipes begin at any time. Most of them bring back a node with stale or restored state and make it the leader,
+//! because clients seldom see a follower's incorrect state.
 //!
 //! A schedule ends with a recipe that leaves something unfinished, such as a lost snapshot. If the cluster does not
 //! recover from that by itself, failed operations or the final comparison of the nodes reveal the problem.
@@ -19,7 +19,7 @@ use crate::target::Target;
 /// When a recipe begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// At a change of leader that another fault causes.
+    /// At a leader change caused by another fault.
     LeaderChange,
     /// At any time.
     AnyTime,
@@ -28,7 +28,7 @@ pub enum Start {
     End,
 }
 
-/// The range for the delay between the start of a recipe and a step, in milliseconds.
+/// The range of a step's delay from the start of its recipe, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct After(pub u64, pub u64);
 
@@ -40,7 +40,7 @@ pub struct Step {
     /// The nodes that are affected. If the budget does not allow several nodes, only one is
     /// affected.
     pub target: Target,
-    /// The earlier step, counted from 0, whose nodes are affected again.
+    /// The index of an earlier step whose nodes this step reuses.
     pub same_as: Option<usize>,
     /// How the network is partitioned, if the step is a partition.
     pub shape: Option<PartitionShape>,
@@ -48,8 +48,7 @@ pub struct Step {
     pub how: &'static str,
     /// When the fault begins.
     pub when: After,
-    /// If set, the delay counts from the heal of this earlier step, and not from the start of the recipe. Steps are
-    /// numbered from 0.
+    /// The index of an earlier step. If set, the delay counts from that step's heal instead of the start of the recipe.
     pub healed: Option<usize>,
     /// Whether the fault begins before the heal of the step in `healed`, instead of after it.
     pub before_heal: bool,
@@ -58,17 +57,17 @@ pub struct Step {
 }
 
 impl Step {
-    /// Lets the step affect the nodes of an earlier step again.
+    /// Makes the step reuse the nodes of an earlier step.
     pub(super) const fn same_as(self, step: usize) -> Self {
         Self { same_as: Some(step), ..self }
     }
 
-    /// Lets the delay of the step count from the heal of an earlier step.
+    /// Measures the step's delay from the heal of an earlier step.
     pub(super) const fn once_healed(self, step: usize) -> Self {
         Self { healed: Some(step), ..self }
     }
 
-    /// Lets the fault begin shortly before the heal of an earlier step.
+    /// Starts the step shortly before the heal of an earlier step.
     pub(super) const fn before_heal_of(self, step: usize) -> Self {
         Self { healed: Some(step), before_heal: true, ..self }
     }
@@ -116,8 +115,8 @@ pub(super) const fn step(
     Step { fault, target, same_as, shape: None, how: "", when, healed, before_heal, lasts }
 }
 
-/// Delays messages long enough for an election to complete before they arrive, but not so long that heartbeats arrive
-/// too late.
+/// Returns a step that delays messages: long enough for an election to complete before they arrive, but short enough
+/// for heartbeats to arrive in time.
 pub(super) const fn delay(target: Target, when: After, lasts: (u64, u64)) -> Step {
     Step { how: r#"{"latency_ms":60,"jitter_ms":30}"#, ..step("slow", target, when, lasts) }
 }

@@ -17,9 +17,9 @@ use std::time::Duration;
 const REPEAT_STREAM: u64 = 4;
 /// The time between a fault without an effect and the next attempt.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The step by which an attempt is postponed while the budget has no room for it.
+/// How far to postpone an attempt each time it does not fit into the budget.
 const POSTPONE_STEP: Duration = Duration::from_millis(100);
-/// The longest duration to which an attempt is extended.
+/// The cap on an attempt's extended duration.
 const LONGEST: Duration = Duration::from_secs(6);
 
 /// Decides which faults of a schedule are repeated, and when.
@@ -53,8 +53,8 @@ impl Repeats {
         Self { nodes, budget: *budget, end, state: Mutex::new(state) }
     }
 
-    /// Records whether a fault had an effect. If no fault of its class has had an effect so far, returns the next
-    /// attempt, unless the budget has no room for it. `now` is the time since the start of the schedule.
+    /// Records whether a fault had an effect. Returns the next attempt if its class has had no effect so far and the
+    /// attempt fits into the budget. `now` is the time since the start of the schedule.
     pub(crate) fn next(&self, entry: &Entry, effective: bool, now: Duration) -> Option<Entry> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if effective {
@@ -79,7 +79,7 @@ impl Repeats {
         Some(next)
     }
 
-    /// Places the entry at the earliest time from `now` on at which the budget has room for it.
+    /// Places the entry at the earliest time at or after `now` where it fits into the budget.
     fn earliest(
         &self,
         timeline: &BudgetTimeline,

@@ -1,8 +1,8 @@
 //! Draws rounds: short schedules that are played one after the other, each when the cluster has recovered from the
 //! previous one ([`crate::Nemesis::play_rounds`]).
 //!
-//! A schedule with fixed times must reserve time for the slowest heal, and its next fault may repair a cluster that was
-//! stuck. Rounds need no such reserve, and a stuck cluster stays stuck until the checks detect it.
+//! A schedule with fixed times must reserve time for the slowest heal, and its next fault may accidentally repair a
+//! stuck cluster. Rounds need no such slack, and a stuck cluster stays stuck until the checks detect it.
 //!
 //! A round may leave no majority, so rounds are only for systems that survive this ([`Budget::survives_outage`]).
 //!
@@ -27,14 +27,14 @@ use std::time::Duration;
 
 /// The random stream of all rounds.
 const ROUND_STREAM: u64 = 105;
-/// No further deck is drawn once there are this many rounds. A longer run plays the same rounds again.
+/// The number of rounds at which to stop drawing decks. A longer run repeats the same rounds.
 const MAX_ROUNDS: usize = 2000;
 /// The number of rounds in a deck for each kind of random sequence (`storm` and `leaders-in-a-row`).
 const RANDOM_ROUNDS: usize = 5;
-/// How many times a deck holds each of [`recipes::RACES`].
+/// How many copies of each recipe in [`recipes::RACES`] a deck holds.
 const RACE_ROUNDS: usize = 4;
 
-/// A few faults that belong together.
+/// A short schedule of related faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Round {
     /// The name of the round: a recipe name, a class name, `storm` or `leaders-in-a-row`.
@@ -44,7 +44,7 @@ pub struct Round {
 }
 
 impl Round {
-    /// The name of a round that a user has written. The nemesis plays it only as a whole.
+    /// The name of a user-written round. The nemesis never plays its faults individually.
     pub const WRITTEN: &str = "schedule";
 
     /// Returns the latest time at which the last heal begins, if nothing is delayed.
@@ -77,7 +77,7 @@ impl RoundKind {
     }
 }
 
-/// Draws enough rounds for the work phase. All times are in proportion to `election`, the shortest election timeout.
+/// Draws enough rounds for the work phase. All times are scaled to `election`, the shortest election timeout.
 ///
 /// # Errors
 /// If a class is unknown or cannot have an effect on this cluster.

@@ -1,9 +1,8 @@
-//! Checks whether another fault fits into the fault budget, next to the faults that are already in
-//! the schedule.
+//! Checks whether another fault fits into the fault budget, given the faults already in the schedule.
 //!
-//! A check looks only at the faults that start within a time span or shortly before it. It looks back by the duration
-//! of the longest fault so far, because earlier faults cannot overlap the span. Faults are short compared with a run,
-//! so a check takes logarithmic time plus the time for the few faults that overlap.
+//! A check only examines faults that start during the new fault's span or shortly before it. It looks back by the
+//! duration of the longest fault so far, because faults that start earlier cannot overlap the span. Faults are short
+//! compared with a run, so a check takes logarithmic time plus the time for the few overlapping faults.
 
 use crate::claims::{Budget, Load};
 use crate::fault::Fault;
@@ -12,28 +11,26 @@ use crate::schedule::{Entry, Trigger};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The last part of a partition, which does not count towards the fault budget. Faults of other classes may begin in
-/// this time.
+/// The tail of a partition that does not count towards the fault budget. Faults of other classes may begin during it.
 pub const UNCOUNTED_END: Duration = Duration::from_millis(400);
 
-/// The time span of a fault in the schedule, from the earliest moment at which it can begin.
+/// The time span of a fault in the schedule, beginning at its earliest possible start.
 #[derive(Clone, Copy)]
 pub(crate) struct Span {
     pub(crate) fault: &'static dyn Fault,
     pub(crate) load: Load,
-    /// Faults with the same number affect the same nodes, so these nodes count only once. `None` for a fault that
-    /// chooses its own nodes.
+    /// A group id. Faults in the same group hit the same nodes, which therefore count only once. `None` for a fault
+    /// that chooses its own nodes.
     pub(crate) shared_nodes: Option<usize>,
     pub(crate) start: Duration,
-    /// The end of the time in which the fault counts towards the budget.
+    /// When the fault stops counting towards the budget.
     pub(crate) counted_end: Duration,
     /// The latest time at which the heal is complete.
     pub(crate) end: Duration,
 }
 
 impl Span {
-    /// Returns the time span of a fault. Only partitions heal instantly, so only they have a last part that does not
-    /// count towards the budget.
+    /// Returns the time span of a fault. Only partitions heal instantly, so only their tail is exempt from the budget.
     pub(crate) fn new(
         fault: &'static dyn Fault,
         load: Load,
@@ -87,8 +84,8 @@ impl BudgetTimeline {
         self.spans.remove(&id);
     }
 
-    /// Returns whether the budget is kept while `new` is in effect. It is enough to check the
-    /// moments at which a fault starts, because the load only rises there.
+    /// Returns whether `new` fits into the budget for its whole span. Checking the start times of faults is enough,
+    /// because the load rises only then.
     pub(crate) fn has_room_for(&self, new: &Span) -> bool {
         let from = (new.start.saturating_sub(self.longest), 0);
         let near = self.spans.range(from..(new.end, 0)).map(|(_, span)| span);

@@ -19,8 +19,7 @@ fn port(lab: &HubFixture) -> SocketAddr {
     lab.hub.peer_address(node(1), node(2)).unwrap()
 }
 
-/// Returns whether a connection attempt succeeds within a time that includes the kernel's first
-/// retry.
+/// Returns whether a connection attempt gets any answer. Waits long enough for the kernel's first retry.
 async fn is_answered(address: SocketAddr) -> bool {
     tokio::time::timeout(Duration::from_millis(1300), TcpStream::connect(address)).await.is_ok()
 }

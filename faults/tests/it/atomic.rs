@@ -19,8 +19,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 struct Observed {
     round: AtomicU64,
     stop: AtomicBool,
-    /// How many messages were sent and received, by link, by which end dialled the connection, and
-    /// by round.
+    /// The numbers of messages sent and received, keyed by link, dialling end and round.
     sent: Mutex<BTreeMap<(Link, bool, u64), u64>>,
     received: Mutex<BTreeMap<(Link, bool, u64), u64>>,
 }
@@ -55,8 +54,7 @@ async fn start(lab: &HubFixture, observed: &Arc<Observed>) -> Vec<tokio::task::J
     tasks
 }
 
-/// Returns whether a message of this round has arrived on every connection of every link that is
-/// not cut.
+/// Returns whether a message of this round has arrived on both connections of every uncut link.
 fn all_open_links_speak(observed: &Observed, links: &[Link], cut: &[Link], round: u64) -> bool {
     let received = observed.received.lock().unwrap();
     let sent = observed.sent.lock().unwrap();

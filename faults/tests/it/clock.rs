@@ -1,5 +1,4 @@
-//! Tests the clock shim in a real process: the process gets the times that its page specifies, and its steady
-//! clock never goes back.
+//! Tests the clock shim in a real process: its clocks follow the clock page, and its steady clock never goes back.
 //!
 //! The process is another instance of this test program, which only reads its clocks and waits.
 
@@ -11,7 +10,7 @@ use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tempfile::TempDir;
 
-/// The environment variable that makes an instance of this program act as the tested process.
+/// The environment variable that makes this program act as the process under test.
 const ROLE: &str = "CLOCK_TEST_PROCESS";
 
 /// A process with its own clocks. It replies to each line that it receives.
@@ -116,8 +115,8 @@ fn the_process() {
     }
 }
 
-/// Four threads read the same clock for a while. Returns how often a thread got an earlier time than any thread
-/// before it.
+/// Reads the steady clock from four threads for a while. Returns how often a reading was earlier than the latest one so
+/// far.
 fn steps_back_of_four_threads() -> i64 {
     let latest = Mutex::new(Instant::now());
     let look = || {
@@ -164,9 +163,9 @@ fn the_wall_clock_is_set_and_set_right_again() {
     assert_eq!(watched.reading().wall_off, counted);
 }
 
-/// A process waits 200 ms again and again while its clock runs 20% too fast or too slow. Measured by that clock, no
-/// wait is too short, and the clock gains no more than its rate allows. Before each wait, both clocks are far from the
-/// machine's clocks. A wait would therefore take far too long if its deadline were read on the wrong clock.
+/// A process repeatedly waits 200 ms while its clock runs 20% fast or slow. By that clock, no wait is too short, and
+/// the clock gains no more than its rate allows. The wall and steady clocks start far from the machine's, so a wait
+/// would take far too long if its deadline were interpreted on the wrong clock.
 #[test]
 fn the_steady_clock_keeps_its_rate_and_every_wait_ends() {
     let mut watched = ClockProcess::start();

@@ -51,7 +51,7 @@ fn draw(random: &mut Random) -> Action {
     }
 }
 
-/// A list of all operations in order. Each method replays them to compute its result.
+/// The reference implementation: a log of all operations, which each method replays to compute its result.
 #[derive(Default)]
 struct Oracle(Vec<Action>);
 
@@ -96,8 +96,8 @@ impl Oracle {
         names
     }
 
-    /// Returns, for each directory, the number of operations up to the last one that made its names durable. If a file
-    /// was renamed between the directories, they are synced together.
+    /// Returns, for each directory, the length of the log prefix whose names are durable. A rename between the
+    /// directories makes them sync together.
     fn synced(&self) -> [usize; 2] {
         let mut synced = [0; 2];
         let mut together = false;
@@ -188,8 +188,7 @@ fn after_a_loss_there_is_what_was_synced_and_nothing_else() {
     assert!(lost > 1200, "{lost} of 1500 had something to lose");
 }
 
-/// Returns a tree with one file. Its synced content is 20,000 bytes with the value 1. An unsynced write has replaced
-/// them by 30,000 bytes with the value 2.
+/// Returns a tree with one file: 20,000 synced bytes of 1, overwritten by 30,000 unsynced bytes of 2.
 fn half_written() -> Tree {
     let mut tree = tree(Promises::Posix);
     let file = tree.create(2, "a", 0o644).unwrap();
@@ -263,8 +262,8 @@ fn written(steps: &[Step]) -> Vec<u8> {
     bytes
 }
 
-/// Returns the number of steps up to the last sync that wrote this page to disk. Only the first sync after a write to
-/// the page can write it to disk, and only if that sync succeeds.
+/// Returns the number of steps up to the last sync that persisted this page. Only the first sync after a write to the
+/// page can persist it, and only if that sync succeeds.
 fn on_disk(steps: &[Step], page: usize) -> usize {
     let (mut is_dirty, mut last) = (false, 0);
     for (place, step) in steps.iter().enumerate() {
@@ -348,8 +347,7 @@ fn what_some_file_systems_promise_besides() {
     }
 }
 
-/// Replacing the content of a file in place is safe on ext4 once the file is closed, although the new content was never
-/// synced.
+/// On ext4, rewriting a file in place is safe once the file is closed, even without a sync.
 #[test]
 fn ext4_keeps_what_replaced_the_content_of_a_closed_file() {
     for (promises, closed, left) in [

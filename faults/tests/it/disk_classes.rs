@@ -42,8 +42,7 @@ async fn play(stage: &FakeEnvironment, entry: Entry) -> Receipt {
     played.receipts.remove(0)
 }
 
-/// Returns the calls to the environment and the events of the nemesis, without their times and
-/// without the calls to the network.
+/// Returns the logged environment calls and nemesis events, omitting timestamps and network calls.
 fn asked(stage: &FakeEnvironment) -> Vec<String> {
     let text = stage.log_text();
     let lines = text.lines().map(|line| line[6..].to_owned());
@@ -116,7 +115,7 @@ async fn a_disk_that_refuses_is_healed_all_the_same() {
 fn what_is_drawn_can_be_checked_and_is_within_the_budget() {
     for nodes in [1, 2, 3, 5] {
         for seed in 0..40 {
-            // With one or two nodes, no node's files may be damaged, so `bit-flip` cannot be drawn.
+            // With one or two nodes, the budget allows no damaged files, so `bit-flip` cannot be drawn.
             let classes: Vec<&str> =
                 CLASSES.into_iter().filter(|class| nodes > 2 || *class != "bit-flip").collect();
             let settings = Settings::new(&classes, nodes, Duration::from_secs(60), seed);
@@ -134,9 +133,8 @@ fn what_is_drawn_can_be_checked_and_is_within_the_budget() {
     }
 }
 
-/// In about half of the cases, the disks of all nodes are full together. In most of those cases,
-/// the nodes are killed before space is available again. Even with many classes, a disk is full for
-/// long enough at least once.
+/// About half of the faults fill all disks at once, and most of those kill the nodes before freeing space. Even with
+/// many classes, at least one fault keeps a disk full for long enough.
 #[test]
 fn full_disks_are_full_together_and_for_long_enough() {
     let full = |classes: &[&str], work: u64, seed: u64| {

@@ -64,12 +64,12 @@ impl Decoder for RawCodec {
 type ResponseMessages = Pin<Box<dyn Stream<Item = Result<Bytes, Status>> + Send>>;
 type ResponseFuture<T> = Pin<Box<dyn Future<Output = Result<Response<T>, Status>> + Send>>;
 
-/// Echoes messages and records each message that arrives. A call with `fail` gets an error with
-/// details, and a call with `hang` gets no reply.
+/// An echo service that records every message it receives. A call with `fail` gets an error with details, and a call
+/// with `hang` gets no reply.
 #[derive(Clone, Default)]
 pub(crate) struct Echo {
     pub(crate) seen: Arc<Mutex<Vec<Bytes>>>,
-    /// How many calls the caller gave up before they were answered.
+    /// How many calls the caller abandoned before they were answered.
     pub(crate) abandoned: Arc<Mutex<u32>>,
 }
 

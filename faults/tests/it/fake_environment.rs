@@ -23,10 +23,10 @@ pub(crate) struct FakeState {
     pub(crate) down: BTreeSet<NodeId>,
     /// The largest number of nodes that were down at the same time.
     pub(crate) most_down: usize,
-    /// How many more times a call fails, by the name of the call.
+    /// The remaining number of injected failures, keyed by call name.
     pub(crate) failures: BTreeMap<&'static str, u32>,
-    /// A call that always fails for one node: the name of the call, and the node. The node is the
-    /// first one for which the call is made.
+    /// The name of a call that always fails for one node, and that node. The node is whichever one the call is first
+    /// made for.
     stuck: Option<(&'static str, Option<NodeId>)>,
     /// The counters that every message rule reports.
     pub(crate) messages: MessageCounts,
@@ -37,7 +37,7 @@ pub(crate) struct FakeState {
     lives: BTreeMap<NodeId, u32>,
     changes: u64,
     counters: BTreeMap<Link, LinkCounters>,
-    /// The counters of each disk. Each fault on a disk counts one event, unless the disks are idle.
+    /// The counters of each disk. Each disk fault increments a counter once, unless `idle_disks` is set.
     figures: BTreeMap<NodeId, DiskCounters>,
     pub(crate) idle_disks: bool,
     /// How long the cluster takes to recover.

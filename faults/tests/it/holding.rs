@@ -21,8 +21,7 @@ async fn release(lab: &HubFixture) {
     lab.hub.apply(NetworkPlan::default()).await.unwrap();
 }
 
-/// Returns byte `n` of every stream. The bytes repeat with a period that does not divide any buffer
-/// size.
+/// Returns byte `n` of the test pattern. The pattern's period does not divide any buffer size.
 fn byte(n: usize) -> u8 {
     (n % 251) as u8
 }
@@ -148,8 +147,8 @@ async fn a_death_does_not_show_through_the_link_that_is_held() {
     let ConnectionEnds { dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     reset(dialler);
-    // The link n2 → n1 is open and carries bytes to a closed socket. The resets that these bytes
-    // cause come back over the held link.
+    // The open link n2 → n1 carries bytes to a closed socket. The resulting resets have to come back over the held
+    // link.
     for _ in 0..5 {
         target.write_all(b"anyone?").await.unwrap();
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,4 +1,4 @@
-//! A hub with a listener for each node, and helpers with time limits for all waits.
+//! A test fixture: a hub with a listener for each node, and helpers that put a timeout on every wait.
 
 use faults::proxy::{Hub, Upstream};
 use faults::{Link, LinkCounters};

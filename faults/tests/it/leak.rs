@@ -1,4 +1,4 @@
-//! Tests that ten thousand connections that end with a reset leave no descriptors open.
+//! Tests that ten thousand connections, ended by resets, leak no descriptors.
 
 use crate::lab::{ConnectionEnds, HubFixture, crosses, link, reset};
 use faults::{AcceptPolicy, Heal, LinkRule, NetworkPlan};
@@ -27,8 +27,8 @@ fn ten_thousand_connections_leave_nothing() {
 
 async fn ten_thousand() {
     let lab = HubFixture::new(2).await;
-    // Run one round before counting, because some descriptors stay open after their first use. The
-    // round uses both directions, and closes and reopens a port.
+    // Run a warm-up round before counting, because some descriptors stay open after their first use. The round uses
+    // both directions, and closes and reopens a port.
     round(&lab, 0).await;
     lab.emptied().await;
     let before = descriptors();

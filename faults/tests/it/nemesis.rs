@@ -1,4 +1,4 @@
-//! Tests that the nemesis plays a schedule as written, and heals every fault whatever happens.
+//! Tests that the nemesis plays a schedule as written, and always heals every fault.
 
 use crate::fake_environment::FakeEnvironment;
 use faults::{
@@ -200,8 +200,7 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
     }
 }
 
-/// The clock of a stopped node may be changed, because the node sees the change when it continues.
-/// Dead nodes are not chosen.
+/// A clock fault may target a paused node, which sees the change when it resumes. It does not target dead nodes.
 #[tokio::test(start_paused = true)]
 async fn only_a_clock_is_set_of_a_node_that_is_stopped() {
     for (first, second, reached) in [

@@ -1,5 +1,5 @@
-//! Tests the faults `slow`, `flap`, `unreachable` and `client-cut` with the real hub. Each proves
-//! that it had an effect or reports that it had none, and restores the network.
+//! Tests the faults `slow`, `flap`, `unreachable` and `client-cut` with the real hub. Each must prove its effect or
+//! report that it had none, and must restore the network.
 
 use crate::lab::{ConnectionEnds, HubFixture, crosses, is_reset, soon};
 use crate::proof::HubEnvironment;
@@ -156,7 +156,7 @@ async fn one_client_is_cut_off_and_others_are_not() {
     assert_eq!(answered, 2, "one of three waits");
 }
 
-/// Returns for each of 24 connections whether it survives a heal that resets a random selection.
+/// Returns which of 24 connections survive a heal that resets a random subset.
 async fn survivors(seed: u64) -> Vec<bool> {
     let lab = HubFixture::new(2).await;
     let mut pairs = Vec::new();

@@ -1,5 +1,4 @@
-//! Holds a link a thousand times under load. Bytes that are sent after the call of `apply` has
-//! returned must not arrive before the heal.
+//! Holds a link a thousand times under load. Bytes sent after `apply` returns must not arrive before the heal.
 //!
 //! The sender and the receiver use two plain sockets and know nothing of the hub. The sender writes
 //! the number of each call after the call has returned. Over a held link, the receiver must not see

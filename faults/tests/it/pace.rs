@@ -65,8 +65,8 @@ async fn jitter_is_between_nothing_and_what_was_asked_and_keeps_the_order() {
     tokio::join!(send, receive);
 }
 
-/// A slow machine may not reach the rate, but no machine may exceed it. The benchmark measures how
-/// close the hub comes to it.
+/// A slow machine may fall short of the rate limit, but must never exceed it. The benchmark measures how close the hub
+/// gets.
 #[tokio::test]
 async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
     let lab = HubFixture::new(2).await;
@@ -83,8 +83,7 @@ async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
         sent.and(read.map(drop)).unwrap();
     };
     soon("200,000 bytes", async { tokio::join!(transfer(first), transfer(second)) }).await;
-    // Every piece takes time on the link, even the first, so all pieces together take half a
-    // second.
+    // Every piece has a transmission delay, even the first, so the total is half a second.
     assert!(begin.elapsed() >= ms(490), "{:?}", begin.elapsed());
     slow(&lab, LinkRule { pace: Pace { bytes_per_second: 10_000, ..pace }, ..LinkRule::default() })
         .await;

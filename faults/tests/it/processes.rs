@@ -24,9 +24,9 @@ struct FakeProcesses {
     readings: Mutex<BTreeMap<NodeId, ClockReading>>,
     skews: Mutex<BTreeMap<NodeId, Skew>>,
     rations: Mutex<BTreeMap<NodeId, CpuShare>>,
-    /// Whether nodes read their clocks, and stop as requested when they are starved.
+    /// Whether the faults take effect: nodes read their clocks, and stop as requested when starved.
     obedient: bool,
-    /// How long a node needs after its start before it serves requests.
+    /// How long a node takes from starting to serving requests.
     recovery: Duration,
 }
 
@@ -348,7 +348,7 @@ fn what_is_asked_beyond_the_claims_is_refused() {
     }
 }
 
-/// Every drawn fault can be played: it fits into the budget for which it was drawn, alone and together with others.
+/// Every drawn fault is valid and fits into its budget, both alone and together with the others.
 #[test]
 fn what_is_drawn_is_within_the_claims() {
     let all = ["partition", "kill", "crash", "starve", "clock"];

@@ -1,5 +1,4 @@
-//! Tests properties of drawn schedules over many seeds, and compares one schedule with a fixed
-//! result.
+//! Tests properties of drawn schedules over many seeds, and compares one schedule with a golden result.
 
 use faults::{
     Budget, Entry, Intensity, Link, Load, PartitionShape, RECIPES, Random, Schedule, ScheduleError,
@@ -107,7 +106,7 @@ fn the_budget_is_kept_at_every_moment() {
             let is_outage = |entry: &&Entry| load(entry, settings) == Load::Outage;
             let outage = active.iter().any(is_outage);
             assert!(!outage || active.len() == 1, "{settings:?}\n{active:#?}");
-            // Nodes that are hit again count once.
+            // Nodes shared by several faults count only once.
             let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
             for entry in counted {
                 let group = groups.entry(chooser(entry, schedule)).or_default();
@@ -127,7 +126,7 @@ fn entries_are_in_order_and_last_as_long_as_they_should() {
     each(|_, schedule| {
         for (entry, id) in schedule.entries.iter().zip(1..) {
             assert_eq!(entry.id, id);
-            // Times are whole milliseconds, so a file keeps them exactly.
+            // Times are whole milliseconds, so they round-trip through JSON exactly.
             let text = serde_json::to_string(entry).unwrap();
             assert_eq!(entry, &serde_json::from_str(&text).unwrap());
             let longest = match entry.fault.as_str() {
@@ -199,9 +198,8 @@ fn leaders_are_hit_often_and_right_after_changes() {
     }
 }
 
-/// Leaders are often paused until another node leads, and then run in isolation for a while before
-/// they can learn of the new leader. If their clock is changed during the pause, the clock is still
-/// wrong while they run in isolation.
+/// Leaders are often paused through an election, and then run in isolation for a while before they can learn of the new
+/// leader. A clock fault that begins during the pause lasts into that isolation.
 #[test]
 fn leaders_sleep_through_an_election_and_wake_up_alone() {
     let (mut pauses, mut alone, mut clocks) = (0, 0, 0);
@@ -231,8 +229,7 @@ fn leaders_sleep_through_an_election_and_wake_up_alone() {
     assert!(clocks > alone / 4, "{clocks} of {alone}");
 }
 
-/// Returns how long after the trigger `first` the other trigger fires, or `None` if that is not
-/// known.
+/// Returns the delay from `first` to `trigger`, or `None` if it is unknown.
 fn after(trigger: Trigger, first: Trigger) -> Option<Duration> {
     match (trigger, first) {
         (Trigger::At { time }, Trigger::At { time: first }) => time.checked_sub(first),
@@ -319,7 +316,7 @@ fn what_makes_no_sense_is_refused_by_its_class() {
     }
 }
 
-/// Every recipe whose fault classes are in the settings is drawn, and no other recipe.
+/// A recipe is drawn if and only if all its fault classes are in the settings.
 #[test]
 fn recipes_are_drawn_when_their_classes_are_there() {
     let mut seen: BTreeSet<String> = BTreeSet::new();
@@ -343,7 +340,7 @@ fn recipes_are_drawn_when_their_classes_are_there() {
     }
 }
 
-/// In a ring of majorities, a node may hear a majority that does not hear it. It cannot lead then.
+/// In a majorities ring, a node may hear a majority without being heard by it. Such a node cannot lead.
 #[test]
 fn drawn_rings_leave_a_node_that_can_lead() {
     let mut rings = 0;

@@ -13,8 +13,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 const PORT: u16 = 2380;
 
-/// Answers with the callers that the test has registered. For other connections, it waits until the
-/// test registers them.
+/// A [`Callers`] that looks up the callers registered by the test. A lookup for an unknown connection waits until the
+/// test registers it.
 #[derive(Default)]
 struct KnownCallers(Mutex<BTreeMap<SocketAddrV4, Option<NodeId>>>);
 
@@ -62,8 +62,7 @@ impl HubFixture {
         Self { hub, book, listeners, block }
     }
 
-    /// Connects to a node at the address at which the other nodes call it. The caller is not
-    /// registered yet.
+    /// Connects to the address that peers dial for a node, without registering the caller.
     async fn call(&self, target: u16) -> TcpStream {
         let at = (self.block.known(node(target)).unwrap(), PORT);
         soon("connect", TcpStream::connect(at)).await.unwrap()
@@ -146,7 +145,7 @@ async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that
     let mut got = [0; 4];
     soon("bytes", tokio::io::AsyncReadExt::read_exact(&mut reached, &mut got)).await.unwrap();
     assert_eq!(&got, b"slow");
-    // One connection belongs to a node that this hub does not have, and the other to no node.
+    // One connection comes from a node unknown to this hub, and the other from no node at all.
     for whose in [Some(3), None] {
         let mut stranger = lab.call(2).await;
         lab.book.tell(&stranger, whose);

@@ -1,4 +1,4 @@
-//! Draws the faults of one round. All times here are for an election timeout of [`USUAL_ELECTION`], and are scaled to
+//! Draws the faults of one round. All times here assume an election timeout of [`USUAL_ELECTION`], and are scaled to
 //! the actual election timeout at the end.
 
 use crate::fault::{Draft, Fault};
@@ -14,7 +14,7 @@ use crate::target::Target;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The election timeout for which the classes and recipes state their times.
+/// The election timeout that the times in classes and recipes assume.
 const USUAL_ELECTION: Duration = ms(300);
 /// How long a fault waits for a change of leader.
 const LEADER_CHANGE_WAIT: Duration = ms(800);
@@ -26,7 +26,7 @@ const UNSCALED: Duration = ms(10);
 /// The options that are scaled with the election timeout.
 const SCALED_OPTIONS: [&str; 7] =
     ["latency_ms", "jitter_ms", "held_ms", "free_ms", "slow_ms", "ms", "delay_ms"];
-/// How many times a fault is drawn to get options that suit its target.
+/// How many times to redraw a fault to get options that suit its target.
 const MAX_DRAFTS: usize = 8;
 
 /// Ways to replace the leader, with their weights.
@@ -88,8 +88,8 @@ impl<'a> RoundBuilder<'a> {
             let Some(mut entry) = self.step_entry(step, trigger) else { return };
             entry.same_as = step.same_as.map(|earlier| self.entries[first + earlier].id);
             if entry.same_as.is_some() || entry.shape == Some(PartitionShape::OneWayIn) {
-                // The step holds back answers, or messages caused by an earlier step. The heal must deliver them instead
-                // of dropping them.
+                // The step holds back responses, or messages caused by an earlier step. The heal must deliver them
+                // instead of dropping them.
                 entry.heal = entry.heal.and(Some(Heal::Deliver));
             }
             if waits {
@@ -97,8 +97,8 @@ impl<'a> RoundBuilder<'a> {
             }
             self.entries.push(entry);
         }
-        // A recipe for the end of a schedule gets no background delays. They could cause an election, which would
-        // repair what the recipe deliberately leaves unfinished.
+        // End-of-schedule recipes get no background delays. Delays could trigger an election, which would repair what
+        // the recipe deliberately leaves unfinished.
         if recipe.start != Start::End {
             self.add_background(if waits { 80 } else { 35 });
         }
@@ -131,8 +131,8 @@ impl<'a> RoundBuilder<'a> {
         self.add_background(70);
     }
 
-    /// Replaces one leader after the other, each a few message delays after its election. The logs then end with
-    /// uncommitted entries of several terms, as in Figure 8 of the Raft paper.
+    /// Deposes several leaders in a row, each a few message delays after its election. The logs then end with
+    /// uncommitted entries from several terms, as in Figure 8 of the Raft paper.
     pub(super) fn add_leaders_in_a_row(&mut self) {
         self.unseat_leader(Trigger::At { time: ms(100) });
         for turn in 0..4 {

@@ -1,5 +1,5 @@
-//! The recipes that only rounds use. Most of them leave no majority for a moment. A schedule with fixed times allows
-//! only a single fault, and not a combination, to do that.
+//! The recipes that only rounds use. Most of them briefly leave no majority. A schedule with fixed times allows that
+//! for a single fault, but not for a combination.
 
 use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
