@@ -1,6 +1,6 @@
 //! A small Maelstrom node for `g-counter` and `pn-counter` that keeps the counter in Maelstrom's `seq-kv` service.
 //!
-//! Each node has one key, which holds the sum of what was added through that node. To read the counter, a node first
+//! Each node has one key, which holds the sum of the adds that the node has served. To read the counter, a node first
 //! writes a new value and then reads the keys of all nodes. The write is necessary because `seq-kv` is only
 //! sequentially consistent: a node may see old values until it has written something itself.
 //!
@@ -59,7 +59,7 @@ enum Asked {
     Part(u64),
 }
 
-/// A client that waits for an answer, and its request.
+/// A waiting client and its request.
 struct Client {
     name: Value,
     request: Value,
@@ -76,7 +76,7 @@ struct Sum {
 struct Node {
     id: String,
     all: Vec<String>,
-    /// The sum of what was added through this node.
+    /// The sum of the adds that this node has served.
     own: i64,
     numbers: u64,
     asked: BTreeMap<u64, Asked>,
@@ -187,8 +187,8 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-/// Returns an error with an unknown outcome (code 13). The outcome is unknown because the node has already added the
-/// amount to its own sum, and stores that sum with its next `add`.
+/// Returns an indefinite error (code 13). The add may still take effect, because the node has already added the amount
+/// to its own sum and will store that sum with its next `add`.
 fn trouble(body: &Value) -> Value {
     json!({"type": "error", "code": 13, "text": body["text"]})
 }

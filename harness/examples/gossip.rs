@@ -1,8 +1,8 @@
 //! A small Maelstrom node for `echo`, `unique-ids`, `broadcast` and `g-set` that does not depend on this harness.
 //!
-//! Each node sends the others the elements that they may lack, and repeats them until they are acknowledged. In the
-//! end all nodes have the same set, whatever the network did in between. If a node is killed, the elements that it
-//! had not passed on yet are lost.
+//! Each node sends the others the elements that they may lack, and resends them until they are acknowledged. All nodes
+//! eventually converge on the same set, despite network faults. If a node is killed, the elements that it had not
+//! passed on yet are lost.
 //!
 //! ```text
 //! cargo build --release --examples
@@ -18,7 +18,7 @@ use std::io::{self, BufRead, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-/// Time between two messages with the elements that another node has not acknowledged.
+/// How often to resend unacknowledged elements to the other nodes.
 const TELL_EVERY: Duration = Duration::from_millis(100);
 /// The number of different ids with `--short`.
 const SHORT: u64 = 100;
@@ -133,7 +133,7 @@ impl Node {
         vec![self.to(src, reply(body, answer))]
     }
 
-    /// Returns a message for each other node, with the elements that the node has not acknowledged.
+    /// Returns a message for each peer, with the elements that the peer has not acknowledged.
     fn tell(&self) -> Vec<Value> {
         let others = self.others.iter().filter(|_| !self.silent);
         let message = |other: &String| {

@@ -10,13 +10,13 @@
 //! ```
 //!
 //! Arguments switch on two bugs: with `--stale` every node answers reads with the last value it saw for the key, and
-//! `--stray` now and then writes a line that is not a message.
+//! `--stray` occasionally writes a line that is not a message.
 
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write};
 
-/// With `--stray`, how many valid messages are written before each line that is not one.
+/// With `--stray`, how many valid messages to write before each invalid line.
 const STRAY_EVERY: u64 = 100;
 
 fn main() -> io::Result<()> {
@@ -132,8 +132,7 @@ impl Node {
         answer(request, result)
     }
 
-    /// Stores the value that an answer contains for a key. Only reads with `--stale` use this
-    /// value.
+    /// Caches the value from an answer. Only reads with `--stale` use the cache.
     fn see(&mut self, request: &Value, answer: &Value) {
         let value = match answer["type"].as_str() {
             Some("read_ok") => &answer["value"],

@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use std::io::{self, BufRead, Write};
 
 const PRIMARY: &str = "n0";
-/// The most messages of one log in the answer to a poll.
+/// The maximum number of messages per log that a poll returns.
 const POLL_LIMIT: usize = 8;
 
 fn main() -> io::Result<()> {
@@ -92,7 +92,7 @@ impl Node {
         }
     }
 
-    /// Executes one step of a transaction, and returns it with what it has read.
+    /// Executes one step of a transaction, and returns the step with any read value filled in.
     fn step(&mut self, step: &Value) -> Value {
         let value = &mut self.values[step[1].to_string()];
         match step[0].as_str() {

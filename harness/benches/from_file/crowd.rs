@@ -1,8 +1,8 @@
 //! Generates histories of a correct key-value store, in the form that the recorder writes.
 //!
 //! An operation lasts 1 to 100 µs and takes effect at some moment in between. A client invokes its next operation as
-//! soon as the last one ends. An operation with an unknown outcome takes effect or not by chance, and its client
-//! continues under a new process number. The random seed is fixed, so the histories are always the same.
+//! soon as the last one ends. An operation with an unknown outcome may or may not take effect, at random, and its
+//! client continues under a new process number. The random seed is fixed, so the histories are always the same.
 
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
 use rand_chacha::ChaCha8Rng;
@@ -18,7 +18,7 @@ const KEYS: u64 = 1_000;
 
 /// The mix of operations that the clients invoke.
 pub(crate) struct Crowd {
-    /// How many of a hundred operations are reads, writes, compare-and-sets and deletes.
+    /// The percentages of reads, writes, compare-and-sets and deletes.
     pub(crate) kinds: [u64; 4],
     pub(crate) unknown_percent: u64,
 }
@@ -40,7 +40,7 @@ struct Client {
     acts: bool,
     is_answered: bool,
     answer: Answer,
-    /// A key and the value that this client last saw in it.
+    /// A key, and the last value that this client saw for it.
     seen: Option<(String, i64)>,
 }
 

@@ -17,7 +17,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// How often each file is checked; odd, so that one of the times is the median.
+/// How many times each file is checked. Odd, so that the median is one of the samples.
 const TIMES: usize = 11;
 
 /// Each benchmark: its name, the mix of operations, and the target in seconds.
@@ -56,7 +56,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Returns how long one check takes, from the start of its process to its end. Any verdict but valid is an error.
+/// Times one check, from process start to exit. Any verdict other than valid is an error.
 fn check(path: &Path) -> Result<Duration, Box<dyn Error>> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
     command.arg("check").arg(path).stdin(Stdio::null()).stdout(Stdio::null());

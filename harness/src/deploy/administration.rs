@@ -1,10 +1,10 @@
-//! Administrative changes of a running cluster: which node to ask, how often, and when a change is
+//! Administrative changes to a running cluster: which node to ask, how often, and when a change is
 //! complete.
 //!
 //! The answers to administrative calls are not trusted, because a call can fail in ways that prove
-//! nothing. Only the status that nodes report counts. All membership changes are made here, one
-//! after the other. If nodes report different configurations, the latest one counts. A
-//! configuration that is older than the last one observed is ignored.
+//! nothing. Only the status that nodes report counts. All membership changes are made here, one at
+//! a time. If nodes report different configurations, the latest one counts. A configuration that is
+//! older than the last one observed is ignored.
 
 use super::environment::{RealEnvironment, RunObserver};
 use super::process_log::Intent;
@@ -33,9 +33,9 @@ const CALL_LIMIT: Duration = Duration::from_secs(2);
 const REMOVE_LIMIT: Duration = Duration::from_secs(8);
 /// The timeout for a node to catch up and become a voter.
 const ADMIT_LIMIT: Duration = Duration::from_secs(14);
-/// The timeout for a new leader to report that it leads.
+/// The timeout for the target of a leadership transfer to report itself as leader.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
-/// The interval between checks whether a change has taken effect.
+/// How often to check whether a change has taken effect.
 const PAUSE: Duration = Duration::from_millis(15);
 /// The prefix of the error for a membership change that timed out.
 pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
@@ -47,8 +47,8 @@ impl Deployment {
         Member { node, life: self.inner.life(node) }
     }
 
-    /// Records that the node is about to be removed. The cluster may tell the node, which then
-    /// exits by itself.
+    /// Records that the node is about to be removed. The node may exit on its own once it learns of
+    /// the removal.
     ///
     /// # Errors
     /// The node cannot be replaced again, so it must not be removed.
@@ -58,7 +58,8 @@ impl Deployment {
         Ok(())
     }
 
-    /// Clears a removal that was never requested, so that it cannot excuse a later exit of the node.
+    /// Cancels a recorded removal that was never requested, so that a later exit of the node is not
+    /// attributed to it.
     fn cancel_removal(&self, node: NodeId) {
         lock(&self.inner.process_log).forget_intent(node, Intent::Remove);
     }
@@ -68,8 +69,7 @@ impl Deployment {
         lock(&self.inner.removed).insert(node);
     }
 
-    /// Returns the address of a proxy for `node`. Members dial it if they were started without an
-    /// address for `node`.
+    /// Returns a proxy address for `node`, for members that were started without an address for it.
     fn joining_address(&self, node: NodeId) -> Option<SocketAddr> {
         let other = self.nodes().into_iter().find(|other| *other != node)?;
         self.inner.hub.peer_address(other, node)
@@ -166,8 +166,8 @@ impl<W: RunObserver> RealEnvironment<W> {
         Ok(views)
     }
 
-    /// Asks the leader for one change after the other, each chosen by `next`, until the committed
-    /// configuration satisfies `reached`.
+    /// Proposes membership changes to the leader, one at a time, until the committed configuration
+    /// satisfies `reached`. `next` chooses each change.
     async fn change_members(
         &self,
         limit: Duration,
@@ -252,7 +252,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
                 self.change_members(REMOVE_LIMIT, move |members| !is_in(members), next).await;
             match left {
                 Ok(_) => self.deployment.mark_removed(node),
-                // A removal that was requested may still happen, so its record stays.
+                // The removal was requested and may still take effect, so keep the intent.
                 Err(_) if asked.load(Ordering::Relaxed) => {}
                 Err(_) => self.deployment.cancel_removal(node),
             }

@@ -6,7 +6,7 @@
 //! proxies, the results say nothing about the system under test. The run then ends with an error
 //! that names the nodes.
 //!
-//! These are leaks in a network that the nodes share:
+//! If the nodes share a network, each of the following is a leak:
 //!
 //! - Processes of two nodes hold the two ends of a connection, or one connects to an address on
 //!   which the other listens.
@@ -14,7 +14,7 @@
 //! - A descendant of some node holds a socket, and can no longer be traced to that node.
 //! - A process of a node is in another network.
 //!
-//! These are leaks if each node has its own network namespace:
+//! If each node has its own network namespace, each of the following is a leak:
 //!
 //! - The two ends of a connection are held by two nodes, as above.
 //! - A process of a node is in another network.
@@ -26,9 +26,9 @@
 //! close while the kernel's tables are read one after the other.
 //!
 //! Two kinds of sockets are leaks only if every check finds them. The first is a socket without a
-//! visible holder: a process that has just been forked and has not called exec yet holds sockets
-//! that its parent may have closed since. The second is a socket whose process cannot be assigned
-//! to a node: a node that has just started may not be registered yet.
+//! visible holder: between fork and exec, a child holds sockets that its parent may already have
+//! closed. The second is a socket whose process cannot be assigned to a node: a node that has just
+//! started may not be registered yet.
 //!
 //! The audit does not see connections that exist only between two audits, UDP, Unix sockets, shared
 //! files or shared memory. Nodes can therefore use UDP unnoticed if they share the machine's
@@ -48,12 +48,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use table::{SocketEntry, SocketState};
 
-/// How many checks are made before the audit fails or reports a socket without a visible holder.
+/// How many times to check before the audit gives up or reports an unattributed socket as a leak.
 const MAX_CHECKS: usize = 6;
-/// The pause after the first check of an audit. It doubles after each further check.
+/// The initial backoff between the checks of an audit. It doubles after each check.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// Advice if nodes connected to each other without going through the proxies.
+/// The hint to show when nodes bypass the proxies.
 pub(super) const BYPASS_HINT: &str = "tell each node only the addresses that the harness gives it, also to pass on to its peers and to clients; \
     start all its processes from its own command, in the network it is started in, and hand sockets to no other node";
 
@@ -72,8 +72,8 @@ impl fmt::Display for NodeProcess {
     }
 }
 
-/// A connection between nodes that does not go through the proxies. The `network` fields describe a
-/// network for error messages.
+/// A connection between nodes that bypasses the proxies. The `network` fields name the network for
+/// error messages.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Leak {
     /// Two nodes hold the two ends of a connection, or one connects to the other.
@@ -110,8 +110,7 @@ pub enum Leak {
         /// The network of the socket.
         network: String,
     },
-    /// A descendant of some node holds a socket in the shared network, and can no longer be traced
-    /// to that node.
+    /// A process that cannot be traced back to its node holds a socket in the shared network.
     UnassignedProcess {
         /// The process ID.
         pid: i32,
@@ -122,7 +121,7 @@ pub enum Leak {
     },
     /// One end of a connection in a node's network is not held by any process of this run.
     UnknownPeer {
-        /// The local and the remote address of the end that no process of this run holds.
+        /// The local and remote addresses of the unattributed end.
         ends: [SocketAddr; 2],
         /// The network of the connection.
         network: String,
@@ -225,7 +224,7 @@ fn audit(
     }
 }
 
-/// Returns everything that is certainly a leak.
+/// Returns the definite leaks in a snapshot.
 fn leaks(snapshot: &SocketSnapshot) -> BTreeSet<Leak> {
     let mut found = BTreeSet::new();
     for &(process, network) in &snapshot.process_networks {
@@ -269,7 +268,7 @@ fn direct_connections<'a>(
             .flat_map(move |one| others.clone().into_iter().map(move |other| [one, other]));
         let leak = move |mut between: [NodeProcess; 2]| {
             let mut ends = [entry.local, entry.remote];
-            // Sort the ends, so that a connection that is found from both ends is one leak.
+            // Sort the ends, so that a connection seen from both ends is reported once.
             if between[0] > between[1] {
                 between.reverse();
                 ends.reverse();
@@ -306,8 +305,8 @@ fn foreign_sockets<'a>(
     })
 }
 
-/// Returns sockets in a shared network that two nodes hold. Both nodes can send and receive on such
-/// a connection.
+/// Returns the sockets that two nodes both hold, in a shared network. Either node can send and
+/// receive on such a socket.
 fn shared_sockets<'a>(
     snapshot: &'a SocketSnapshot,
     network: Network,
@@ -323,10 +322,10 @@ fn shared_sockets<'a>(
     })
 }
 
-/// Returns sockets that are a leak only if every check finds them, by inode. The first kind is a
-/// connection in a node's own network without a visible holder. Its socket may have been closed
-/// since, or belong to a process that was just forked or is not part of this run. The second kind
-/// is a socket of a process that cannot be assigned to a node.
+/// Returns the suspected leaks, by inode. They count only if every check finds them. The first kind
+/// is a connection in a node's own network without a visible holder. Its socket may have been
+/// closed since, or belong to a process that was just forked or is not part of this run. The second
+/// kind is a socket of a process that cannot be assigned to a node.
 fn unattributed_sockets(snapshot: &SocketSnapshot) -> BTreeMap<u64, Leak> {
     let own_networks =
         snapshot.tables.iter().filter(|(network, _)| snapshot.owner(*network).is_some());

@@ -16,9 +16,9 @@
 //! answered as unknown. A single thread handles all requests, and checks the processes once for all
 //! requests that are due. A caller that is hard to find therefore delays no other request.
 //!
-//! The list of processes is renewed when no process in it holds the caller's socket. A process in
-//! the list counts only if its ID has not been reused. If another node receives a copy of a socket
-//! after the list was made, this is not noticed here, but the audit finds it.
+//! The process list is cached, and refreshed when no listed process holds the caller's socket. A
+//! listed process counts only if its ID has not been reused. This module does not notice if another
+//! node receives a copy of a socket after the last refresh, but the audit does.
 
 mod sock_diag;
 
@@ -38,17 +38,17 @@ use tokio::sync::oneshot;
 
 /// The maximum number of searches for the node that holds a socket.
 const MAX_SEARCHES: u32 = 8;
-/// The pause after the first search for a socket's holder. It doubles after each further search.
+/// The initial backoff between searches for a socket's holder. It doubles after each search.
 const PAUSE: Duration = Duration::from_millis(2);
-/// The maximum number of requests that wait for an answer.
+/// The maximum number of pending requests.
 const MAX_PENDING: usize = 4096;
-/// How many of the latest response times are kept.
+/// How many recent response times to keep.
 const MAX_TIMES: usize = 65_536;
 
-/// Returns the running nodes, each with the ID of the process that leads its process group.
+/// Returns the running nodes, each with the ID of its process group leader.
 pub(super) type Running = Box<dyn Fn() -> BTreeMap<NodeId, i32> + Send>;
 
-/// How often the node that opened a connection was found, and how long the search took.
+/// Statistics on caller lookups: their outcomes and how long they took.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallerStats {
     /// Connections whose node was found.
@@ -96,7 +96,7 @@ enum NotFound {
 }
 
 impl CallerFinder {
-    /// Starts the thread that searches. It ends when this value is dropped.
+    /// Starts the lookup thread, which exits when this value is dropped.
     ///
     /// # Errors
     /// The kernel does not support `sock_diag`, or the thread cannot be started.
@@ -215,7 +215,7 @@ fn reply(request: Request, who: Result<NodeId, NotFound>, stats: &Mutex<LookupSt
     let _ = request.reply.send(who.ok());
 }
 
-/// The result of one search for the node that opened a connection.
+/// The result of one caller lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SearchResult {
     Node(NodeId),
@@ -229,7 +229,7 @@ enum SearchResult {
 struct SocketSearch {
     sock_diag: SockDiag,
     running: Running,
-    /// The nodes' processes when they were last listed.
+    /// The cached list of the nodes' processes.
     known: Vec<snapshot::ListedProcess>,
 }
 
@@ -272,7 +272,7 @@ fn holders(
         return holders;
     }
     for process in known {
-        // Processes that may not be inspected are skipped.
+        // Skip processes to which access is denied.
         let held = process.sockets().unwrap_or_default();
         let held: Vec<u64> = held.into_iter().filter(|inode| wanted.contains(inode)).collect();
         if !held.is_empty() && process.is_still_running() {

@@ -1,5 +1,4 @@
-//! Gives the nodes clocks of their own: a library that is loaded before libc, and a page of
-//! settings for each node.
+//! Gives each node its own clocks, using a preloaded library and a per-node page of settings.
 //!
 //! The library and the pages are files in the run folder that exist only during the run. The
 //! guardian is told about them before they are created, and removes them after the last process has
@@ -66,8 +65,7 @@ impl NodeClocks {
         ]
     }
 
-    /// Checks that a ready node uses the clocks of its settings page. The error is a sentence
-    /// fragment.
+    /// Checks that a ready node has loaded the clock library. The error is a sentence fragment.
     pub(super) fn check_loaded(&self, node: NodeId, pid: i32) -> Result<(), String> {
         let reading = self.reading(node).map_err(|error| error.to_string())?;
         if reading.pid == u64::from(pid.unsigned_abs()) {

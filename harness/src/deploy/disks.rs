@@ -1,5 +1,5 @@
-//! The harness's side of the simulated disks: commands to the process that simulates them, an
-//! independent check of what a disk holds, and bit flips in files.
+//! The harness's side of the simulated disks: sends commands to the disk process, verifies disk
+//! contents independently, and flips bits in files.
 //!
 //! The disks are mounted only in the guardian's mount namespace. The kernel shows that namespace to
 //! other processes under `/proc/PID/root`, so the harness reads the files there as a node sees
@@ -8,7 +8,7 @@
 //! Each command waits for its answer, with a timeout. After a timeout the connection is not used
 //! again, because the late answer would be mistaken for the answer to the next command. Further
 //! commands to that disk return an error. Only `DiskSet::release` does not wait for the answers.
-//! The next command to a disk skips the answer that is still to come.
+//! The next command to a disk discards the outstanding answer.
 //!
 //! Without simulated disks, a node's files are ordinary files. Bits can be flipped in them, and no
 //! other disk fault is possible.
@@ -29,16 +29,16 @@ use std::time::Duration;
 /// The capacity of a disk, in bytes. A disk is kept in memory, which is allocated as the disk
 /// fills.
 const CAPACITY_BYTES: u64 = 1 << 30;
-/// The timeout of a command. Losing unsynced data takes up to two seconds, because the disk waits
-/// for files to be closed.
+/// The timeout of a command. Discarding unsynced data takes up to two seconds, because the disk
+/// waits for files to be closed.
 const ORDER_LIMIT: Duration = Duration::from_secs(8);
-/// How many of a node's newest files are excluded from bit flips, because they may still be
-/// written: its log, the log's next file and a snapshot.
+/// How many of a node's newest files are excluded from bit flips, because the node may still write
+/// to them: its log, the log's next file and a snapshot.
 const SKIPPED_NEWEST: usize = 3;
 /// The minimum distance between a flipped bit and the last non-zero byte of its file, in bytes. In
 /// a file with less than twice as much data, bits are flipped only in the first half.
 const MARGIN_BYTES: usize = 64 * 1024;
-/// The number of the random stream that selects the bits to flip.
+/// The ID of the random stream that selects the bits to flip.
 const FLIP_STREAM: u64 = 1;
 
 /// The disks of one deployment.
@@ -92,8 +92,8 @@ impl DiskSet {
         Ok(disks)
     }
 
-    /// Sends a command to a disk. After a loss of data, also reads back the files as an independent
-    /// check.
+    /// Sends a command to a disk. If the command simulates data loss, also reads the files back as
+    /// an independent check.
     pub(super) fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
         let fail = |why: String| format!("the disk of {node}: {why}");
         let Some(connection) = self.connections.get(&node) else {
@@ -148,7 +148,8 @@ impl DiskSet {
         Ok(())
     }
 
-    /// Flips one bit in a file that is no longer written. Returns `None` if there is no such file.
+    /// Flips one bit in a file that the node no longer writes to. Returns `None` if there is no
+    /// such file.
     pub(super) fn flip(&self, node: NodeId, seed: u64) -> std::io::Result<Option<FlippedBit>> {
         let Some(folder) = self.folders.get(&node) else { return Ok(None) };
         let mut random = Random::new(seed, FLIP_STREAM);
@@ -204,7 +205,7 @@ impl DiskSet {
                 std::fs::remove_file(entry.path())?;
             }
         }
-        // Without this sync, a later power loss would restore the deleted names.
+        // Without this sync, a later power loss would restore the deleted directory entries.
         std::fs::File::open(folder)?.sync_all()?;
         lock(&self.flipped).remove(&node);
         Ok(())
@@ -214,7 +215,7 @@ impl DiskSet {
 /// The connection to one disk.
 struct DiskConnection {
     stream: BufReader<UnixStream>,
-    /// The number of answers that are still expected.
+    /// The number of outstanding answers.
     pending: usize,
     /// Whether an answer was late or the connection failed.
     broken: bool,
@@ -232,8 +233,7 @@ impl DiskConnection {
         }
         self.send(order)?;
         while self.pending > 1 {
-            // Skip the answers to earlier commands. An error that the disk reports is also an
-            // answer.
+            // Discard the answers to earlier commands, including errors that the disk reports.
             let passed = self.receive();
             if self.broken {
                 return passed;
@@ -247,8 +247,7 @@ impl DiskConnection {
         let mut text = serde_json::to_vec(&order).map_err(|error| error.to_string())?;
         text.push(b'\n');
         let sent = self.stream.get_mut().write_all(&text);
-        // After an error, a part of the command may have been sent, so the connection is not used
-        // again.
+        // A failed write may have sent a partial command, so do not reuse the connection.
         self.broken |= sent.is_err();
         self.pending += 1;
         sent.map_err(|error| error.to_string())
@@ -281,7 +280,7 @@ fn byte_at(path: &Path, offset: u64) -> std::io::Result<Option<u8>> {
     }
 }
 
-/// Returns the names of all files in a folder, except for the newest and the empty ones.
+/// Returns the names of the non-empty files in a folder, except for the [`SKIPPED_NEWEST`] newest.
 fn older_files(folder: &Path) -> std::io::Result<Vec<String>> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(folder)? {
@@ -341,14 +340,15 @@ mod tests {
             assert!(disks.flip_back(NodeId(1)).unwrap());
             assert!(!disks.flip_back(NodeId(1)).unwrap(), "only once");
             assert_eq!(Image::of(folder.path()).unwrap(), before);
-            // The flip made this file the newest one, so give it an old time again.
+            // The flip updated the file's modification time, so backdate it again.
             let time = std::time::UNIX_EPOCH + Duration::from_secs(1_000_000);
             let old = std::fs::File::options().write(true).open(folder.path().join("old"));
             old.unwrap().set_modified(time).unwrap();
         }
     }
 
-    /// What the node wrote to the file, whether the flip is restored, and the file's final content.
+    /// A test case: what the node writes to the file, whether the bit is restored, and the file's
+    /// final content.
     type Rewritten = (Option<&'static [u8]>, bool, Option<&'static [u8]>);
 
     #[test]
@@ -395,7 +395,8 @@ mod tests {
         assert!(!disks.flip_back(NodeId(1)).unwrap(), "the next life's file is its own");
     }
 
-    /// Creates a set with one disk, and returns the disk's end of the connection to the test.
+    /// Creates a set with one fake disk. Also returns the disk's end of the connection, for the
+    /// test to drive.
     fn played(folder: &Path, limit: Duration) -> (DiskSet, UnixStream) {
         let (ours, theirs) = UnixStream::pair().unwrap();
         ours.set_read_timeout(Some(limit)).unwrap();

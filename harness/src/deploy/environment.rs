@@ -23,7 +23,7 @@ pub trait RunObserver: Send + Sync {
     /// Returns the last observed leader.
     fn leader(&self) -> Option<NodeId>;
 
-    /// Returns how often the observed leader has changed, which never decreases.
+    /// Returns the number of observed leader changes. The count never decreases.
     fn leader_changes(&self) -> u64;
 
     /// Completes when the system has served clients since this call, and `nodes` have caught up.
@@ -43,8 +43,8 @@ pub struct RealEnvironment<W> {
     pub(super) deployment: Deployment,
     observer: W,
     pub(super) administrator: Option<Arc<dyn Administrator>>,
-    /// The latest membership that was observed. The lock is held during a membership change, so
-    /// that only one change is made at a time.
+    /// The latest observed membership. Holding the lock during a membership change serializes
+    /// changes.
     pub(super) latest_members: tokio::sync::Mutex<Members>,
 }
 

@@ -9,9 +9,9 @@ use faults::{CpuShare, ObservedProcess, ProcessState, ProcessUsage};
 use history::NodeId;
 use std::time::{Duration, Instant};
 
-/// The interval between checks whether a killed node's ports are closed.
+/// How often to check whether a killed node's ports are closed.
 const PORTS_PAUSE: Duration = Duration::from_millis(5);
-/// How long to wait until a process is seen stopped or running after its signal.
+/// How long to wait for a process to stop or resume after the signal.
 const STATE_LIMIT: Duration = Duration::from_secs(2);
 
 impl Deployment {
@@ -33,18 +33,18 @@ impl Deployment {
         self.inner.restart(node)
     }
 
-    /// Stops the node with SIGSTOP, and returns once all its threads are seen stopped.
+    /// Stops the node with SIGSTOP, and returns once `/proc` shows all its threads as stopped.
     ///
     /// # Errors
-    /// The node is not running, or was not seen stopped in time.
+    /// The node is not running, or did not stop in time.
     pub fn pause(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
         self.inner.signal_and_confirm(node, NodeSignal::Stop)
     }
 
-    /// Continues the node with SIGCONT, and returns once none of its threads is stopped.
+    /// Resumes the node with SIGCONT, and returns once none of its threads is stopped.
     ///
     /// # Errors
-    /// The node is not running, or was still seen stopped after the timeout.
+    /// The node is not running, or did not resume in time.
     pub fn resume(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
         self.inner.signal_and_confirm(node, NodeSignal::Continue)
     }
@@ -92,21 +92,20 @@ impl Deployment {
         self.inner.disks.release();
     }
 
-    /// Limits the node's processor time by stopping and continuing it in turns. `None` removes the
-    /// limit, and the call then returns once none of the node's threads is stopped.
+    /// Throttles the node's CPU by alternately stopping and resuming it. `None` removes the limit,
+    /// and waits until none of the node's threads is stopped.
     ///
     /// # Errors
-    /// The node is not running, or was still seen stopped after the timeout.
+    /// The node is not running, or did not resume in time.
     pub fn ration(&self, node: NodeId, ration: Option<CpuShare>) -> Result<(), DeployError> {
         match ration {
             Some(_) => self.inner.guardian.ration(node, ration).map(drop).map_err(Into::into),
-            // SIGCONT also ends the limit on the processor time.
+            // SIGCONT also removes the CPU limit.
             None => self.inner.signal_and_confirm(node, NodeSignal::Continue).map(drop),
         }
     }
 
-    /// Returns how much processor time the node's process has used, and whether the process is
-    /// stopped.
+    /// Returns the CPU time that the node's process has used, and whether the process is stopped.
     ///
     /// # Errors
     /// The node is not running.
@@ -148,7 +147,7 @@ impl Inner {
             .record_intent(node, Intent::Kill)
             .ok_or(DeployError::NotRunning(node))?;
         if let Err(error) = self.guardian.signal(node, NodeSignal::Kill) {
-            // After a timeout the signal may still be sent, so the record of the kill stays.
+            // After a timeout the signal may still be sent, so keep the intent.
             if matches!(error, GuardianError::Refused(_)) {
                 lock(&self.process_log).forget_intent(node, Intent::Kill);
             }
@@ -241,6 +240,6 @@ impl Inner {
 }
 
 fn sighting(node: NodeId, pid: i32, state: ProcessState) -> ObservedProcess {
-    // Process IDs are positive, so this keeps the number.
+    // Process IDs are positive, so the conversion is lossless.
     ObservedProcess { node, pid: pid.unsigned_abs(), state }
 }

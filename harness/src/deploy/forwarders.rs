@@ -28,13 +28,13 @@ const MAX_CONNECTIONS: usize = 64;
 /// The timeout for connecting to a node, and for the node to close a connection after the caller
 /// has closed it.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
-/// The pause after a temporary error of `accept`, such as a lack of file descriptors.
+/// The backoff after a transient `accept` error, such as running out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// Creates a socket in the network of a node.
 pub(super) type SocketFactory = Arc<dyn Fn() -> io::Result<TcpSocket> + Send + Sync>;
 
-/// The node to which a port forwards connections.
+/// The target of a forwarded port.
 pub(super) struct ForwardTarget {
     pub(super) node: NodeId,
     /// The address on which the node listens.
@@ -156,7 +156,7 @@ mod tests {
     const NODE: NodeId = NodeId(1);
     const PORT: u16 = 2379;
     const PATIENCE: Duration = Duration::from_secs(10);
-    /// How long to wait to be sure that no further connection comes.
+    /// How long to wait before concluding that no more connections will arrive.
     const QUIET: Duration = Duration::from_millis(150);
 
     /// Creates a namespace, and a port that forwards connections into it. Returns `None` if
@@ -190,7 +190,7 @@ mod tests {
         stream
     }
 
-    /// Accepts connections until none has come for a while.
+    /// Accepts connections until none arrives for [`QUIET`].
     fn arrivals(node: &TcpListener) -> Vec<TcpStream> {
         let mut come = Vec::new();
         let mut last = Instant::now();

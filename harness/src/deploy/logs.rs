@@ -1,5 +1,5 @@
-//! Finds in the nodes' logs why a process ended, and the panics and protocol violations that affect
-//! the verdict.
+//! Searches the nodes' logs for the cause of an exit, and for the panics and protocol violations
+//! that affect the verdict.
 
 use super::{Deployment, NodePaths};
 use crate::fatal_error::{self, is_rust_panic};
@@ -12,7 +12,7 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
-/// How much of the end of a log is searched for a fatal error, in bytes. Stack traces can be long.
+/// How many bytes at the end of a log to search for a fatal error. Stack traces can be long.
 const TAIL_BYTES: u64 = 1 << 20;
 /// The maximum length of a line in a report, in characters.
 const LINE_LIMIT: usize = 500;
@@ -42,17 +42,16 @@ pub(super) struct ProcessOutput<'a> {
     pub(super) token: &'a str,
 }
 
-/// How far the log of each node was searched for panics, in bytes.
+/// The byte offset up to which each node's log has been searched for panics.
 #[derive(Clone, Debug, Default)]
 pub struct PanicSearch(BTreeMap<NodeId, u64>);
 
 /// The protocol violations and the lost output of a node, as its log reports them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProtocolReport {
-    /// How many messages broke the protocol. The number may be higher if the output was not read
-    /// completely.
+    /// The number of protocol violations. This is a lower bound if some output was not read.
     pub broken: u64,
-    /// Descriptions of the first messages that broke the protocol.
+    /// Descriptions of the first few violations.
     pub lines: Vec<String>,
     /// Output that was lost or not read.
     pub unread: LostOutput,
@@ -72,7 +71,7 @@ impl Deployment {
         .collect()
     }
 
-    /// Returns whether a node has ended by itself so far, or has panicked since the last call with
+    /// Returns whether any node has exited unexpectedly, or has panicked since the last call with
     /// the same `search`.
     #[must_use]
     pub fn has_crashed(&self, search: &mut PanicSearch) -> bool {
@@ -97,7 +96,7 @@ pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String>
     fatal_error::excerpt(&lines, count).into_iter().map(shorten).collect()
 }
 
-/// Reads the end of a file, but nothing before `start`.
+/// Reads the tail of a file, starting no earlier than `start`.
 fn tail(path: &Path, start: u64) -> io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
@@ -154,14 +153,14 @@ pub(super) fn panics(node: NodeId, path: &Path, marks: &[String]) -> Vec<Panic> 
     found
 }
 
-/// Evaluates the markers of the protocol checker in a node's log. A marker may be anywhere in a
-/// line, because it may follow an unfinished line of the node. If a start marker follows another
-/// without an end marker between them, the output before the second was not checked completely. The
-/// totals in an end marker include violations that occurred after the logging limit was reached.
+/// Builds a report from the protocol checker's markers in a node's log. A marker may appear
+/// anywhere in a line, because the node may have left its own line unfinished. Two start markers
+/// with no end marker in between mean that some output of the earlier process was not checked. The
+/// totals in an end marker include violations beyond the logging limit.
 fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
     let unread = LostOutput { end: true, ..LostOutput::default() };
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
-    // Whether the checker has started and not ended, and how many violations it has logged since.
+    // Whether a start marker still lacks its end marker, and the number of violations logged since.
     let (mut open, mut marked) = (false, 0);
     let Ok(file) = File::open(path) else { return report };
     for line in BufReader::new(file).split(b'\n') {
@@ -234,7 +233,7 @@ mod tests {
         // These lines lack the token, so the node itself wrote them. They do not count.
         let own = format!("[7] begun\nbroken: x\n[8] broken: y\n[7] ended{}\n", counts(0, 0, 0));
         assert_eq!(protocol_report(file(&own).path(), &marks), ProtocolReport::default());
-        // The totals at the end of each start also count violations that were not logged.
+        // The totals in each end marker include violations that were not logged.
         let first = format!("[7] begun\n[7] broken: x\n[7] ended{}\n", counts(7, 2, 3));
         let second = format!("[7] begun\n[7] broken: y\n[7] ended{}\n", counts(1, 0, 4));
         let found = protocol_report(file(&format!("{first}{second}")).path(), &marks);

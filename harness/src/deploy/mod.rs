@@ -11,7 +11,7 @@
 //! addresses that no other run uses, and `callers` finds out for each connection which node opened
 //! it. Probes reach such a node through a forwarded port (`forwarders`) instead of the proxies.
 //!
-//! Any number of deployments fit on one machine, because they share neither ports nor folders.
+//! Any number of deployments can run on one machine, because they share neither ports nor folders.
 //! [`Deployment::audit`] checks at any time whether nodes reach each other without the proxies.
 //!
 //! Invariants:
@@ -68,14 +68,13 @@ use std::time::{Duration, Instant};
 
 /// The default timeout for a node to become ready after its start.
 pub const READY_LIMIT: Duration = Duration::from_secs(10);
-/// The interval between checks whether a node listens.
+/// How often to check whether a node is listening.
 const LISTENING_PAUSE: Duration = Duration::from_millis(10);
-/// How long to wait for the end of a process after SIGKILL.
+/// How long to wait for a process to exit after SIGKILL.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 /// How many lines of a node's log an error shows.
 const LOG_LINES: usize = 5;
-/// The maximum number of leaks (connections that bypass the proxies) that an error lists after the
-/// first one.
+/// How many leaks (connections that bypass the proxies) an error lists, in addition to the first.
 const LISTED_LEAKS: usize = 9;
 /// The additional latency of a slow node's connections, in each direction.
 const SLOW_NODE_LATENCY: Duration = Duration::from_millis(40);
@@ -94,20 +93,20 @@ pub struct Settings {
     pub node: NodeSettings,
     /// A node whose connections are slow for the whole run, without any fault.
     pub slow_node: Option<NodeId>,
-    /// Where to write the library that gives each node its own clocks. `None` leaves the nodes with
-    /// the machine's clocks.
+    /// Where to write the library that gives each node its own clocks. If `None`, the nodes use the
+    /// machine's clocks.
     pub clock_shim: Option<PathBuf>,
-    /// Whether messages between nodes pass through relays, which can act on single messages.
+    /// Whether messages between nodes pass through relays, which can act on individual messages.
     pub relays: bool,
-    /// Whether nodes with one address for all peers share this machine's network, because
-    /// namespaces are not available.
+    /// Whether the nodes share this machine's network because namespaces are unavailable. Applies
+    /// only to nodes with one address for all peers.
     pub shared_network: bool,
 }
 
 /// The paths of a node's files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodePaths {
-    /// The node's standard output and standard error, over all its starts.
+    /// The node's standard output and standard error, across restarts.
     pub log: PathBuf,
     /// The node's data directory.
     pub data: PathBuf,
@@ -183,7 +182,7 @@ pub enum DeployError {
         /// The state that was seen.
         seen: String,
     },
-    /// The data of a node that is to be replaced could not be removed.
+    /// A node's data could not be wiped for its replacement.
     #[error("the data of {node} could not be removed: {reason}")]
     NotWiped {
         /// The node.
@@ -191,20 +190,19 @@ pub enum DeployError {
         /// The reason.
         reason: String,
     },
-    /// A node cannot be replaced again, because its peers know no address for a further
+    /// The node cannot be replaced again, because its peers have no address for another
     /// replacement.
     #[error("{node} was replaced {lives} times, and its peers know of no further life")]
     NoMoreLives {
         /// The node.
         node: NodeId,
-        /// How often the node was replaced.
+        /// How many times the node has been replaced.
         lives: u32,
     },
-    /// Nodes are connected to each other without a proxy. Lists all such connections that were
-    /// found; there is at least one.
+    /// Some connections between nodes bypass the proxies. The list is never empty.
     #[error("nodes reach each other past the proxies, so no cut of this run holds: {}", first_leak(.0))]
     Bypassed(Vec<Leak>),
-    /// The check for connections without a proxy could not be done.
+    /// The audit for connections that bypass the proxies could not run.
     #[error("whether nodes reach each other past the proxies cannot be seen: {0}")]
     Unaudited(String),
     /// The deployment has no such node.
@@ -239,7 +237,7 @@ pub struct Deployment {
 
 struct Inner {
     settings: Settings,
-    /// How often each node was replaced. Nodes that were never replaced are missing.
+    /// How many times each node has been replaced. Nodes that were never replaced have no entry.
     lives: Mutex<BTreeMap<NodeId, u32>>,
     /// Nodes that were removed from the cluster and have not been replaced yet.
     removed: Mutex<BTreeSet<NodeId>>,
@@ -251,7 +249,7 @@ struct Inner {
     /// The fixed addresses of the nodes, if they have one address for all peers.
     networks: Option<NodeNetworks>,
     clocks: Option<NodeClocks>,
-    /// Relays between the nodes and the proxies, if the plan has faults that act on single
+    /// Relays between the nodes and the proxies, if the plan has faults that act on individual
     /// messages.
     relays: Option<Relays>,
 }
@@ -351,8 +349,8 @@ impl Deployment {
         self.inner.relays.as_ref()
     }
 
-    /// Returns the address of each node for clients: its proxy, which stays the same for the whole
-    /// run.
+    /// Returns each node's client address. This is the node's proxy, so it stays the same for the
+    /// whole run.
     #[must_use]
     pub fn client_addresses(&self) -> BTreeMap<NodeId, SocketAddr> {
         let hub = &self.inner.hub;
@@ -421,8 +419,7 @@ impl Deployment {
         record::of(inner, &lock(&inner.process_log))
     }
 
-    /// Returns statistics about the search for the nodes that opened connections, if the nodes
-    /// share a network.
+    /// Returns the statistics on caller lookups, if the nodes share a network.
     #[must_use]
     pub fn callers(&self) -> Option<CallerStats> {
         self.inner.networks.as_ref()?.callers()
@@ -453,7 +450,7 @@ impl Deployment {
 }
 
 impl Inner {
-    /// Returns how often the node was replaced.
+    /// Returns how many times the node has been replaced.
     fn life(&self, node: NodeId) -> u32 {
         lock(&self.lives).get(&node).copied().unwrap_or(0)
     }
@@ -578,7 +575,7 @@ impl Inner {
     }
 }
 
-/// Describes the first of the given connections, all of which bypass the proxies.
+/// Describes the first leak.
 fn first_leak(leaks: &[Leak]) -> String {
     leaks.first().map(Leak::to_string).unwrap_or_default()
 }

@@ -1,5 +1,5 @@
-//! Fixed addresses for nodes that have a single address for all peers, and how the hub learns which
-//! node opened a connection.
+//! Assigns fixed addresses to nodes that have one address for all peers, and lets the hub identify
+//! the node that opened a connection.
 //!
 //! - *Isolated*: each node runs in its own network namespace, in which the hub has sockets too.
 //!   Peers use the node's address in the namespace. The namespace identifies the caller.
@@ -28,7 +28,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpSocket;
 
-/// The timeout of a connection that only checks whether a port is open.
+/// The connect timeout when checking whether a port is open.
 const CALL_LIMIT: Duration = Duration::from_millis(50);
 
 /// The fixed addresses of all nodes, and the forwarded ports by which probes reach the nodes.
@@ -96,9 +96,8 @@ impl NodeNetworks {
         closed.join(" and ")
     }
 
-    /// Returns advice that names the address on which a node must listen, if the node's log says
-    /// that an address was taken. A node that listens on all addresses conflicts with the proxies,
-    /// which use the same ports.
+    /// Returns a hint with the correct listen address, if the node's log reports "address in use".
+    /// A node that listens on all addresses conflicts with the proxies, which use the same ports.
     pub(super) fn listen_advice(&self, node: NodeId, log_lines: &[String]) -> Option<String> {
         let own = self.home(node)?.own.peer.ip();
         log_lines.iter().any(|line| is_address_taken(line)).then(|| {
@@ -151,8 +150,7 @@ impl NodeNetworks {
         }
     }
 
-    /// Returns statistics about the search for the nodes that opened connections, if the nodes
-    /// share a network.
+    /// Returns the statistics on caller lookups, if the nodes share a network.
     pub(super) fn callers(&self) -> Option<CallerStats> {
         match &self.mode {
             NetworkMode::Isolated(_) => None,
@@ -161,13 +159,13 @@ impl NodeNetworks {
     }
 }
 
-/// Returns whether a program reports the error EADDRINUSE in this line.
+/// Returns whether a log line reports EADDRINUSE.
 fn is_address_taken(line: &str) -> bool {
     let line = line.to_lowercase();
     ["address already in use", "address in use", "addrinuse"].iter().any(|word| line.contains(word))
 }
 
-/// Combines a node's own address and the address that its peers use with the node's ports.
+/// Builds a [`Home`] from a node's listen address, its advertised address and its ports.
 fn home([own, known]: [Ipv4Addr; 2], [peer, client]: [u16; 2]) -> Home {
     let at = |address: Ipv4Addr, port| SocketAddr::from((address, port));
     let own = NodeAddresses { peer: at(own, peer), client: at(own, client) };

@@ -10,10 +10,10 @@ use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-/// The exit codes of a node that learns that it was removed from the cluster: EX_CONFIG, or this
-/// program's own code for an error.
+/// The exit codes with which a node may react to its removal from the cluster: EX_CONFIG, or this
+/// program's own error code.
 const REMOVED_EXIT_CODES: [i32; 2] = [78, 255];
-/// How many lines of a node's log are stored with an exit that the harness did not cause.
+/// How many log lines to keep for an exit that the harness did not cause.
 const LOG_LINES: usize = 20;
 
 /// A change of a node's state.
@@ -32,7 +32,7 @@ pub enum NodeEvent {
     Exit(NodeExit),
 }
 
-/// The end of a node's process.
+/// The exit of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeExit {
     /// The node.
@@ -56,11 +56,13 @@ pub struct NodeExit {
 pub(super) enum Intent {
     /// A fault kills the process.
     Kill,
-    /// The node is removed from the cluster, which may tell the node before it is killed.
+    /// The node is being removed from the cluster. It may learn of this and exit before it is
+    /// killed.
     Remove,
     /// The run is over, and the node is told to stop.
     Stop,
-    /// The run is over, and the node did not stop in time or is to be killed at once.
+    /// The run is over, and the node is killed, either right away or after it failed to stop in
+    /// time.
     Force,
     /// The node did not become ready after a restart. It is killed so that the next restart really
     /// starts it.
@@ -183,7 +185,7 @@ impl ProcessLog {
         }
     }
 
-    /// Removes an intent that certainly had no effect. If the intent was recorded twice, one record
+    /// Removes one record of an intent that is known to have had no effect. Any duplicate record
     /// stays.
     pub(super) fn forget_intent(&mut self, node: NodeId, intent: Intent) {
         if let Some(state) = self.nodes.get_mut(&node)
@@ -248,11 +250,11 @@ impl ProcessLog {
     }
 }
 
-/// Finds the cause of an exit: the first intent that explains how the process ended.
+/// Returns the cause of an exit: the first intent that is consistent with the exit status.
 fn cause(intents: &[Intent], status: ExitStatus) -> ExitCause {
     let killed = status == ExitStatus::Signal(libc::SIGKILL);
-    // SIGTERM kills a process that has not installed its handler yet, and some programs report the
-    // signal by an exit code. A system may also stop its nodes by SIGINT.
+    // SIGTERM kills a process that has not installed its handler yet, and some programs turn the
+    // signal into an exit code. A system may also stop its nodes with SIGINT.
     let told = [libc::SIGTERM, libc::SIGINT];
     let stopped = status.is_success()
         || told

@@ -48,8 +48,8 @@ pub(super) fn start(
     Ok((hub, Some(networks.map_err(|e| refused(e.to_string()))?)))
 }
 
-/// Sets the network plan that applies to the whole run. It uses its own runtime on a new thread, so
-/// it can be called from inside and outside a runtime.
+/// Sets the base network plan for the whole run. Uses its own runtime on a new thread, so it can be
+/// called from both sync and async code.
 pub(super) fn slow_down(hub: &Hub, plan: NetworkPlan) -> Result<(), DeployError> {
     let ask = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();

@@ -19,7 +19,7 @@ pub struct DeploymentRecord {
     pub system: String,
     /// The version of the system.
     pub version: String,
-    /// The folder to which relative paths in the plan refer.
+    /// The base folder for relative paths in the plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub directory: Option<PathBuf>,
     /// The process ID of the harness.

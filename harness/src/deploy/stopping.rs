@@ -16,9 +16,9 @@ pub struct Stopped {
 }
 
 impl Deployment {
-    /// Stops every node, kills those that have not stopped after `grace`, ends the guardian, and
-    /// checks that nothing is left. If the system asks for it (`NodeProgram::is_killed_at_the_end`), the
-    /// nodes are killed at once. Blocks for up to `grace` and some seconds.
+    /// Stops every node, kills those that have not stopped after `grace`, ends the guardian, and checks that nothing is
+    /// left. If the system asks for it (`NodeProgram::is_killed_at_the_end`), the nodes are killed at once. Blocks for
+    /// up to `grace` plus a few seconds.
     ///
     /// # Errors
     /// Something is still running.
@@ -39,8 +39,8 @@ impl Deployment {
         }
     }
 
-    /// Lets the system prepare all running nodes for their stop, at the same time and for at most
-    /// `limit` each. If a node ends meanwhile, it counts as stopped.
+    /// Lets the system prepare all running nodes for shutdown, in parallel and for at most `limit`
+    /// each. A node that exits in the meantime counts as stopped.
     pub(super) fn prepare_stop(&self, limit: Duration) {
         let system = self.system();
         let running = lock(&self.inner.process_log).running();
@@ -51,8 +51,8 @@ impl Deployment {
                     continue;
                 };
                 lock(&self.inner.process_log).record_intent(node, Intent::Stop);
-                // A paused node cannot answer, so it is continued first. The signal may fail if the
-                // node has just exited.
+                // A paused node cannot answer, so resume it first. The signal may fail if the node
+                // has just exited.
                 let _ = self.inner.guardian.signal(node, NodeSignal::Continue);
                 scope.spawn(move || system.stop(&spec, probe_address, pid, limit));
             }

@@ -26,7 +26,7 @@ const READY_LINE_LIMIT_BYTES: usize = 4096;
 #[derive(Debug)]
 pub(super) struct Child {
     pub(super) node: NodeId,
-    /// The times at which the child is stopped and continued, if its processor time is limited.
+    /// When to stop and resume the child, if its CPU is throttled.
     pub(super) stop_schedule: Option<StopSchedule>,
     ready: Option<File>,
     ready_text: Vec<u8>,
@@ -38,7 +38,7 @@ impl Child {
         self.ready.as_ref().map(AsFd::as_fd)
     }
 
-    /// Reads from the ready pipe. Returns the line once, when it is complete.
+    /// Reads from the ready pipe. Returns the line exactly once, as soon as it is complete.
     pub(super) fn take_ready_line(&mut self) -> Option<String> {
         let pipe = self.ready.as_mut()?;
         let mut buffer = [0u8; READY_LINE_LIMIT_BYTES];

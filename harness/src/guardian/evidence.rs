@@ -1,11 +1,11 @@
 //! Reads the state of processes from `/proc`, as evidence that a fault took effect.
 //!
-//! A signal that was sent proves nothing. A node counts as stopped only when `/proc` reports every
-//! thread as stopped, within a time limit.
+//! Sending a signal does not prove that it took effect. A node counts as stopped only when `/proc`
+//! reports every thread as stopped, within a time limit.
 
 use std::time::{Duration, Instant};
 
-/// The interval between two reads of `/proc`.
+/// How often to poll `/proc`.
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
 /// Returns the state letter (`R`, `S`, `D`, `T`, …) of every thread of a process. Empty if the
@@ -29,16 +29,16 @@ fn state_of(stat: &str) -> Option<char> {
     rest.trim_start().chars().next()
 }
 
-/// Returns whether the process is stopped, judged by its first thread, and the processor time that
-/// its threads have used. `None` if the process does not exist.
+/// Returns whether the process's first thread is stopped, and the total CPU time of all its
+/// threads. `None` if the process does not exist.
 #[must_use]
 pub fn stopped_and_cpu(pid: i32) -> Option<(bool, Duration)> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     Some((state_of(&stat)? == 'T', cpu_of(&stat)?))
 }
 
-/// Returns the processor time of a process: fields 14 and 15 of its `stat` line, for user and
-/// system time. The unit is a hundredth of a second on every machine that Linux supports today.
+/// Returns the CPU time of a process: fields 14 and 15 of its `stat` line, for user and system
+/// time. The unit is a hundredth of a second on every machine that Linux supports today.
 fn cpu_of(stat: &str) -> Option<Duration> {
     let (_, rest) = stat.rsplit_once(')')?;
     let mut fields = rest.split_whitespace().skip(11);

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::path::PathBuf;
 
-/// The maximum length of a line, in bytes. A longer line is an error of the other side.
+/// The maximum length of a line, in bytes. A longer line is a protocol error.
 pub(super) const LINE_LIMIT_BYTES: usize = 256 * 1024;
 
 /// The file descriptor of a node's ready pipe, open for writing.
 ///
-/// The number is higher than any descriptor that the guardian opens, including the pipe by which
-/// the standard library reports a failed exec.
+/// The number is higher than any descriptor that the guardian opens, including the pipe that the
+/// standard library uses to report a failed exec.
 pub const READY_FD: i32 = 200;
 
 /// How to start one node.
@@ -54,7 +54,7 @@ pub enum NodeSignal {
     Stop,
     /// SIGCONT.
     Continue,
-    /// SIGTERM: the node shuts down in an orderly way.
+    /// SIGTERM: the node shuts down gracefully.
     Terminate,
 }
 
@@ -78,17 +78,18 @@ pub(super) enum Request {
         /// The signal.
         signal: NodeSignal,
     },
-    /// Limits the processor time of a node by stopping and continuing its process group in turns.
-    /// Any signal to the node ends the limit.
+    /// Throttle a node's CPU by alternately stopping and resuming its process group. Any signal to
+    /// the node removes the limit.
     Ration {
         /// The ID of the request.
         id: u64,
         /// The node.
         node: NodeId,
-        /// How long the node runs and is stopped in each turn. `None` removes the limit.
+        /// How long the node runs and how long it is stopped in each cycle. `None` removes the
+        /// limit.
         ration: Option<CpuShare>,
     },
-    /// Remove these files at the end, after every process that may use them has ended.
+    /// Remove these files at the end of the run, once every process that may use them has exited.
     #[serde(rename = "sweep")]
     RemoveAtEnd {
         /// The ID of the request.

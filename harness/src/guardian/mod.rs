@@ -12,8 +12,8 @@
 //!
 //! Invariants:
 //!
-//! - The harness never signals a process itself. Only the guardian reaps the processes, so only the
-//!   guardian knows that a process ID has not been reused.
+//! - The harness never signals a process itself. Only the guardian reaps the processes, so only it
+//!   can be sure that a process ID has not been reused.
 //! - Every wait has a time limit, and every line and queue has a maximum size.
 //! - The guardian starts with an exec and not as a plain fork, so it can be started while the
 //!   threads of an async runtime exist.
@@ -59,7 +59,7 @@ const EXIT_LIMIT: Duration = Duration::from_secs(3);
 /// The timeout for a write to the guardian.
 const WRITE_LIMIT: Duration = Duration::from_secs(2);
 
-/// An error of the guardian, or of the connection to it.
+/// An error in the guardian or in the connection to it.
 #[derive(Debug, thiserror::Error)]
 pub enum GuardianError {
     /// The guardian could not be started.
@@ -84,7 +84,7 @@ pub enum GuardianError {
     LeftRunning(String),
 }
 
-/// The end of a node's process, which has been reaped.
+/// The exit of a node's process, which has been reaped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessExit {
     /// The node.
@@ -95,7 +95,7 @@ pub struct ProcessExit {
     pub status: ExitStatus,
 }
 
-/// A function that is called on the guardian's reader thread for each exit of a node.
+/// A callback that runs on the reader thread whenever a node exits.
 pub type ExitHook = Box<dyn Fn(ProcessExit) + Send + Sync>;
 
 /// The flags of the hidden `harness guardian`.
@@ -142,9 +142,9 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
     }
 }
 
-/// Closes all inherited descriptors on exec, so that the nodes do not inherit them. A socket from
-/// outside would otherwise be open in every node and look like a connection between nodes. Kernels
-/// before Linux 5.11 do not support this call; the nodes then inherit the descriptors.
+/// Sets close-on-exec on all inherited descriptors, so that they do not leak into the nodes. An
+/// inherited socket would otherwise be open in every node and look like a connection between nodes.
+/// Kernels before Linux 5.11 do not support this call; the nodes then inherit the descriptors.
 fn close_inherited_on_exec() {
     let (first, last, how) = (3, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC);
     // SAFETY: the call sets a flag on descriptors of this process, and accesses no memory.
@@ -176,9 +176,9 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    /// Whether the guardian has started. From then on, no signal of the terminal ends it.
+    /// Whether the guardian has started. From then on, terminal signals cannot kill it.
     started: bool,
-    /// Replies that have not been read yet, by the ID of their request.
+    /// Unread replies, by request ID.
     replies: BTreeMap<u64, Result<i32, String>>,
     /// The ready line of each running process, by process ID.
     ready: BTreeMap<i32, String>,
@@ -236,8 +236,8 @@ impl Guardian {
         Ok(guardian)
     }
 
-    /// Sets the function that is called for each node process that ends from now on, in the order
-    /// of the exits. [`await_exit`](Self::await_exit) returns only after that call.
+    /// Sets the callback for future node exits. It is called once per exit, in order, and before
+    /// [`await_exit`](Self::await_exit) returns.
     pub fn on_exit(&self, hook: ExitHook) {
         *lock(&self.shared.on_exit) = Some(hook);
     }
@@ -258,9 +258,8 @@ impl Guardian {
         self.request(|id| Request::Signal { id, node, signal })
     }
 
-    /// Limits the processor time of a node's process group by stopping and continuing it in turns,
-    /// or removes the limit. Returns the node's process ID. Any signal to the node also removes the
-    /// limit.
+    /// Throttles a node's CPU by alternately stopping and resuming its process group, or removes
+    /// the limit. Returns the node's process ID. Any signal to the node also removes the limit.
     ///
     /// # Errors
     /// The node is not running, or the guardian has ended.
@@ -301,7 +300,7 @@ impl Guardian {
         self.shared.wait("no exit", limit, |state| state.exits.get(&pid).copied().map(Ok))
     }
 
-    /// Returns the guardian's process ID, or `None` after its end.
+    /// Returns the guardian's process ID, or `None` once it has exited.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         lock(&self.process).as_ref().map(Child::id)
@@ -324,7 +323,7 @@ impl Guardian {
 
     fn request(&self, request: impl FnOnce(u64) -> Request) -> Result<i32, GuardianError> {
         let id = {
-            // Only one thread writes at a time, so that lines do not mix.
+            // Only one thread writes at a time, so that lines do not interleave.
             let mut last = lock(&self.writing);
             *last += 1;
             let line = message::line(&request(*last))
@@ -396,7 +395,7 @@ impl Shared {
         self.changed.notify_all();
     }
 
-    /// Handles a line. Returns the reason if the reader must stop.
+    /// Handles a line. If the reader must stop, returns the reason.
     fn handle_line(&self, line: &[u8]) -> Option<String> {
         let notice = match serde_json::from_slice(line) {
             Ok(notice) => notice,

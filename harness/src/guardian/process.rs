@@ -27,12 +27,12 @@ use std::time::{Duration, Instant};
 
 /// How long to wait for all descendants to end after SIGKILL.
 const REAP_LIMIT: Duration = Duration::from_millis(1500);
-/// The maximum amount of unsent data for a harness that does not read, in bytes.
+/// How many unsent bytes to buffer at most if the harness stops reading.
 const OUTBOX_LIMIT_BYTES: usize = 1024 * 1024;
 /// The maximum time between two iterations of the loop, in milliseconds, so that every wait has a
 /// limit.
 const TICK_MS: u16 = 1000;
-/// The interval between checks for remaining descendants, in milliseconds.
+/// How often to check for remaining descendants, in milliseconds.
 const REAP_PAUSE_MS: u16 = 5;
 
 /// Why the loop ended. The nodes are killed in every case.
@@ -41,7 +41,7 @@ enum StopReason {
     /// The harness closed its socket or died.
     #[error("the harness is gone")]
     HarnessGone,
-    /// The harness broke the protocol, or does not read.
+    /// The harness violated the protocol or stopped reading.
     #[error("the harness broke the protocol: {0}")]
     Protocol(String),
     /// A required system call failed.
@@ -91,7 +91,7 @@ struct GuardianProcess {
 
 impl GuardianProcess {
     /// Makes this process a subreaper, and blocks signals so that they can be read from a
-    /// descriptor. SIGCHLD is handled; signals of the terminal and the session are ignored.
+    /// descriptor. SIGCHLD is handled; terminal and session signals are ignored.
     fn prepare(&mut self, disks: Option<OwnedFd>) -> Result<SignalFd, StopReason> {
         if let Some(socket) = disks {
             IdMaps::new()
@@ -267,8 +267,8 @@ impl GuardianProcess {
         Ok(pid)
     }
 
-    /// Sets or removes the limit on a node's processor time. A limited node runs and is stopped in
-    /// turns, starting with a turn in which it runs.
+    /// Sets or removes a node's CPU limit. A throttled node alternates between running and being
+    /// stopped, and runs first.
     fn ration(&mut self, node: NodeId, ration: Option<CpuShare>) -> Result<i32, String> {
         let pid = self.signal(node, NodeSignal::Continue)?;
         if let (Some(child), Some(ration)) = (self.children.get_mut(&pid), ration) {
@@ -277,7 +277,7 @@ impl GuardianProcess {
         Ok(pid)
     }
 
-    /// Stops or continues every node whose turn has ended.
+    /// Stops or resumes every throttled node whose current phase is over.
     fn apply_stop_schedules(&mut self) {
         let now = Instant::now();
         for (pid, child) in &mut self.children {
@@ -290,8 +290,8 @@ impl GuardianProcess {
         }
     }
 
-    /// Returns how long the loop may wait: until a node has to be stopped or continued next, but at
-    /// most [`TICK_MS`].
+    /// Returns the poll timeout: the time until the next scheduled stop or resume, capped at
+    /// [`TICK_MS`].
     fn tick_ms(&self) -> u16 {
         let now = Instant::now();
         let schedules = self.children.values().filter_map(|child| child.stop_schedule.as_ref());
@@ -341,8 +341,8 @@ impl GuardianProcess {
         }
     }
 
-    /// Reaps all descendants. Those that had left their process group become children of this
-    /// subreaper when their own parents end, and are then killed.
+    /// Reaps all descendants. Any that left their process group are reparented to this subreaper
+    /// when their parents exit, and are then killed.
     fn reap_all(&self) -> bool {
         let deadline = Instant::now() + REAP_LIMIT;
         loop {

@@ -1,14 +1,15 @@
-//! Limits the processor time of a process by stopping and continuing it in turns.
+//! Throttles a process's CPU by alternately stopping and resuming it.
 //!
-//! This module only computes times. The guardian's loop asks when the next turn begins and which
-//! signal to send. If the loop is late, the next turn begins late and has its full length. A busy
-//! machine therefore makes turns longer but never skips one, so the process always makes progress.
+//! This module only computes times. The guardian's loop asks when the next phase (running or
+//! stopped) begins and which signal to send. If the loop is late, the next phase begins late but
+//! keeps its full length. A busy machine therefore makes phases longer but never skips one, so the
+//! process always makes progress.
 
 use faults::CpuShare;
 use nix::sys::signal::Signal;
 use std::time::{Duration, Instant};
 
-/// The times at which a process is alternately stopped and continued.
+/// When to stop and resume a throttled process.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct StopSchedule {
     run: Duration,
@@ -25,7 +26,7 @@ impl StopSchedule {
         Self { run, stop, running: true, until: now + run }
     }
 
-    /// Returns the signal that begins the next turn, if the current turn is over.
+    /// Returns the signal that begins the next phase, if the current phase is over.
     pub(super) fn next_signal(&mut self, now: Instant) -> Option<Signal> {
         if now < self.until {
             return None;
@@ -37,8 +38,8 @@ impl StopSchedule {
         Some(signal)
     }
 
-    /// Returns how many milliseconds are left of the current turn, rounded up so that the loop does
-    /// not wake too early.
+    /// Returns how many milliseconds are left in the current phase, rounded up so that the loop
+    /// does not wake too early.
     pub(super) fn left_ms(&self, now: Instant) -> u16 {
         let left = self.until.saturating_duration_since(now);
         u16::try_from(left.as_micros().div_ceil(1000)).unwrap_or(u16::MAX)

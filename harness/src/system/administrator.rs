@@ -17,7 +17,7 @@ pub enum Change {
     Add {
         /// The new member.
         member: Member,
-        /// The address at which nodes dial the member if they know no other address for it.
+        /// The member's fallback address, for nodes that have no other address for it.
         address: SocketAddr,
     },
     /// Turns a learner into a voter.
@@ -43,8 +43,8 @@ pub struct AdministratorView {
     pub learners: Vec<Member>,
     /// The index of the log entry that holds the node's current configuration.
     pub configured: u64,
-    /// Whether the node's current configuration is committed and no further step of a membership
-    /// change is to come.
+    /// Whether the node's current configuration is committed and no membership change is in
+    /// progress.
     pub settled: bool,
     /// The last log index that the node's newest snapshot covers; 0 without a snapshot.
     pub snapshot: u64,

@@ -21,7 +21,7 @@ pub trait ClientFactory {
     }
 
     /// Returns the consistency model that a cluster of this size promises for a workload, one of
-    /// [`history::CONSISTENCY_MODELS`]. `None` stands for the workload's own promise.
+    /// [`history::CONSISTENCY_MODELS`]. `None` means the workload's default model.
     fn consistency(&self, _workload: &dyn Workload, _nodes: u16) -> Option<&'static str> {
         None
     }
@@ -39,7 +39,7 @@ pub trait ClientFactory {
         Ok(())
     }
 
-    /// Returns whether the clients implement [`workloads::Store`]. Every workload for stores then runs on the system.
+    /// Returns whether the clients implement [`workloads::Store`]. If so, the system supports all store workloads.
     fn is_store(&self) -> bool {
         false
     }
@@ -62,15 +62,14 @@ pub trait ClientFactory {
         false
     }
 
-    /// Returns whether the system supports lease reads: nodes that answer reads by lease, and
-    /// clients that ask for such reads.
+    /// Returns whether the system supports lease reads, in both its nodes and its clients.
     fn has_leases(&self) -> bool {
         false
     }
 
     /// Creates a client for a new process of the history, without a session, a connection or any
     /// state of earlier clients. The client connects on its first call, so creating it cannot fail.
-    /// It reports to `observers` what it sees besides answers, such as revisions.
+    /// The client reports side information, such as revisions, to `observers`.
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient>;
 }
 
@@ -85,8 +84,8 @@ pub struct ClientSettings {
     pub attempt: Duration,
     /// Whether reads may be answered by lease.
     pub lease_reads: bool,
-    /// The index in `addresses` of the node that a client with [`Route::Leader`] tries first. The
-    /// index differs between clients, so that they do not all start with the same node.
+    /// The index in `addresses` of the first node to try with [`Route::Leader`]. It differs between
+    /// clients, so that they do not all start with the same node.
     pub first: usize,
     /// The workload whose operations the client performs. The same operation name can mean
     /// something else in another workload.
@@ -96,8 +95,8 @@ pub struct ClientSettings {
 /// Which node a client sends its requests to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// Only this node, which forwards requests that only the leader can serve.
+    /// Always this node. The node forwards requests to the leader when necessary.
     Node(NodeId),
-    /// The leader if it is known. If the leader does not answer, another node.
+    /// The leader, if known. The client tries another node if the leader does not answer.
     Leader,
 }

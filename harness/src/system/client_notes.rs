@@ -1,14 +1,13 @@
-//! What clients report besides the answers to operations: revisions, and the behaviour of clients
-//! that are separate programs.
+//! Side information from clients: revisions, and the behaviour of external client programs.
 
 use crate::recorder::RevisionLog;
 use history::NodeId;
 use std::sync::Arc;
 
-/// Where a client reports what it observes besides the answers to its operations.
+/// The receivers of a client's side information.
 #[derive(Clone)]
 pub struct ClientObservers {
-    /// Receives the protocol violations and the log output of clients that are separate programs.
+    /// Receives the protocol violations and log output of external client programs.
     pub notes: Arc<dyn ClientNotes>,
     /// Receives the revisions in the answers, if they are recorded.
     pub revisions: Option<Arc<RevisionLog>>,
@@ -22,7 +21,7 @@ impl ClientObservers {
     }
 }
 
-/// A breach of the client protocol by a client program.
+/// A protocol violation by an external client program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The node that the client is pinned to, or the last node that answered it, if known.
@@ -38,13 +37,13 @@ pub struct Finding {
     pub is_late: bool,
 }
 
-/// Records how clients that are separate programs behave. Clients call these methods during
-/// operations, so the methods must not block for long.
+/// Records the behaviour of external client programs. Clients call these methods during operations,
+/// so the methods must not block for long.
 pub trait ClientNotes: Send + Sync {
     /// Records that the client broke the protocol.
     fn finding(&self, finding: Finding);
 
-    /// Records that the client answered an operation according to the protocol, with any outcome.
+    /// Records that the client gave a well-formed answer to an operation, whatever the outcome.
     fn answered(&self);
 
     /// Records that the client wrote `bytes` to its standard error.

@@ -1,5 +1,5 @@
-//! A service that some systems need beside their nodes. It is part of the harness, so no fault
-//! reaches it.
+//! An auxiliary service that the nodes of some systems need. It runs in the harness, so faults do
+//! not affect it.
 //!
 //! A companion starts before the first node and ends after the last one, when it is dropped.
 //! Nothing of it outlives the run.
@@ -13,7 +13,7 @@ pub struct Companion {
     /// The address at which nodes reach the service. The connection does not pass through any
     /// proxy.
     pub address: SocketAddr,
-    /// Keeps the service running until it is dropped.
+    /// Dropping this value stops the service.
     pub keeper: Box<dyn Any + Send>,
 }
 

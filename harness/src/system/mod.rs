@@ -16,7 +16,7 @@
 //! To add a system, write a folder here that implements the traits, and add a line to [`all`] and
 //! to [`select`]. A system can also be described in a file, without any Rust code: see [`written`].
 //!
-//! Nodes reach each other in one of two ways ([`Addressing`]). In some systems, a node can be told
+//! Nodes reach each other in one of two ways ([`Addressing`]). In some systems, a node can be given
 //! a separate address for each of its peers. It then listens on any free port and reports that
 //! port. In other systems, all peers use the same address of a node. The harness then gives each
 //! node a [`Home`] with fixed addresses, and the node is ready once it listens there. A home is in
@@ -91,14 +91,13 @@ pub trait System: NodeProgram + ClientFactory + FaultTolerance + Sync {
         None
     }
 
-    /// Describes the known bug by which `version` of the system can return stale reads after a node
-    /// was paused, if it has one.
+    /// Describes the known stale-read bug after a node pause, if `version` is affected.
     fn stale_read_bug(&self, _version: &str) -> Option<String> {
         None
     }
 
-    /// Describes the known bug by which `version` of the system can end a lease early after a change
-    /// of leader, if it has one.
+    /// Describes the known bug that ends leases early after a leader change, if `version` is
+    /// affected.
     fn lease_bug(&self, _version: &str) -> Option<String> {
         None
     }
@@ -137,8 +136,8 @@ pub struct SeededBug {
     pub name: &'static str,
     /// What the bug changes, in one sentence.
     pub about: &'static str,
-    /// The maximum clock drift that the nodes must assume, in parts per million, if the bug shows
-    /// only when they answer reads by lease.
+    /// The maximum clock drift that the nodes must assume, in parts per million. Set only for bugs
+    /// that need lease reads.
     pub lease_drift_ppm: Option<u32>,
     /// The workloads that can reveal the bug, the most effective first. Empty if the bug needs no special
     /// workload.

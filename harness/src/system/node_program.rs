@@ -32,14 +32,14 @@ pub trait NodeProgram {
         Addressing::Pairs
     }
 
-    /// Returns whether the nodes report which one of them leads. If not, the harness does not wait
-    /// for a leader, and faults that target the leader find no node.
+    /// Returns whether the nodes report a leader. If not, the harness does not wait for a leader,
+    /// and faults that target the leader have no target.
     fn has_leaders(&self) -> bool {
         true
     }
 
-    /// Returns how the program names the nodes in its messages and logs, if it does not use the names
-    /// of the report.
+    /// Returns a note on the node names in the program's messages and logs, if they differ from
+    /// those in the report.
     fn node_names(&self) -> Option<&'static str> {
         None
     }
@@ -49,7 +49,7 @@ pub trait NodeProgram {
         Timing { heartbeat: Duration::from_millis(100), election: Duration::from_millis(300) }
     }
 
-    /// Returns the shortest timing with which the nodes work well on one machine, for `--faults all`.
+    /// Returns the fastest timing that works well on a single machine, for `--faults all`.
     fn fastest_timing(&self) -> Timing {
         self.timing()
     }
@@ -73,8 +73,8 @@ pub trait NodeProgram {
         true
     }
 
-    /// Returns the default number of log entries between two snapshots of a node, for clients that
-    /// invoke `rate_per_second` operations per second. `None` leaves the number to the system.
+    /// Returns the default snapshot interval in log entries, for a load of `rate_per_second`
+    /// operations per second. `None` leaves the interval to the system.
     fn snapshot_every(&self, _rate_per_second: u32) -> Option<u64> {
         None
     }
@@ -116,14 +116,14 @@ pub trait NodeProgram {
     /// and is `None` if the node has just stopped.
     fn probe(&self, spec: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe>;
 
-    /// Returns strings that mark a crash. If a line of a node's log contains one, the node or a
-    /// part of it has crashed.
+    /// Returns the crash markers. A log line that contains one means that the node, or a part of
+    /// it, has crashed.
     fn crash_marks(&self) -> &[String] {
         &[]
     }
 
-    /// Returns the markers by which the log of a node reports protocol violations, or `None` if the
-    /// messages of the nodes are not checked.
+    /// Returns the log markers for protocol violations, or `None` if the nodes' messages are not
+    /// checked.
     fn protocol_marks(&self, _settings: &NodeSettings) -> Option<ProtocolMarks> {
         None
     }
@@ -134,8 +134,8 @@ pub trait NodeProgram {
 pub struct NodeSpec {
     /// The node's ID.
     pub node: NodeId,
-    /// How often the node was replaced; 0 for the original node. Each replacement is a new member,
-    /// which joins the running cluster.
+    /// How many times the node has been replaced; 0 for the original node. Each replacement is a
+    /// new member, which joins the running cluster.
     pub life: u32,
     /// The fixed addresses of the node. `None` if the node chooses its own and reports them.
     pub home: Option<Home>,
@@ -204,16 +204,15 @@ pub struct Timing {
     pub election: Duration,
 }
 
-/// Markers in a node's log. They are written by the process that checks the messages of the node,
-/// such as the bridge of a Maelstrom node.
+/// The markers that the protocol checker, such as the bridge of a Maelstrom node, writes to a
+/// node's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProtocolMarks {
-    /// The marker before the description of a message that breaks the protocol.
+    /// Precedes the description of a protocol violation.
     pub broken: String,
-    /// The marker for the beginning of the check, which is written once for each start of the node.
+    /// Marks the start of checking. Written once each time the node starts.
     pub begun: String,
-    /// The marker that is written once all of the node's output has been checked. If it is missing, a
-    /// part of the output was not checked.
+    /// Marks the end of checking. If it is missing, some of the node's output was not checked.
     pub ended: String,
 }
 
@@ -232,8 +231,8 @@ pub enum Addressing {
         /// The port for clients.
         client: u16,
         /// Why the nodes cannot share a network, or `None` if they can. In a shared network, a node
-        /// listens on another address than the one that its peers use. Nodes that do not support
-        /// this each need a network namespace.
+        /// listens on one address and advertises another. Nodes that do not support this each need
+        /// a network namespace.
         unshared: Option<String>,
     },
 }

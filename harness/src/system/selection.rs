@@ -67,7 +67,7 @@ pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
         return Ok(system);
     }
     if selection.isolation.is_some() {
-        // A mistake in the name is reported first.
+        // Report an unknown system name first.
         select(&Selection::named(name))?;
         return Err(Failure::usage(format!("`--isolation`: system `{name}` leaves no choice"))
             .hint("`--consistency LEVEL` names the level by which a run is judged"));

@@ -22,7 +22,7 @@ pub enum Role {
     Candidate,
     /// Believes that it is the leader.
     Leader,
-    /// The node runs. Systems whose nodes report no role use only this value.
+    /// The node is up. Used only for systems whose nodes report no role.
     Running,
 }
 
@@ -74,19 +74,18 @@ impl NodeStatus {
     }
 }
 
-/// How often certain events happened to a node since its process started.
+/// A node's event counters since its process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
     /// How often the node removed entries from the end of its log.
     pub truncations: u64,
     /// How often the node installed a snapshot that another node sent.
     pub snapshots_installed: u64,
-    /// How often the node was a candidate and had to campaign again, because the election produced
-    /// no leader.
+    /// How many of the node's campaigns elected no leader, so that it had to campaign again.
     pub leaderless_elections: u64,
 }
 
-/// The Raft state of a node, all read at one instant.
+/// An atomic snapshot of a node's Raft state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftState {
     /// The node's identity as a member. A replacement of the node has a different identity.
@@ -117,7 +116,7 @@ pub struct RaftState {
     pub vote: Option<Member>,
     /// The voters of the latest configuration in the log, sorted. During a change, the new voters.
     pub voters: Vec<Member>,
-    /// The index as of which the node knows this configuration.
+    /// The log index at which this configuration is known to apply.
     pub configured: u64,
 }
 
@@ -171,7 +170,8 @@ pub trait Probe: Send {
     /// `None` if the system cannot do this.
     ///
     /// # Errors
-    /// Says why there is no answer, as a sentence fragment. The node may already have applied more.
+    /// Says why there is no answer, as a sentence fragment. For example, the node may already be
+    /// past `index`.
     fn state_at<'a>(
         &'a mut self,
         _index: u64,

@@ -9,8 +9,8 @@ pub trait FaultTolerance {
     /// Returns the ways in which faults can act on the nodes.
     fn powers(&self) -> &[Power];
 
-    /// Returns why `--faults all` and `--faults swarm` leave out faults that need this power, or
-    /// `None` if they include such faults. Such faults can still be selected by name.
+    /// Returns why `--faults all` and `--faults swarm` exclude faults that need this power, or
+    /// `None` if they are included. Excluded faults can still be selected by name.
     fn only_by_name(&self, _power: Power) -> Option<&'static str> {
         None
     }
@@ -26,8 +26,8 @@ pub trait FaultTolerance {
         None
     }
 
-    /// Returns what a simulated disk guarantees to the system's files: only what POSIX does, or
-    /// also what ext4 does.
+    /// Returns the guarantees of the system's simulated disks: those of POSIX alone, or those of
+    /// ext4.
     fn disk_promises(&self) -> Promises {
         Promises::Posix
     }
@@ -37,7 +37,7 @@ pub trait FaultTolerance {
     fn recovery_limit(&self, election: Duration) -> Duration;
 
     /// Returns whether the system claims to recover within its recovery limit. If not, a late
-    /// recovery is no violation.
+    /// recovery is not a violation.
     fn claims_recovery(&self) -> bool {
         true
     }

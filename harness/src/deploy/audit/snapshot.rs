@@ -1,10 +1,9 @@
-//! Reads what the kernel knows about the nodes: their processes, who holds which socket, and what
-//! each network contains.
+//! Reads the nodes' processes, socket holders and network namespaces from the kernel.
 //!
 //! The parts are read one after the other while processes run. Missing data therefore proves
 //! nothing. Data that is present is reliable, because the kernel does not reuse the inode of a
-//! socket. Processes that end meanwhile are skipped. It is an error if a process may not be
-//! inspected, or if the kernel provides no data.
+//! socket. Processes that end meanwhile are skipped. It is an error if access to a process is
+//! denied, or if the kernel provides no data.
 
 use super::NodeProcess;
 use super::table::{self, SocketEntry};
@@ -14,7 +13,7 @@ use nix::sys::stat::{fstat, stat};
 use std::collections::BTreeMap;
 use std::io;
 
-/// The maximum number of ancestors of a process to check.
+/// How many ancestors of a process to check at most.
 const MAX_ANCESTORS: usize = 64;
 
 /// A network namespace, identified by its inode.
@@ -28,12 +27,12 @@ pub(super) enum Holder {
     Harness,
     /// A process of a node.
     Node(NodeProcess),
-    /// A process that a node started. It is unknown which node, because the process has left its
-    /// process group and its parent has ended.
+    /// A descendant of an unknown node: the process has left its process group, and its parent has
+    /// exited.
     Unassigned(i32),
 }
 
-/// The nodes' processes, sockets and networks, as one check found them.
+/// A snapshot of the nodes' processes, sockets and networks.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SocketSnapshot {
     /// The network of the harness.
@@ -56,8 +55,8 @@ pub(super) struct SocketSnapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::deploy) struct ListedProcess {
     pub(in crate::deploy) node_process: NodeProcess,
-    /// When the process started, by the kernel's clock. A later process with the same ID has a
-    /// later start.
+    /// The process's start time, on the kernel's clock. It distinguishes processes with the same
+    /// ID.
     started: u64,
 }
 
@@ -65,7 +64,7 @@ impl ListedProcess {
     /// Returns the inodes of the sockets that the process holds. Empty if the process has ended.
     ///
     /// # Errors
-    /// The process may not be inspected.
+    /// Access to the process is denied.
     pub(in crate::deploy) fn sockets(&self) -> Result<Vec<u64>, String> {
         sockets_of(&self.node_process.pid.to_string()).map(Option::unwrap_or_default)
     }
@@ -102,7 +101,7 @@ pub(in crate::deploy) fn processes(
 /// Returns the inodes of the sockets that this process holds.
 ///
 /// # Errors
-/// This process may not inspect itself.
+/// Access to this process's own descriptors is denied.
 pub(in crate::deploy) fn sockets_of_this_process() -> Result<Vec<u64>, String> {
     sockets_of("self").map(Option::unwrap_or_default)
 }
@@ -157,7 +156,7 @@ pub(super) fn read(
     }
     if snapshot.node_networks.is_empty() {
         for pid in unassigned_processes(&processes, &node_processes, guardian) {
-            // The process may not have been started by a node, so errors are ignored.
+            // Ignore errors, because the process might not belong to a node.
             let held = sockets_of(&pid.to_string()).ok().flatten().unwrap_or_default();
             snapshot.add_holder(&held, Holder::Unassigned(pid));
         }
@@ -165,7 +164,8 @@ pub(super) fn read(
     for node_process in node_processes {
         let process = node_process.pid.to_string();
         let network = match network_of(&process) {
-            // This kernel has no network namespaces. That is no error if the nodes share a network.
+            // This kernel has no network namespaces. That is not an error if the nodes share a
+            // network.
             Err(_) if snapshot.node_networks.is_empty() => None,
             seen => seen?,
         };
@@ -196,7 +196,7 @@ struct ProcessInfo {
 
 /// Finds every process of each node. A process belongs to a node if it is in the node's process
 /// group, if it descends from that group, or if it is in the node's own network. The last rule
-/// finds processes that have left their group and whose parent has ended.
+/// finds orphans that have left their group.
 fn find_node_processes(
     nodes: &BTreeMap<NodeId, i32>,
     node_networks: &BTreeMap<NodeId, Network>,
@@ -279,8 +279,8 @@ fn network_of(process: &str) -> Result<Option<Network>, String> {
 }
 
 /// Returns all TCP sockets in the network of a process. `None` if it has ended. For each address
-/// family, the kernel walks through a table of the whole machine, which takes milliseconds. The
-/// IPv6 table is therefore skipped if there are no IPv6 sockets.
+/// family, the kernel scans a machine-wide table, which takes milliseconds. The IPv6 table is
+/// therefore skipped if there are no IPv6 sockets.
 fn sockets(process: &str) -> Result<Option<Vec<SocketEntry>>, String> {
     let Some(mut sockets) = table_of(process, "tcp")? else { return Ok(None) };
     let place = format!("/proc/{process}/net/sockstat6");
@@ -307,8 +307,8 @@ fn devices(process: &str) -> Result<Option<Vec<String>>, String> {
     Ok(text.map(|text| text.lines().filter_map(name).collect()))
 }
 
-/// Converts a read error to `None` if the process has ended. The kernel returns various errors at
-/// that moment.
+/// Converts a read error to `None` if the process has ended. The kernel returns a variety of errors
+/// for an exiting process.
 fn unless_gone<T>(process: &str, what: &str, read: io::Result<T>) -> Result<Option<T>, String> {
     match read {
         Ok(read) => Ok(Some(read)),
@@ -339,7 +339,7 @@ mod tests {
 
     const NODE: NodeId = NodeId(1);
     /// A shell line that starts four processes and prints their IDs. Two stay in the shell's
-    /// process group, and two are in sessions of their own. One of each pair has lost its parent.
+    /// process group, and two are in sessions of their own. One of each pair is an orphan.
     const FAMILY: &str = "sleep 600 & echo $!; setsid sleep 600 & echo $!; sh -c 'sleep 600 & echo $!'; \
                           setsid sh -c 'sleep 600 & echo $!'; echo done; wait";
 

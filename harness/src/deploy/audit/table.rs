@@ -12,12 +12,12 @@ pub(super) struct SocketEntry {
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
     pub(super) state: SocketState,
-    /// Identifies the socket. 0 if it has not been accepted yet, or if no process holds it any
+    /// The socket's inode. 0 if the socket has not been accepted yet, or if no process holds it any
     /// more.
     pub(super) inode: u64,
 }
 
-/// The state of a socket, as far as the audit needs it.
+/// The socket states that the audit distinguishes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SocketState {
     /// The socket accepts connections.
@@ -31,7 +31,7 @@ pub(super) enum SocketState {
 /// Parses all lines of a table except its heading.
 ///
 /// # Errors
-/// Returns the line that is not a socket.
+/// A line cannot be parsed. The error quotes it.
 pub(super) fn parse(text: &str) -> Result<Vec<SocketEntry>, String> {
     let line = |line: &str| entry(line).ok_or_else(|| format!("`{}` is no socket", line.trim()));
     text.lines().skip(1).map(line).collect()

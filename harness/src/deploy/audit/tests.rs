@@ -16,7 +16,7 @@ use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 
-/// The variable that tells a copy of this test program what to do as a node.
+/// The environment variable that tells a copy of this test program what to do as a node.
 const ORDER: &str = "AUDIT_TEST_ORDER";
 const MACHINE: u64 = 1;
 
@@ -91,7 +91,7 @@ fn an_end_of_another_node_is_a_leak_wherever_it_is() {
     let mut snapshot = clean();
     snapshot.holders.insert(3, vec![Holder::Node(process(2, 200))]);
     assert!(found(&snapshot).iter().any(|leak| leak.contains("10.77.0.2:51 to 10.77.0.2:2380 in")));
-    // In a shared network, a connection that is found from both ends is one leak.
+    // In a shared network, a connection seen from both ends is reported once.
     let mut snapshot = SocketSnapshot { harness_network: MACHINE, ..SocketSnapshot::default() };
     let [one, other] = ["127.0.0.1:5", "127.0.0.1:6"];
     snapshot.tables = vec![(MACHINE, vec![entry(other, one, 21), entry(one, other, 22)])];
@@ -209,8 +209,8 @@ fn own() -> Command {
     Command::new(std::env::current_exe().unwrap())
 }
 
-/// Not a test, but the program of a node. It connects to the given address, if any, and then waits
-/// until it is killed.
+/// The main function of a stand-in node, not a test. It connects to the given address, if any, and
+/// then waits until it is killed.
 #[test]
 #[ignore = "a program that other tests start"]
 fn stand_in() {
@@ -236,7 +236,7 @@ fn seen_below(
     audit(|| pids.clone(), namespaces, guardian)
 }
 
-/// Lets the process that `command` starts inherit these descriptors.
+/// Makes the child of `command` inherit these descriptors.
 fn with(mut command: Command, fds: Vec<i32>) -> Command {
     let inherit = move || {
         for fd in &fds {

@@ -38,7 +38,7 @@ const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const NLMSG_ERROR: u16 = 2;
 /// The flag that marks a message as a request.
 const NLM_F_REQUEST: u16 = 1;
-/// The cookie field of a request for any socket: `INET_DIAG_NOCOOKIE` in both words.
+/// The wildcard cookie, which matches any socket: `INET_DIAG_NOCOOKIE` in both words.
 const NO_COOKIE: [u8; 8] = [0xff; 8];
 
 /// A netlink socket for requests to the kernel.
@@ -64,8 +64,8 @@ impl SockDiag {
         Ok(Self { socket, sequence: 0 })
     }
 
-    /// Returns the inode of the socket with the address `local` that is connected to `remote`.
-    /// Returns `None` if there is no such socket, or if no process holds it any more.
+    /// Returns the inode of the socket that connects `local` to `remote`. Returns `None` if there
+    /// is no such socket, or if no process holds it any more.
     ///
     /// # Errors
     /// The kernel refuses the request, or its answer is invalid.
@@ -123,8 +123,8 @@ struct SocketReply {
     inode: u64,
 }
 
-/// Parses a message of the kernel. The outer `None` means that it answers another request, and the
-/// inner `None` that there is no such socket.
+/// Parses a netlink message. Returns `None` if it answers another request, and `Some(None)` if
+/// there is no such socket.
 fn parse(message: &[u8], sequence: u32) -> io::Result<Option<Option<SocketReply>>> {
     let word = |at: usize| Some(u32::from_ne_bytes(message.get(at..at + 4)?.try_into().ok()?));
     let half = |at: usize| Some(u16::from_ne_bytes(message.get(at..at + 2)?.try_into().ok()?));

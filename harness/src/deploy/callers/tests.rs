@@ -37,7 +37,7 @@ impl Lab {
         Self { listener: TcpListener::bind("127.0.0.3:0").unwrap(), running, finder }
     }
 
-    /// Opens a connection. Returns both ends, and the request that the hub would make about it.
+    /// Opens a connection. Returns both ends, and the hub's lookup request for it.
     fn connect(&self) -> (TcpStream, TcpStream, AcceptedConnection) {
         let caller = TcpStream::connect(self.listener.local_addr().unwrap()).unwrap();
         let (accepted, from) = self.listener.accept().unwrap();
@@ -145,7 +145,7 @@ fn a_socket_of_two_nodes_is_nobodys() {
     assert_eq!(lab.who(call), Some(NodeId(1)), "the other has let go of it");
 }
 
-/// A search delays no other request, and ends as soon as the process is registered.
+/// A pending lookup does not delay other requests, and completes once the process is registered.
 #[test]
 fn a_process_that_is_not_known_yet_is_waited_for_alone() {
     let lab = Lab::new();

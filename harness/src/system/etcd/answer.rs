@@ -1,15 +1,14 @@
-//! What each etcd error proves about an attempt: one table of every way in which an attempt can
-//! fail.
+//! Classifies etcd's errors as definite or indefinite. One table lists every way in which an
+//! attempt can fail.
 //!
 //! etcd reports an error in the message of a gRPC status. The messages are identical in 3.4, 3.5
 //! and 3.6. The status code is ignored, because transports produce the same codes.
 //!
-//! An error is *definite* only if every place in etcd's code that returns it does so before
-//! anything is changed. This was checked in `v3rpc` (checks before a call is accepted), in
-//! `processInternalRaftRequestOnce` (checks before a proposal) and in the `Step` function of etcd's
-//! Raft. Every other error is indefinite, and so is every transport error. etcd has no sessions
-//! that would let it recognise a second attempt, so a write is never retried after an indefinite
-//! error.
+//! An error is *definite* only if etcd never returns it after changing any state. This was checked
+//! in `v3rpc` (checks before a call is accepted), in `processInternalRaftRequestOnce` (checks
+//! before a proposal) and in the `Step` function of etcd's Raft. Every other error is indefinite,
+//! and so is every transport error. etcd has no sessions with which to deduplicate retries, so a
+//! write is never retried after an indefinite error.
 //!
 //! The surprising row is `no-space`: the write that fills the quota is applied, and still answered
 //! with this error.
@@ -32,7 +31,7 @@ pub enum Next {
 pub struct Row {
     /// The error code in the history.
     pub code: &'static str,
-    /// The messages by which etcd reports this error. Empty if etcd does not report it itself.
+    /// etcd's messages for this error. Empty if the error does not come from etcd.
     pub messages: &'static [&'static str],
     /// Whether the error proves that this attempt had no effect.
     pub class: ErrorClass,

@@ -67,8 +67,7 @@ pub struct HashKvResponse {
     pub compact_revision: i64,
 }
 
-/// Asks a member for the list of members, according to the log entries that this member has
-/// applied.
+/// Asks a member for the member list, as of its last applied entry.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct MemberListRequest {}
 

@@ -1,20 +1,20 @@
 //! The etcd client.
 //!
 //! An operation makes one or more attempts before its deadline, each with its own timeout. etcd has
-//! no sessions that would let it recognise a second attempt. A write is therefore retried only
-//! after attempts that certainly had no effect; after an attempt that may have had one, the
-//! operation ends with an unknown outcome. A read has no effect and may be retried after any error.
-//! The result of a read is the answer to its last attempt. That attempt begins and ends within the
-//! operation, so a retried read is as linearizable as a single one. After
-//! [`KvClient::stop_retrying`], a write makes a single attempt.
+//! no sessions with which to deduplicate retries. A write is therefore retried only after attempts
+//! that certainly had no effect; after an attempt that may have had one, the operation ends with an
+//! unknown outcome. A read has no effect and may be retried after any error. The result of a read
+//! is the answer to its last attempt. That attempt begins and ends within the operation, so a
+//! retried read is as linearizable as a single one. After [`KvClient::stop_retrying`], a write
+//! makes a single attempt.
 //!
-//! Every member forwards requests that only the leader can serve, so a pinned client always asks
-//! the same member. A client that follows the leader looks for it before the first attempt and
-//! after each failed attempt. While no leader is known, and after a member has failed to answer,
-//! the client tries one member after the other.
+//! Members forward requests to the leader when necessary, so a pinned client always asks the same
+//! member. A client that follows the leader looks for it before the first attempt and after each
+//! failed attempt. While no leader is known, and after a member has failed to answer, the client
+//! tries the members round-robin.
 //!
-//! Every answer about keys carries the revision of the whole store. The client records it in [`RevisionLog`],
-//! with the time just before the successful attempt was sent and just after its answer was read.
+//! Every answer about keys carries the revision of the whole store. The client records the revision in [`RevisionLog`],
+//! with timestamps taken just before and just after the successful attempt.
 
 mod store;
 mod watch;
@@ -34,21 +34,21 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tonic::transport::Channel;
 use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store};
 
-/// The first pause between two attempts. Each further pause is twice as long.
+/// The initial backoff between attempts. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// The longest pause between two attempts.
+/// The maximum backoff between attempts.
 const LONGEST_PAUSE: Duration = Duration::from_millis(160);
 /// How long to wait for a member to name the leader.
 const LOCATE_LIMIT: Duration = Duration::from_millis(100);
-/// How long a member is not accepted as the leader after an attempt on it timed out.
+/// How long to avoid a member after an attempt on it times out, even if it is named as the leader.
 const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
 /// The minimum timeout of an attempt. If less time is left, the operation ends.
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 
-/// When a failed attempt may be repeated.
+/// When a failed attempt may be retried.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Repeat {
-    /// The request does no harm if it happens twice.
+    /// The request is safe to execute twice.
     Always,
     /// Only if the attempt certainly had no effect.
     IfRefused,
@@ -75,15 +75,14 @@ impl SeenRevision {
 pub struct EtcdClient {
     nodes: Vec<(NodeId, SocketAddr)>,
     attempt: Duration,
-    /// Whether a write is tried again after an attempt that certainly had no effect.
+    /// Whether to retry a write after a definite error.
     retries_writes: bool,
     /// Index in `nodes` of the member to ask next.
     target: usize,
     pinned: bool,
     /// Whether a member reported that `target` is the leader, and no attempt has failed since.
     located: bool,
-    /// Index of the member on which an attempt timed out, and until when it is not accepted as the
-    /// leader.
+    /// The index of the member that last timed out, and the end of its cooldown.
     timed_out: Option<(usize, Instant)>,
     members: Members,
     channels: BTreeMap<NodeId, Channel>,
@@ -123,7 +122,7 @@ impl EtcdClient {
         }
     }
 
-    /// Makes attempts until one succeeds or the operation must end. `send` makes an attempt on a member.
+    /// Retries until an attempt succeeds or the operation must end. `send` makes one attempt on a member.
     async fn perform<T, F: Future<Output = AttemptResult<T>>>(
         &mut self,
         repeat: Repeat,
@@ -184,8 +183,8 @@ impl EtcdClient {
         Ok(answer)
     }
 
-    /// Asks a member for the leader, and makes the leader the next target unless it has just timed
-    /// out.
+    /// Asks a member who the leader is, and targets the leader unless it is in its timeout
+    /// cooldown.
     async fn locate(&mut self, limit: Duration) {
         if self.pinned || self.located {
             return;
@@ -256,8 +255,8 @@ impl KvClient for EtcdClient {
     }
 }
 
-/// Returns the error of an operation without a successful attempt. If there was no attempt at all,
-/// nothing was sent, so the error is definite.
+/// Returns the error to report when no attempt succeeded. If there was no attempt at all, nothing
+/// was sent, so the error is definite.
 fn final_error(worst: Option<AttemptError>) -> ClientError {
     match worst {
         // The history quotes this message, so no explanation is added to it.

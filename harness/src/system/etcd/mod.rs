@@ -3,10 +3,10 @@
 //! No part of etcd is built into the harness. A member runs the `etcd` program of this machine, or
 //! the one given by `--bin`. The messages of the API are written by hand ([`api`]).
 //!
-//! A member of etcd has a single address, which all its peers use, so the address does not tell a
-//! proxy which peer is calling. Each member therefore runs in its own network namespace, where
-//! proxies take the place of its peers. If namespaces are not available, a member listens on one
-//! address and advertises another, and a single proxy for all peers listens on the advertised one.
+//! An etcd member has one address for all its peers, so a proxy cannot identify the caller by the
+//! address that it dialled. Each member therefore runs in its own network namespace, where proxies
+//! take the place of its peers. If namespaces are not available, a member listens on one address
+//! and advertises another, and a single proxy for all peers listens on the advertised one.
 //!
 //! | module | contents |
 //! |---|---|
@@ -46,20 +46,19 @@ use workloads::KvClient;
 /// etcd's default port for peers.
 const PEER_PORT: u16 = 2380;
 const CLIENT_PORT: u16 = 2379;
-/// The default program of the members, looked up on the PATH.
+/// The default etcd binary, looked up on the PATH.
 const PROGRAM: &str = "etcd";
 /// Environment variables with this prefix are etcd settings.
 const SETTING_PREFIX: &str = "ETCD_";
-/// An environment variable that is allowed although it starts with `ETCD_`: it only lets etcd run
-/// on an unsupported architecture.
+/// The one `ETCD_` variable that is allowed. It only lets etcd run on an unsupported architecture.
 const ALLOWED_VARIABLE: &str = "ETCD_UNSUPPORTED_ARCH";
 /// etcd requires at least this many heartbeat intervals in an election timeout.
 const MIN_HEARTBEATS: u32 = 5;
 /// The longest election timeout that etcd accepts.
 const LONGEST_ELECTION: Duration = Duration::from_secs(50);
 
-/// The log line of a panic that etcd survives. A Go program ends when it panics, and the harness
-/// notices the exit. HTTP handlers are the exception: their panics only write this line.
+/// The log line of a recovered panic. A Go panic normally ends the process, and the harness notices
+/// the exit. A panic in an HTTP handler only logs this line.
 const SURVIVED_PANIC: &str = "http: panic serving";
 
 /// The system whose members run the `etcd` program on the PATH.
@@ -88,8 +87,7 @@ pub fn select(selection: &Selection) -> Result<&'static Etcd, Failure> {
         return Ok(one);
     }
     let program = selection.program.as_deref().map(absolute_program).transpose()?;
-    // One value is leaked for each selection that the user typed. It is needed until this process
-    // ends.
+    // Leak one value per selection, because a system lives as long as this process.
     let one: &'static Etcd = Box::leak(Box::new(Etcd::new(program, selection.arguments.clone())));
     known.insert(selection.clone(), one);
     Ok(one)
@@ -268,19 +266,19 @@ impl FaultTolerance for Etcd {
         Budget { damaged: 0, ..Budget::majority(usize::from(nodes)) }
     }
 
-    /// A member without disk space for its database reports that and exits, by design.
+    /// By design, a member reports an error and exits when its database runs out of disk space.
     fn does_not_survive(&self, class: &str) -> Option<&'static str> {
         (class == "disk-full").then_some("a member of etcd ends by itself when it finds no space")
     }
 
-    /// etcd relies on ext4 or a similar file system: it does not sync the parent folder after it
-    /// has created a data folder, as POSIX would require.
+    /// etcd relies on ext4 or a similar file system: it omits the sync of the parent folder that
+    /// POSIX requires after creating a data folder.
     fn disk_promises(&self) -> Promises {
         Promises::Ext4
     }
 
-    /// Leaves time for some elections without a winner, and for members to reconnect. Members first
-    /// retry every tenth of a second, and less often later.
+    /// Leaves time for a few failed elections, and for members to reconnect. Members retry every
+    /// 100 ms at first, and then back off.
     fn recovery_limit(&self, election: Duration) -> Duration {
         (election * 30).max(Duration::from_secs(30))
     }

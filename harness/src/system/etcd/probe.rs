@@ -1,4 +1,4 @@
-//! Reads a member's status and the hash of its store, and finds the node that a member ID belongs to.
+//! Reads a member's status and the hash of its store, and maps member IDs to nodes.
 //!
 //! etcd derives member IDs from addresses. To find the node of an ID, the probe reads the list of
 //! members from the member that it probes. The peer address in the list identifies the node.
@@ -17,7 +17,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 use workloads::BoxFuture;
 
-/// The maximum number of keys that are read to explain a difference between stores.
+/// How many keys to read at most when explaining a difference between stores.
 const KEYS: i64 = 10_000;
 
 /// The node of each known member ID.
@@ -54,8 +54,8 @@ fn nodes(list: &MemberListResponse) -> BTreeMap<u64, NodeId> {
     list.members.iter().filter_map(of).collect()
 }
 
-/// Returns the node with this address. The address is in the node's namespace, or belongs to the
-/// node's proxy.
+/// Returns the node with this address. Accepts both the address in the node's namespace and the
+/// address of its proxy.
 fn of_address(address: Ipv4Addr) -> Option<NodeId> {
     let [_, _, high, low] = address.octets();
     let apart = NodeId(u16::from_be_bytes([high, low]));
@@ -147,8 +147,8 @@ fn content(range: LocalRangeResponse) -> Option<BTreeMap<String, String>> {
 }
 
 /// Converts a status. etcd reports its commit and applied index but no other position in its log.
-/// The commit index is therefore also used as the last and the durable index, which are at least as
-/// high. etcd does not report candidates.
+/// The commit index therefore stands in for the last and the durable index, as a lower bound. etcd
+/// does not report candidates.
 fn view(status: &StatusResponse, leader: Option<NodeId>) -> Result<NodeStatus, String> {
     let own = status.header.as_ref().map(|header| header.member_id);
     let own = own.filter(|own| *own != 0).ok_or("a status of nobody")?;

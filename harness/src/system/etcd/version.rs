@@ -1,4 +1,4 @@
-//! Finds out the version of the etcd program.
+//! Detects the version of the etcd binary.
 //!
 //! The program is asked once, before anything starts, with a timeout: a program that does not
 //! answer is not etcd. The answer is deliberately trusted. A program that reports a wrong version
@@ -12,13 +12,13 @@ use std::time::{Duration, Instant};
 
 /// The timeout of `etcd --version`.
 const LIMIT: Duration = Duration::from_secs(5);
-/// The interval between checks whether `etcd --version` has ended.
+/// How often to check whether `etcd --version` has exited.
 const PAUSE: Duration = Duration::from_millis(5);
 /// How many bytes of the output are read. The version is in the first line.
 const MAX_OUTPUT_BYTES: u64 = 4096;
 /// The prefix of the line that contains the version.
 const VERSION_PREFIX: &str = "etcd Version: ";
-/// Prefixes of the versions whose source code was read to classify their errors (see `answer`).
+/// The release series whose errors were classified from their source code (see `answer`).
 const CLASSIFIED_VERSIONS: [&str; 3] = ["3.4.", "3.5.", "3.6."];
 
 /// The releases that can return stale reads after a member was paused, by series: the first release with the bug,
@@ -107,14 +107,13 @@ pub(super) fn warning(version: &str) -> Option<String> {
     ))
 }
 
-/// Describes the bug by which this version can return stale reads after a member was paused, if it
-/// has that bug.
+/// Describes the stale-read bug after a pause, if this version is affected.
 pub(super) fn stale_read_bug(version: &str) -> Option<String> {
     let fixed = fixed_in(&STALE_READS, version)?;
     Some(format!("etcd {version} can return stale reads after a pause, {fixed} does not"))
 }
 
-/// Describes the bug by which this version can end a lease early, if it has that bug.
+/// Describes the bug that revokes leases early, if this version is affected.
 pub(super) fn lease_bug(version: &str) -> Option<String> {
     let fixed = fixed_in(&WRONG_REVOCATIONS, version)?;
     Some(format!(

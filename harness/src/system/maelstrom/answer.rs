@@ -1,4 +1,4 @@
-//! What each answer of a node, and each missing answer, proves about an operation, in one table.
+//! Classifies a node's errors and missing answers as definite or indefinite, in one table.
 //!
 //! Maelstrom defines the error codes, and which of them are definite: they guarantee that the
 //! operation did not happen. A node that returns a definite error for an operation that did happen
@@ -120,8 +120,8 @@ fn row(body: &Value) -> Row {
     TABLE.iter().find(known).copied().unwrap_or(UNKNOWN)
 }
 
-/// Converts a node's error to a client error. Only for operations to which an error is never a
-/// valid answer.
+/// Converts a node's error to a client error. Use only for operations where an error is never a
+/// valid result.
 pub(super) fn client_error(body: &Value) -> ClientError {
     row(body).error(body.to_string())
 }

@@ -2,9 +2,8 @@
 //!
 //! A node cannot tell a retry from a new request, so no request is sent twice, and an operation
 //! without an answer has an unknown outcome. Keys are sent as numbers, as Maelstrom does, because
-//! many nodes expect that. In the workload `broadcast`, a connection carries no operation before
-//! its node knows its neighbours. The bridge makes sure that a node is told its neighbours only
-//! once.
+//! many nodes expect that. In the workload `broadcast`, the client sends no operation until the
+//! node knows its neighbours. The bridge makes sure that a node is told its neighbours only once.
 
 use super::answer::{self, CONNECTION, NOT_EXPRESSIBLE, PROTOCOL, TIMEOUT, UNREACHED};
 use super::connection::Connection;
@@ -85,8 +84,7 @@ impl MaelstromClient {
         }
     }
 
-    /// Opens a connection that is ready for operations. No part of an operation has been sent by
-    /// then.
+    /// Opens a connection and makes it ready for operations, without sending any operation.
     async fn connect(&self, address: SocketAddr) -> Result<Connection, ClientError> {
         let unreached = |error: std::io::Error| UNREACHED.error(error.to_string());
         let mut connection = Connection::open(address).await.map_err(unreached)?;

@@ -13,8 +13,8 @@ use tokio::net::TcpStream;
 /// Size of the read buffer, in bytes.
 const READ_BYTES: usize = 4096;
 
-/// A connection on which the greeting has arrived. Its methods have no timeouts, so callers must
-/// set them.
+/// A connection that has received the bridge's greeting. Its methods have no timeouts, so callers
+/// must set them.
 #[derive(Debug)]
 pub(super) struct Connection {
     stream: TcpStream,
@@ -41,8 +41,8 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Returns the connection unless the bridge has closed it, as far as this side knows. Late
-    /// answers that have arrived are kept.
+    /// Returns the connection, unless the bridge is known to have closed it. Keeps any late answers
+    /// that have arrived.
     pub(super) fn if_still_open(mut self) -> Option<Self> {
         let mut buffer = [0; READ_BYTES];
         loop {

@@ -1,10 +1,10 @@
-//! Splits a stream of bytes into lines, whatever the bytes are.
+//! Splits an arbitrary byte stream into lines.
 //!
 //! A writer may omit newlines, write a gigabyte without one, or stop in the middle of a line. The
 //! lines that follow are still read, and at most [`LIMIT_BYTES`] are buffered.
 
 /// The maximum length of a line, in bytes; a set of a million numbers fits. This limit protects
-/// memory and is not part of the protocol, so longer lines are no violation.
+/// memory and is not part of the protocol, so longer lines are not a violation.
 pub(super) const LIMIT_BYTES: usize = 16 << 20;
 
 /// A line that was read from the stream.
@@ -20,7 +20,7 @@ pub(super) enum Line {
 #[derive(Debug, Default)]
 pub(super) struct LineSplitter {
     pending: Vec<u8>,
-    /// Whether the rest of a line that is too long is still to be skipped.
+    /// Whether the splitter is skipping the rest of an overlong line.
     skipping: bool,
 }
 

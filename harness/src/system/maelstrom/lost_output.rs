@@ -2,12 +2,12 @@
 //! the bridge dropped it because the receiver was too slow.
 //!
 //! A bridge counts lost output, and writes the totals into the node's log when the bridge ends. A
-//! run adds up the totals of all starts of a node. A bridge that was killed writes no totals, so it
-//! is only known that output may be missing.
+//! run adds up the totals of all starts of a node. A bridge that was killed writes no totals, so
+//! the run knows only that output may be missing.
 
 use serde::{Deserialize, Serialize};
 
-/// Lost output of a node, over all its starts.
+/// A node's lost output, across restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LostOutput {

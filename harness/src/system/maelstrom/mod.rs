@@ -44,7 +44,7 @@ use workloads::KvClient;
 
 /// The system's name on the command line.
 pub const NAME: &str = "maelstrom";
-/// The bridge is the harness's own program, started with another subcommand.
+/// The bridge runs the harness binary, with a different subcommand.
 const OWN_PROGRAM: &str = "/proc/self/exe";
 /// How long after the last fault every node must serve requests again. Maelstrom itself waits only
 /// ten seconds before its final reads. Here, request rates are far higher, and a slow node must
@@ -58,8 +58,7 @@ pub struct Maelstrom {
     arguments: Vec<String>,
 }
 
-/// The system before the user has selected a program. It appears in lists of systems and cannot be
-/// run.
+/// A placeholder with no program selected. It appears in lists of systems and cannot be run.
 pub(super) static UNSELECTED: Maelstrom = Maelstrom { program: None, arguments: Vec::new() };
 
 /// Returns the system for a selection. Equal selections return the same value.
@@ -195,8 +194,8 @@ impl FaultTolerance for Maelstrom {
         RECOVERY_LIMIT
     }
 
-    /// Returns `false`: Maelstrom's protocol sets no recovery limit, and a node needs time for its
-    /// queue after a partition heals.
+    /// Returns `false`: Maelstrom's protocol sets no recovery limit, and a node needs time to work
+    /// through its queue after a partition heals.
     fn claims_recovery(&self) -> bool {
         false
     }

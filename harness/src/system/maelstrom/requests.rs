@@ -25,7 +25,7 @@ pub(super) const WORKLOADS: &[&str] = &[
 /// The workload in which nodes must know their neighbours before the first operation.
 pub(super) const WITH_TOPOLOGY: &str = "broadcast";
 
-/// The number of the first key of the recovery checks, `recovery-n0`. Other keys have smaller
+/// The number that represents the first recovery key, `recovery-n0`. Ordinary keys have smaller
 /// numbers.
 pub(super) const RECOVERY_KEYS: u64 = 1_000_000_000;
 
@@ -42,7 +42,8 @@ pub(super) fn register_request(operation: &KvOperation) -> Option<Value> {
     })
 }
 
-/// Returns the number that is sent for a key. Different keys have different numbers.
+/// Maps a key to the number that represents it in requests. Different keys map to different
+/// numbers.
 pub(super) fn key_number(key: &str) -> Option<u64> {
     let (first, digits) = match key.strip_prefix("recovery-n") {
         Some(digits) => (RECOVERY_KEYS, digits),

@@ -1,4 +1,4 @@
-//! The PostgreSQL client. Each operation is one transaction, which is never repeated.
+//! The PostgreSQL client. Each operation is one transaction, which is never retried.
 //!
 //! A transaction cannot take effect before its `commit` is sent, so every earlier error is definite. Once `commit` is
 //! sent, only a conflict is definite: a server may report other errors, such as a shutdown, even though the
@@ -26,7 +26,7 @@ pub(super) struct PostgresClient {
     password: String,
     /// The idle connections, each with the role that its server had when it was opened.
     idle: BTreeMap<NodeId, (Connection, Role)>,
-    /// The node that was the primary last time, or the next one to try.
+    /// The last known primary, or the next node to try.
     primary: NodeId,
     asked: Option<NodeId>,
 }
@@ -137,7 +137,7 @@ fn unsupported() -> ClientError {
     ClientError::definite("unsupported", "the operation is not a transaction")
 }
 
-/// Converts the error of a transaction whose `commit` is never sent.
+/// Converts an error that occurred before `commit` was sent.
 fn before_commit(error: &SqlError) -> ClientError {
     let code = match error {
         SqlError::WrongAnswer(answer) => return ClientError::wrong_answer(answer),

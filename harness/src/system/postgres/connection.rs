@@ -25,13 +25,13 @@ pub(super) enum SqlError {
     /// The server answered with an error. `state` is its SQLSTATE.
     #[error("{state}: {message}")]
     Server { state: String, message: String },
-    /// The connection broke, or the time is over.
+    /// The connection broke or the statement timed out.
     #[error("{0}")]
     Unanswered(String),
-    /// The server returned something that no client writes.
+    /// The server returned a value that no client could have written.
     #[error("{0}")]
     WrongAnswer(String),
-    /// The client gives up a transfer.
+    /// The client abandons a transfer for lack of funds.
     #[error("the account holds too little")]
     InsufficientFunds,
 }
@@ -110,7 +110,7 @@ impl Drop for Connection {
     }
 }
 
-/// Asks one server for its status, over a connection that it keeps.
+/// Probes one server's status, reusing its connection.
 pub(super) struct StatusProbe {
     address: SocketAddr,
     password: String,

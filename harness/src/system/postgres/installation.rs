@@ -7,7 +7,7 @@ use crate::system::{NodeCommand, written};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The first major version that has all the settings that nodes use.
+/// The oldest major version that supports all the settings that the nodes use.
 const OLDEST_VERSION: u32 = 13;
 /// Debian keeps the programs of each major version below this folder, and not on the PATH.
 const DEBIAN_FOLDER: &str = "/usr/lib/postgresql";
@@ -23,7 +23,8 @@ pub(super) struct Installation {
 }
 
 impl Installation {
-    /// Checks the program that `--bin` names, or else the one on the PATH, or else Debian's newest.
+    /// Finds and checks the `postgres` binary. Uses `--bin` if given, then the PATH, then Debian's
+    /// newest version.
     pub(super) fn find(typed: Option<&Path>) -> Result<Self, Failure> {
         let name = typed.unwrap_or(Path::new("postgres"));
         let server = locate(name).or_else(|| newest_of_debian().filter(|_| typed.is_none()));

@@ -39,7 +39,7 @@ use workloads::{KvClient, Workload};
 
 /// PostgreSQL's default for `max_connections`.
 const DEFAULT_CONNECTIONS: usize = 100;
-/// The connections that a server needs for each node: for status requests, the recovery and the final reads.
+/// How many connections a server needs per node, for status requests, recovery checks and final reads.
 const CONNECTIONS_PER_NODE: usize = 5;
 
 /// The system `postgres` with its defaults.

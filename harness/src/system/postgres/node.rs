@@ -31,9 +31,9 @@ const FIRST_PRIMARY: NodeId = NodeId(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A server that does not answer within this time counts as unreachable.
 const STATUS_LIMIT: Duration = Duration::from_millis(400);
-/// How many polls in a row must find no primary before a replica takes over.
+/// How many consecutive polls must find no primary before a replica takes over.
 const POLLS_BEFORE_PROMOTION: u32 = 3;
-/// The time limit of a promotion, of the copy after it, and of a shutdown.
+/// The timeout for a promotion, for the database copy that follows it, and for a shutdown.
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 
 /// Drops the template databases. They hold two thirds of all files, and a server syncs every file after a crash.

@@ -1,4 +1,4 @@
-//! Starts PostgreSQL's programs without the rights of root, and with private shared memory.
+//! Starts PostgreSQL's programs without root privileges, and with private shared memory.
 //!
 //! A killed server cannot remove its shared memory. Each program therefore gets its own IPC namespace and its own
 //! `/dev/shm`, which end with its last process. Where the kernel forbids namespaces, the server removes the memory at
@@ -49,7 +49,8 @@ impl Sandbox {
         Ok(unistd::fchown(file, Some(uid), Some(gid))?)
     }
 
-    /// Starts a program with a pipe as its input. It is killed when the calling thread ends or the result is dropped.
+    /// Starts a program with a pipe as its input. The program is killed when the calling thread ends or the returned
+    /// handle is dropped.
     pub(super) fn spawn(
         self,
         program: &Path,
@@ -85,10 +86,11 @@ impl Sandbox {
                 unistd::setgid(gid)?;
                 unistd::setuid(uid)?;
             }
-            // A change of the user resets this signal, so it is set last.
+            // Changing the user resets the parent-death signal, so set the signal last.
             Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)
         };
-        // SAFETY: the closure runs between fork and exec and only makes system calls. Its strings exist already.
+        // SAFETY: the closure runs between fork and exec and only makes system calls. Its strings are allocated
+        // beforehand.
         unsafe { command.pre_exec(prepare) };
         command
     }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use workloads::Invocation;
 
 const TABLES: u64 = 3;
-/// One in this many transactions reads by a column without an index.
+/// One in this many transactions reads by an unindexed column, which forces a scan.
 const TRANSACTIONS_PER_SCAN: u64 = 11;
 /// The exclusive upper bound of the pause after a statement. Without pauses, transactions would rarely overlap.
 const PAUSE_LIMIT_MS: u64 = 7;

@@ -20,7 +20,7 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 use workloads::BoxFuture;
 
-/// The distance between the IDs of successive replacements of a node.
+/// The stride between the IDs of successive replacements of a node.
 const ID_STEP: u64 = 1000;
 
 /// Encodes a member as its ID in messages.
@@ -36,7 +36,8 @@ pub fn decode_id(number: u64) -> Option<Member> {
     Some(Member { node: NodeId(node), life: u32::try_from(number / ID_STEP).ok()? })
 }
 
-/// Calls nodes over a new connection each time, because calls are rare and nodes restart often.
+/// An admin client that opens a new connection for each call, because calls are rare and nodes
+/// restart often.
 #[derive(Clone, Copy, Debug)]
 pub struct ReferenceAdministrator;
 

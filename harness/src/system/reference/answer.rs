@@ -1,6 +1,6 @@
-//! What each answer, and each missing answer, proves about an attempt, in one table.
+//! Classifies a node's errors and missing answers as definite or indefinite, in one table.
 //!
-//! Only a typed error of the node itself can be definite. A bare gRPC status is never definite,
+//! Only a typed error from the node itself can be definite. A bare gRPC status is never definite,
 //! whatever its code, because transports create such codes too: a broken connection becomes
 //! UNAVAILABLE or UNKNOWN, and a reset stream RESOURCE_EXHAUSTED. tonic cannot distinguish a
 //! request that was never sent from one whose answer was lost. [`super::attempt_log`] decides the
@@ -102,7 +102,7 @@ table! {
     /// No answer came in time.
     TIMEOUT = "timeout", Indefinite, Retry,
         "no answer came in time; the attempt may be anywhere";
-    /// A gRPC status without a typed error of the node.
+    /// A gRPC status that carries no typed error from the node.
     STATUS = "connection", Indefinite, Retry,
         "the connection failed before the node answered";
 }
@@ -226,8 +226,8 @@ mod tests {
         assert!(TABLE.iter().all(|row| row.about.len() > 20));
     }
 
-    /// Only the code of an error decides whether the error is definite. The reason, which may be
-    /// unknown because it is from a later version, does not matter.
+    /// An error's code alone decides whether it is definite. The reason is ignored, since a later
+    /// version may send an unknown one.
     #[test]
     fn the_class_is_the_node_s_own_code() {
         assert!(reasons().count() > 10);

@@ -1,10 +1,10 @@
 //! Decides the outcome of an operation from the results of its attempts.
 //!
 //! If there is a single attempt, its result is the outcome. If there are several, an attempt that
-//! timed out may still be executed later, so an error of the next attempt does not prove that the
-//! operation failed. The following rules assume an operation that is safe to repeat: a read, or a
-//! write with a fixed session and sequence number, which the system executes at most once and
-//! always answers in the same way. The client sends no other operations.
+//! timed out may still be executed later, so an error from the next attempt does not prove that the
+//! operation failed. The following rules assume an idempotent operation: a read, or a write with a
+//! fixed session and sequence number. The system executes such a write at most once and always
+//! gives the same answer. The client sends no other operations.
 //!
 //! * An answer ends the operation as `ok`, or as a mismatch, whatever the earlier attempts
 //!   returned.

@@ -1,4 +1,4 @@
-//! Connections that cannot hang for longer than an attempt.
+//! gRPC channels that cannot hang for longer than one attempt.
 //!
 //! tonic's own request timeout does not include the wait for a connection, tonic reconnects without
 //! a pause, and without keepalive a silent peer is never noticed. Therefore connecting has a

@@ -8,12 +8,12 @@
 //! deadline. The outcome of the write is what the node answered. If a node refuses a write but
 //! applies it anyway, the history therefore shows the contradiction.
 //!
-//! Every wait has its own timeout. The pauses between attempts grow. There is no pause after a
-//! timeout, or if the node gives a hint: it names another node as the leader. At most two hints in
-//! a row are followed without a pause, so that two nodes that name each other cause no busy loop.
-//! After an attempt on a node timed out, hints that name this node are ignored for a while. The
-//! reason is that followers continue to name a leader that was partitioned away until they notice
-//! its absence, and following such a hint would cost a second timeout.
+//! Every wait has its own timeout. The client backs off exponentially between attempts, except
+//! after a timeout or a leader hint (an answer that names another node as the leader). It follows
+//! at most two consecutive hints without backing off, so two nodes that name each other cannot
+//! cause a busy loop. After an attempt on a node times out, the client ignores hints to that node
+//! for a while. Followers keep naming a partitioned leader until they notice its absence, and
+//! following such a hint would cost a second timeout.
 
 mod store;
 mod watch;
@@ -38,15 +38,13 @@ use workloads::{
     BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store, WatchBatch,
 };
 
-/// The first pause between two attempts. Each further pause is twice as long.
+/// The initial backoff between attempts. It doubles each time.
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// The longest pause between two attempts.
+/// The maximum backoff between attempts.
 const LONGEST_PAUSE: Duration = Duration::from_millis(160);
-/// How many hints in a row the client follows without a pause. A hint is a node's answer that
-/// another node is the leader.
+/// How many consecutive leader hints the client follows without backing off.
 const MAX_HINTS: u32 = 2;
-/// After an attempt on a node timed out, how long the client ignores hints that this node is the
-/// leader.
+/// How long to ignore leader hints to a node after an attempt on it times out.
 const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
 /// The minimum timeout of an attempt. If less time is left, an operation makes only its first
 /// attempt.
@@ -59,13 +57,12 @@ pub struct ReferenceClient {
     forward: bool,
     consistency: Consistency,
     attempt: Duration,
-    /// Whether a write makes several attempts if the first one fails.
+    /// Whether to retry a write after a failed attempt.
     retries_writes: bool,
     /// Index in `nodes` of the node to ask.
     target: usize,
     pinned: bool,
-    /// Index of the node on which an attempt timed out, and until when the client ignores hints
-    /// that this node is the leader.
+    /// The index of the node that last timed out, and until when to ignore leader hints to it.
     timed_out: Option<(usize, Instant)>,
     channels: BTreeMap<NodeId, Channel>,
     session: Option<Session>,
@@ -82,8 +79,8 @@ struct Session {
     sequence: u64,
 }
 
-/// The deadline of one operation, its next pause, and how many hints it has followed since the last
-/// pause.
+/// The retry state of one operation: its deadline, its next backoff, and the number of hints
+/// followed since the last backoff.
 struct RetryTimer {
     deadline: Instant,
     pause: Duration,
@@ -145,7 +142,7 @@ impl ReferenceClient {
         }
     }
 
-    /// Sends a request until it is answered or the deadline passes. `convert` takes the result from a response.
+    /// Retries a request until it is answered or the deadline passes. `convert` extracts the result from the response.
     async fn perform<T>(
         &mut self,
         operation: Operation,
@@ -315,7 +312,7 @@ impl ReferenceClient {
             .is_some_and(|(timed_out, until)| timed_out == position && Instant::now() < until)
     }
 
-    /// Returns the next node in turn, skipping a node that has just timed out.
+    /// Returns the next node in round-robin order, skipping a node that has just timed out.
     fn next_target(&self) -> usize {
         let count = self.nodes.len().max(1);
         let next = (self.target + 1) % count;
@@ -333,7 +330,7 @@ impl ReferenceClient {
         }
     }
 
-    /// Selects the node to ask next. Returns whether the last node named it as the leader.
+    /// Selects the node to ask next. Returns whether the choice follows a leader hint.
     fn choose_target(&mut self, error: &AttemptError) -> bool {
         if self.pinned {
             return false;
@@ -390,7 +387,7 @@ fn request(operation: &KvOperation, consistency: Consistency) -> Operation {
     }
 }
 
-/// Returns whether a request changes nothing, so that it needs no session.
+/// Returns whether a request is read-only, and so needs no session.
 fn only_reads(operation: &Operation) -> bool {
     let is_read = |step: &proto::Operation| {
         matches!(step.operation, Some(proto::operation::Operation::Read(_)))
@@ -407,7 +404,8 @@ fn text(value: i64) -> Bytes {
     Bytes::from(value.to_string())
 }
 
-/// Returns at least 1, because 0 selects the node's default timeout.
+/// Converts a timeout to milliseconds. Never returns 0, which would select the node's default
+/// timeout.
 fn milliseconds(limit: Duration) -> u32 {
     u32::try_from(limit.as_millis()).unwrap_or(u32::MAX).max(1)
 }

@@ -1,9 +1,9 @@
 //! The reference cluster: one `harness node` process per node, used over gRPC.
 //!
 //! Only this folder and the command `harness node` use the `cluster` crate. This folder uses the
-//! crate's network protocol, the names of the seeded bugs, the reader of the files in which nodes
-//! count how often a seeded bug ran, and the simulator. No node code runs in the harness's own
-//! process, except for simulated nodes, which are plain values.
+//! crate's network protocol, the names of the seeded bugs, the reader of the seeded bugs' counter
+//! files, and the simulator. No node code runs in the harness's own process, except for simulated
+//! nodes, which are plain values.
 //!
 //! | module | contents |
 //! |---|---|
@@ -34,17 +34,17 @@ use std::path::PathBuf;
 use std::time::Duration;
 use workloads::KvClient;
 
-/// A node is the harness's own program, started with another subcommand.
+/// A node runs the harness binary, with a different subcommand.
 const OWN_PROGRAM: &str = "/proc/self/exe";
-/// The maximum clock drift that the nodes assume if they run with a bug in lease reads, unless
-/// `--lease-drift` sets another.
+/// The default maximum clock drift when the nodes run with a lease-read bug. `--lease-drift`
+/// overrides it.
 const LEASE_BUG_DRIFT_PPM: u32 = 50_000;
 /// The minimum number of operations per log entry. Most operations are reads, which add no entry.
 const OPERATIONS_PER_ENTRY: u32 = 5;
 /// The minimum default interval between two snapshots, in log entries.
 const SNAPSHOT_EVERY_MIN: u64 = 20;
-/// The segment size divided by this is the maximum message size. With small segments, a node then needs several
-/// appends or snapshot chunks to catch up, as it would with a large data set.
+/// The ratio of the segment size to the maximum message size. With small segments, a node then needs several appends or
+/// snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
 
 /// The reference cluster of this workspace.
@@ -213,16 +213,16 @@ impl FaultTolerance for Reference {
         ]
     }
 
-    /// Operations complete only while a majority of the nodes runs. No promise is broken even if
-    /// all nodes stop and restart, because an acknowledged write is on the disks of a majority. No
-    /// promise depends on wall clocks, and only leases depend on the rate of clocks. Elections
-    /// still elect a leader if clock rates are off by 5%.
+    /// Operations complete only while a majority of the nodes runs. Safety holds even if all nodes
+    /// stop and restart, because an acknowledged write is on the disks of a majority. No guarantee
+    /// depends on wall clocks, and only leases depend on clock rates. Elections still succeed if
+    /// clock rates are off by 5%.
     fn fault_budget(&self, nodes: u16) -> Budget {
         Budget::majority(usize::from(nodes))
     }
 
-    /// Returns a hundred election timeouts: time for a slow machine, a long log and some elections
-    /// without a winner.
+    /// Returns a hundred election timeouts: time for a slow machine, a long log and a few failed
+    /// elections.
     fn recovery_limit(&self, election: Duration) -> Duration {
         (election * 100).max(Duration::from_secs(30))
     }

@@ -143,8 +143,7 @@ fn of_response(response: &StatusResponse) -> Result<NodeStatus, String> {
     })
 }
 
-/// Returns the node that a member ID belongs to, however often the node was replaced; 0 means no
-/// node.
+/// Maps a member ID to its node, across replacements. The ID 0 means no node.
 pub(super) fn node_id(number: u64) -> Option<NodeId> {
     decode_id(number).map(|member| member.node)
 }

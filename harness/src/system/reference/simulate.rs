@@ -1,8 +1,8 @@
 //! Runs the reference cluster in simulated time, and converts the results of `cluster::simulator`.
 //!
-//! This module checks no history: it converts the simulator's history to an ordinary [`History`],
-//! which the caller checks. If the simulator itself finds that a promise of Raft is broken, the
-//! result names the promise and the time, with a description.
+//! This module does not check histories: it converts the simulator's history to an ordinary
+//! [`History`], which the caller checks. If the simulator itself finds a violation of a Raft
+//! invariant, the result names the invariant and the time, with a description.
 
 use crate::exit::Failure;
 use cluster::bug::{Bug, Bugs};
@@ -11,9 +11,9 @@ use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How many simulations may be used to shrink a failing episode.
+/// The maximum number of simulations to run when shrinking a failing episode.
 const MAX_SHRINK_RUNS: usize = 100;
-/// How many of the last steps of a failing episode are shown.
+/// How many of a failing episode's final steps to show.
 const TRACE_STEPS: usize = 15;
 
 /// The settings of a simulation.
@@ -35,8 +35,8 @@ pub struct Episode {
     plan: Plan,
     /// The number of the episode, from 0.
     pub number: u64,
-    /// The promise of Raft that was broken, a description, and the simulated time at which this
-    /// happened.
+    /// The violated Raft invariant, if any, with a description and the simulated time of the
+    /// violation.
     pub broken: Option<(String, String, Duration)>,
     /// The operations of the clients.
     pub history: History,
@@ -55,7 +55,7 @@ pub struct ShrunkEpisode {
     pub actions: Vec<String>,
     /// The number of actions before shrinking.
     pub of: usize,
-    /// The promises of Raft that are broken at the end, if there are any.
+    /// The Raft invariants that the shrunk episode violates, if any.
     pub broken: Vec<String>,
     /// The last steps of the simulation.
     pub steps: Vec<String>,
@@ -82,11 +82,11 @@ impl Simulation {
         Ok(plans.map(|plan| episode(plan.clone(), &simulator::simulate(&plan))))
     }
 
-    /// Refuses bugs that simulated nodes cannot have. These bugs are in code that works with real
-    /// files, so a simulation that finds nothing would prove nothing.
+    /// Rejects bugs that cannot be simulated. These bugs are in code that works with real files, so
+    /// a passing simulation would prove nothing.
     ///
     /// # Errors
-    /// The selected bug is one that simulated nodes cannot have.
+    /// The selected bug cannot be simulated.
     pub fn check_bug_is_simulated(&self) -> Result<(), Failure> {
         let name = self.bug.as_deref().unwrap_or_default();
         let (layer, hint) = match self.bugs()?.iter().next() {
@@ -122,8 +122,8 @@ impl Simulation {
     }
 }
 
-/// Shrinks a failing episode to the actions that it needs to fail in the same way: by breaking the
-/// same promise, or with a history for which `invalid` returns true.
+/// Shrinks a failing episode to the actions needed to reproduce the same failure: a violation of
+/// the same invariant, or else a history for which `invalid` returns true.
 pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Option<ShrunkEpisode> {
     let plan = Plan { trace: TRACE_STEPS, ..failed.plan.clone() };
     let promise = failed.broken.as_ref().map(|(promise, ..)| promise);

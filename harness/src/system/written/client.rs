@@ -2,8 +2,8 @@
 //! progress at a time.
 //!
 //! The process starts when the harness creates the client, not at the first operation, so that a
-//! slow interpreter has time to start. It receives an operation only after it has read its first
-//! line. If an operation's time runs out before that, the operation definitely did not happen.
+//! slow interpreter has time to start. The process receives an operation only after it has read its
+//! first line. If an operation times out before that, the operation definitely did not happen.
 //! After an unknown outcome the caller creates a new client, which starts a new process.
 //!
 //! Invariants:
@@ -13,7 +13,7 @@
 //!   that quotes the line, and the process is killed.
 //! - A call returns by its deadline, whatever the process does. Everything is under one timeout,
 //!   including writes.
-//! - The memory for a process's output is bounded: one line, and the end of its standard error.
+//! - The memory for a process's output is bounded: one line, and the tail of its standard error.
 //!
 //! Output that arrives between two operations is noticed before the next operation, or when the
 //! client is dropped.
@@ -38,7 +38,7 @@ const START_LIMIT: Duration = Duration::from_secs(20);
 const PAUSE: Duration = Duration::from_millis(100);
 /// How long to wait for the rest of the standard error output after a process has failed.
 const STDERR_LIMIT: Duration = Duration::from_millis(100);
-/// The interval between checks whether the process has read its first line.
+/// How often to check whether the process has read its first line.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The error code of an operation that was not answered in time.
@@ -85,9 +85,9 @@ impl ChildClient {
         })
     }
 
-    /// Returns a process that is ready for an operation. An error is definite, because no operation
-    /// was sent. A process that has ended or written unrequested output is replaced if it has
-    /// answered an operation before. Otherwise an error is returned.
+    /// Returns a process that is ready for an operation. Errors are definite, because no operation
+    /// was sent. A process that exits or writes unsolicited output is restarted if it has answered
+    /// an operation before; otherwise the call fails.
     async fn ready(&mut self, deadline: Instant) -> Result<Process, ClientError> {
         let failed = |code, message| ClientError { class: ErrorClass::Definite, code, message };
         let mut process = match self.process.take() {
@@ -217,7 +217,7 @@ impl ChildClient {
     ) -> Result<Result<R::Output, ClientError>, String> {
         let answer = protocol::answer(line, self.id, operation, &self.nodes)
             .map_err(|why| format!("it wrote {}, which {why}", quoted(line)))?;
-        // If the process has ended, its answer still counts. The end is noticed before the next
+        // If the process has ended, its answer still counts. The exit is noticed before the next
         // operation.
         if let Some(UnsolicitedOutput::Line(more)) = process.unsolicited_output() {
             let (line, more) = (quoted(line), quoted(&more));

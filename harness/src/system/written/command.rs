@@ -19,8 +19,7 @@ pub(super) enum Scope {
     /// The command that starts a node may also use values that are known before the start, such as
     /// the node's address.
     Node,
-    /// The command that probes a node may also use the address at which the node can be reached
-    /// without a proxy.
+    /// The probe command may also use the node's direct address, which bypasses the proxies.
     Probe,
     /// The command that stops a node may also use the node's process ID.
     Process,
@@ -156,8 +155,8 @@ impl Values {
         let mut addresses: BTreeMap<NodeId, IpAddr> =
             spec.peers.iter().map(|(peer, at)| (*peer, at.ip())).collect();
         let home = spec.home.map(|home| (home.own.peer.ip(), home.known.ip()));
-        // The default is never used, because every deployment gives fixed addresses to the nodes of
-        // a system that is described in a file.
+        // The default is never used, because the nodes of a system file always have fixed
+        // addresses.
         let (own, known) = home.unwrap_or([netns::address(spec.node); 2].map(IpAddr::from).into());
         addresses.insert(spec.node, known);
         let nodes: Vec<String> =
@@ -175,7 +174,7 @@ impl Values {
         values
     }
 
-    /// Adds the address at which the node can be reached without a proxy.
+    /// Adds the node's direct address, which bypasses the proxies.
     pub(super) fn with_probe_address(mut self, address: SocketAddr) -> Self {
         self.named.insert("probe", address.to_string());
         self.named.insert("probe_port", address.port().to_string());
@@ -195,7 +194,7 @@ impl Values {
         known.or_else(|| self.unused_address(node)).map(|address| address.to_string())
     }
 
-    /// Returns the address that a node would have if it existed. Nothing listens there.
+    /// Returns the address for a node that is not in the cluster. Nothing listens there.
     fn unused_address(&self, node: NodeId) -> Option<IpAddr> {
         let IpAddr::V4(any) = self.addresses.values().next()? else { return None };
         let ([a, b, ..], [c, d]) = (any.octets(), node.0.to_be_bytes());

@@ -59,14 +59,13 @@ pub(super) struct Description {
     pub(super) client_port: u16,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) powers: Vec<Power>,
-    /// What the file system under the nodes keeps after a power loss.
+    /// What the nodes' file system guarantees after a power loss.
     pub(super) file_system: Promises,
     pub(super) survives: Survives,
     pub(super) recovery_limit: Duration,
     /// Whether the file sets the recovery limit. Only then is a late recovery a violation.
     pub(super) claims_recovery: bool,
-    /// Whether the nodes work if their peers reach them at another address than the one they listen
-    /// on.
+    /// Whether the nodes can listen on one address and advertise another.
     pub(super) shareable: bool,
     pub(super) workloads: Vec<&'static str>,
     /// The operations that the client supports, or `None` if it supports all.
@@ -142,9 +141,8 @@ pub(super) enum Survives {
 }
 
 impl Survives {
-    /// Returns the fault budget. A system in a file claims nothing about damaged files or clocks.
-    /// It claims to lose no data while the number of crashed nodes is at most the value of
-    /// `survives`.
+    /// Returns the fault budget. A system file makes no claims about damaged files or clocks. It
+    /// claims that no data is lost as long as at most `survives` nodes have crashed.
     pub(super) fn budget(self, nodes: u16) -> Budget {
         let nodes = usize::from(nodes);
         let down = match self {

@@ -4,8 +4,8 @@
 //! A program may start other processes, move them into sessions of their own, and end before them.
 //! A process group does not include such processes. Therefore the new process forks once more
 //! between fork and exec. The child becomes the program. The parent becomes the keeper: a
-//! subreaper, to which the kernel gives every descendant whose parent has ended. The keeper kills
-//! all its descendants and then exits when one of these things happens:
+//! subreaper, which adopts every orphaned descendant. The keeper kills all its descendants and then
+//! exits when one of these things happens:
 //! - The program has ended. The keeper then exits with the same status, so the harness sees how the
 //!   program ended.
 //! - [`end`] was called.
@@ -14,8 +14,8 @@
 //! The keeper never calls exec. It only makes system calls, blocks all signals, and closes all
 //! inherited descriptors. If the keeper itself is killed, the kernel kills the program.
 //!
-//! The keeper cannot kill processes that it may not send signals to, such as those of another user.
-//! It gives up on them after [`REAP_LIMIT`].
+//! The keeper cannot kill processes that it lacks permission to signal, such as those of another
+//! user. It gives up on them after [`REAP_LIMIT`].
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
@@ -34,20 +34,20 @@ use std::time::{Duration, Instant};
 
 /// How long to wait for the descendants to end after SIGKILL.
 const REAP_LIMIT: Duration = Duration::from_millis(1500);
-/// The interval between checks for remaining descendants, in milliseconds.
+/// How often to check for remaining descendants, in milliseconds.
 const POLL_INTERVAL_MS: u16 = 2;
 /// The size of the buffer for the list of children, in bytes. Children that do not fit are found by
 /// the next check.
 const LIST_BYTES: usize = 4096;
 
-/// Turns the calling process into a keeper, and returns in a new child that is to become the
-/// program. Must be called between fork and exec. `harness` is the process that forked the caller.
+/// Forks. The calling process becomes the keeper, and the call returns only in the child, which
+/// goes on to exec the program. Must be called between fork and exec. `harness` is the process that
+/// forked the caller.
 ///
 /// # Errors
 /// A system call failed, or the harness has already ended.
 pub(super) fn become_keeper(harness: Pid) -> io::Result<()> {
-    // Block all signals first: the signal that will report the end of the harness must not kill the
-    // keeper.
+    // Block all signals first, so that the parent-death signal does not kill the keeper.
     sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None)?;
     set_pdeathsig(Signal::SIGTERM)?;
     check_parent(harness)?;
@@ -165,7 +165,7 @@ fn kill_children() {
     }
 }
 
-/// Ends this process by the signal that ended the program. Returns if the signal does not end it.
+/// Re-raises the signal that killed the program. Returns if this process survives the signal.
 fn end_by_signal(signal: Signal) {
     // Prevent a core dump, which would show only the keeper.
     let _ = set_dumpable(false);

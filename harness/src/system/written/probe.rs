@@ -10,9 +10,9 @@
 //! The observer asks more often than once a second, and creates a new probe after each error. The
 //! last answer of each address is therefore stored outside the probes, in [`Answers`].
 //!
-//! An answer may be as old as [`PERIOD`] and [`LIMIT`] together. Reports show the role and faults use
-//! it to find their targets, but no verdict depends on it. Digests are compared only at the same
-//! index, so their age does not matter.
+//! An answer may be as old as [`PERIOD`] plus [`LIMIT`]. Reports show the role and faults use it to
+//! find their targets, but no verdict depends on it. Digests are compared only at the same index,
+//! so their age does not matter.
 
 use super::process;
 use super::protocol::quoted;
@@ -59,7 +59,7 @@ impl LastAnswer {
         self.asked.is_some_and(|asked| asked.elapsed() < PERIOD)
     }
 
-    /// Returns whether a probe may still use the answer. The answer of a slow command may be new
+    /// Returns whether a probe may still use the answer. The answer of a slow command may be fresh
     /// even if the command was started long ago.
     fn is_usable(&self) -> bool {
         self.is_recent() || self.answered.is_some_and(|answered| answered.elapsed() < PERIOD)

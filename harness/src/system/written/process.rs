@@ -1,5 +1,4 @@
-//! Starts processes beside the nodes: clients, and the commands that print a version, probe a node
-//! or stop it.
+//! Starts auxiliary processes: clients, and the version, probe and stop commands.
 //!
 //! Each process leads its own process group, so Ctrl-C in the terminal does not reach it. The
 //! caller's direct child is a keeper, which ends the process together with all its descendants,
@@ -17,7 +16,7 @@ use std::time::{Duration, Instant};
 
 /// The maximum output of a command, in bytes.
 const OUTPUT_LIMIT_BYTES: usize = 64 * 1024;
-/// The interval between checks whether a command has ended, in milliseconds.
+/// How often to check whether a command has exited, in milliseconds.
 const POLL_INTERVAL_MS: u8 = 5;
 
 /// Prepares a command to run under a keeper. [`keeper::end`] ends the command and the keeper. The
@@ -46,7 +45,7 @@ pub(in crate::system) fn run(command: &NodeCommand, limit: Duration) -> Result<S
     process.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = process.spawn().map_err(|error| format!("cannot be started: {error}"))?;
     let ended = watch(&mut child, deadline);
-    // A child that has ended gets no signal: it has been reaped, so its process ID may have been
+    // Do not signal a child that has exited: it has been reaped, so its process ID may have been
     // reused.
     if ended.is_err() && matches!(child.try_wait(), Ok(None)) {
         keeper::end(child.id());
@@ -77,7 +76,8 @@ fn watch(child: &mut Child, deadline: Instant) -> Result<(ExitStatus, Vec<u8>), 
     let mut stdout = child.stdout.take().ok_or_else(|| WatchError::System("no pipe".to_owned()))?;
     let mut output = Vec::new();
     loop {
-        // Check the status before reading, so that the last output before the end is not missed.
+        // Check the status before reading, so that output written just before the exit is not
+        // missed.
         let ended = child.try_wait().map_err(|error| system(&error))?;
         drain(&mut stdout, &mut output)?;
         if let Some(status) = ended {
@@ -136,8 +136,8 @@ mod tests {
         assert!(run(&sh("yes"), PATIENCE).unwrap_err().starts_with("printed more than"));
     }
 
-    /// Returns a shell line that starts a process in its own session, which writes its process ID
-    /// to `file`.
+    /// Returns a shell line that starts a process in a new session. The process writes its ID to
+    /// `file`.
     fn leaving(file: &Path) -> String {
         let file = file.display();
         format!(

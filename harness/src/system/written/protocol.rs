@@ -13,7 +13,7 @@
 //!
 //! - `ok`: the operation happened. The answer to a read has the `value`, or null if the key has
 //!   none.
-//! - `fail`: the operation did not happen and never will. A `cas` that compared unequal has the
+//! - `fail`: the operation did not happen and never will. A `cas` whose comparison failed has the
 //!   error `mismatch`.
 //! - `info`: the outcome is unknown.
 //!
@@ -128,9 +128,9 @@ fn refused(class: ErrorClass, error: &str) -> ClientError {
     ClientError { class, code, message }
 }
 
-/// Converts a client's error text to an error code for the history. Every new code is kept until
-/// this process ends, so their number is limited. The code is `other` if the limit is reached, if
-/// the text is too long, or if it looks like the description of a wrong answer.
+/// Converts a client's error text to an error code for the history. Codes are interned for the life
+/// of this process, so their number is capped. The code is `other` if the limit is reached, if the
+/// text is too long, or if it looks like the description of a wrong answer.
 fn error_code(error: &str) -> &'static str {
     static KNOWN: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
@@ -225,8 +225,8 @@ mod tests {
         assert_eq!(named.node, Some(NodeId(2)));
     }
 
-    /// If the history describes a wrong answer, it counts as a violation of the system. A client
-    /// must therefore not be able to write such a description.
+    /// A wrong answer in the history counts as a violation by the system, so a client must not be
+    /// able to forge one.
     #[test]
     fn the_words_of_a_client_are_no_wrong_answer_of_the_system() {
         for (error, code, message) in

@@ -18,7 +18,8 @@ pub(super) trait Request: Sync {
     /// Converts the `value` of an `ok` answer. The error is a sentence fragment about the answer.
     fn ok(&self, value: Option<&Value>) -> Result<Self::Output, String>;
 
-    /// Returns the result that the error `mismatch` stands for, if the operation can have it.
+    /// Returns the result that the error `mismatch` maps to, or `None` if the operation cannot
+    /// mismatch.
     fn mismatch(&self) -> Option<Self::Output> {
         None
     }
@@ -87,7 +88,7 @@ impl Request for Invocation {
     }
 }
 
-/// Returns the steps of a transaction with null in place of what was read.
+/// Returns the steps of a transaction, with each read value replaced by null.
 fn without_reads(steps: &Value) -> Value {
     let blank = |step: &Value| match step.as_array().map(Vec::as_slice) {
         Some([f, key, _]) if f == "r" => json!([f, key, null]),

@@ -23,7 +23,7 @@ pub struct RangeRequest {
     /// The key.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
-    /// The end of the range, which is not part of it. Empty for a single key.
+    /// The exclusive end of the range. Empty for a single key.
     #[prost(bytes = "vec", tag = "2")]
     pub range_end: Vec<u8>,
 }
@@ -64,7 +64,7 @@ impl From<&Pair> for StoreEntry {
     }
 }
 
-/// Returns the end of the range of keys that start with `prefix`. No text contains the byte 0xff.
+/// Returns the exclusive end of the key range for `prefix`. The byte 0xff never occurs in UTF-8.
 #[must_use]
 pub fn prefix_end(prefix: &str) -> Vec<u8> {
     [prefix.as_bytes(), &[0xff]].concat()
@@ -77,7 +77,7 @@ pub struct LocalRangeRequest {
     /// is all keys.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
-    /// The end of the range, which is not part of it.
+    /// The exclusive end of the range.
     #[prost(bytes = "vec", tag = "2")]
     pub range_end: Vec<u8>,
     /// The maximum number of keys in the answer.
@@ -159,10 +159,10 @@ pub struct Compare {
     /// The expected value. It is a `oneof` field, so it must be sent even if it is empty.
     #[prost(bytes = "vec", optional, tag = "7")]
     pub value: Option<Vec<u8>>,
-    /// The expected revision of the creation; 0 for a key that does not exist.
+    /// The expected create revision; 0 for a key that does not exist.
     #[prost(uint64, optional, tag = "5")]
     pub created: Option<u64>,
-    /// The expected revision of the last change.
+    /// The expected modification revision.
     #[prost(uint64, optional, tag = "6")]
     pub changed: Option<u64>,
 }
@@ -205,7 +205,7 @@ pub struct RequestOp {
 }
 
 /// Writes if all comparisons hold. A transaction that contains a write goes through etcd's log even
-/// if the comparisons fail, so its answer is as linearizable as that of a write.
+/// if the comparisons fail, so it is linearizable, like a write.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TxnRequest {
     /// The comparisons that must hold.

@@ -3,7 +3,7 @@
 use super::kv::Pair;
 use prost::Message;
 
-/// A request on the stream of a watch.
+/// A request on a watch stream.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct WatchRequest {
     /// The watch to open.
@@ -17,7 +17,7 @@ pub struct WatchCreateRequest {
     /// The first key of the range.
     #[prost(bytes = "vec", tag = "1")]
     pub key: Vec<u8>,
-    /// The end of the range, which is not part of it.
+    /// The exclusive end of the range.
     #[prost(bytes = "vec", tag = "2")]
     pub range_end: Vec<u8>,
     /// The first revision to deliver.

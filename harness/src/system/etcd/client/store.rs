@@ -1,4 +1,4 @@
-//! Transactions, ranges, leases and locks: the calls of a [`Store`] as requests of etcd.
+//! Implements [`Store`] for etcd: transactions, ranges, leases and locks.
 //!
 //! A lock is a key with a lease. Its fencing token is the revision that created the key.
 
@@ -17,7 +17,7 @@ use workloads::{
 const RENEWAL_KEY: &str = "renewal";
 
 impl EtcdClient {
-    /// Executes a transaction. The keys that it writes belong to `lease`, unless that is 0.
+    /// Executes a transaction. Attaches the written keys to `lease`, unless `lease` is 0.
     async fn txn(
         &mut self,
         guards: Vec<Guard>,

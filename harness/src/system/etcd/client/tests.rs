@@ -56,7 +56,7 @@ struct Fake {
     script: Arc<Mutex<Script>>,
 }
 
-/// Answers one call, whatever the request is. `None` never answers.
+/// A service that gives a fixed answer to any request. With `None`, it never answers.
 struct Answers<B>(Option<Result<B, Status>>);
 
 impl<B: Send + 'static> UnaryService<()> for Answers<B> {
@@ -148,8 +148,8 @@ impl Fake {
     }
 }
 
-/// One of the services of a fake member, which share a port. tonic's router selects a service
-/// by the name of its type, so each service needs a type of its own.
+/// One gRPC service of a fake member. The services share a port, and tonic routes by the name
+/// associated with a service's type, so each service needs its own type.
 #[derive(Clone)]
 struct Named<const N: usize>(Fake);
 

@@ -16,7 +16,7 @@ use workloads::{StoreEntry, WatchBatch};
 /// The maximum number of responses in one batch.
 const RESPONSES_MAX: usize = 1024;
 
-/// The stream of a watch, and its position.
+/// A watch stream and its position.
 pub(super) struct OpenWatch {
     node: NodeId,
     prefix: String,
@@ -43,7 +43,7 @@ impl OpenWatch {
         self.node == node && self.prefix == prefix && self.from == from
     }
 
-    /// Waits up to `wait` for a change, and returns it together with the others that have arrived.
+    /// Waits up to `wait` for a change. Returns all changes that have arrived by then.
     pub(super) async fn next(
         &mut self,
         stub: &mut Stub,

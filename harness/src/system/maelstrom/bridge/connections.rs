@@ -1,18 +1,17 @@
 //! The connections of a bridge: to and from other bridges, from clients, and to the services.
 //!
-//! The bridge opens one connection to each peer, as soon as there is a message for that peer. It
-//! dials an address that no other node uses for that peer. The connection is one-way. A line that
-//! was not written completely is written again on the next connection. Lines that were written
-//! shortly before a connection breaks may be lost, as on any network. There is a pause between
-//! attempts to connect, so a peer that is down costs little. If a write blocks, later messages wait
-//! in the queue.
+//! The bridge opens one connection to each peer, as soon as there is a message for that peer. Each
+//! pair of nodes has its own address to dial. The connection is one-way. A partially written line
+//! is resent on the next connection. Lines that were written shortly before a connection breaks may
+//! be lost, as on any network. Connection attempts are rate-limited, so a peer that is down costs
+//! little. If a write blocks, later messages wait in the queue.
 //!
 //! One connection leads to the services, in both directions. It does not pass through the proxies.
 //!
-//! The bridge first sends each client its number. The client waits for the number before it sends a
-//! request, so a connection that fails earlier has carried no part of a request. A client writes
-//! bodies, one per line, and reads whole messages. An empty line asks whether the bridge is alive,
-//! and [`topology::REQUEST`] asks that the node be told its neighbours.
+//! The bridge first sends each client its number. The client waits for this greeting, so if the
+//! connection fails earlier, no request was sent. A client writes bodies, one per line, and reads
+//! whole messages. An empty line asks whether the bridge is alive, and [`topology::REQUEST`] asks
+//! the bridge to send the node its topology.
 
 use super::queue::Queue;
 use super::router::Router;
@@ -32,12 +31,12 @@ use tokio::time::{Instant, timeout};
 const CONNECT_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of an attempt to connect.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// The timeout for writing a line. A fault may block a link for long, but not for ever.
+/// The timeout for writing a line. A fault may block a link for a long time, but not forever.
 const WRITE_LIMIT: Duration = Duration::from_secs(120);
-/// At most this many connections from peers, and this many from clients, are open at a time.
-/// Further ones wait to be accepted.
+/// The maximum number of open connections, counted separately for peers and clients. Further
+/// connections wait to be accepted.
 const MAX_CONNECTIONS: usize = 256;
-/// The pause after a temporary error of `accept`, such as a lack of file descriptors.
+/// The backoff after a transient `accept` error, such as running out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(20);
 /// Size of the read buffer, in bytes.
 const READ_BYTES: usize = 64 * 1024;

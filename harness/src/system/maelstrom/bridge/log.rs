@@ -1,4 +1,4 @@
-//! The lines that a bridge writes into its node's log, between the lines of the node itself.
+//! The bridge's own lines in the node's log, interleaved with the node's output.
 //!
 //! The bridge and the node share the log file as standard error. It is opened for appending, and
 //! each line is written with one call. A message that breaks the protocol is logged after a marker,
@@ -7,7 +7,7 @@
 //! token that only the bridges of the run know, so a node that writes the same text causes no false
 //! violation.
 //!
-//! These lines name the nodes as the node itself does, from n0 on.
+//! These lines use Maelstrom's node names, which start at n0.
 //!
 //! The bridge also logs when it starts to read and when it has read everything. The checks can thus
 //! tell a bridge that was killed from one that saw no error. The final marker is followed by the
@@ -30,8 +30,8 @@ pub(in super::super) fn marks(token: &str) -> ProtocolMarks {
     }
 }
 
-/// A bridge logs at most this many protocol violations, and at most this many lines that were too
-/// long.
+/// How many protocol violations a bridge logs at most. Overlong lines have a separate limit of the
+/// same size.
 const MAX_MARKS: u64 = 1_000;
 /// The maximum length of a quoted line, in characters. The rest of the line is cut off.
 const QUOTE_LIMIT: usize = 200;
@@ -69,7 +69,7 @@ impl Log {
         let _ = to.write_all(format!("{text}\n").as_bytes());
     }
 
-    /// Logs a line of the node that breaks the protocol.
+    /// Logs a line of the node's output that violates the protocol.
     pub(super) fn broken(&self, why: &str, line: &[u8]) {
         match self.broken.fetch_add(1, Relaxed) {
             0..MAX_MARKS => {
@@ -114,7 +114,7 @@ impl Log {
     }
 }
 
-/// Returns the beginning of a line, without control characters, for a quote within another line.
+/// Truncates a line and replaces its control characters, so that it can be quoted in the log.
 fn quoted(line: &[u8]) -> String {
     // A character has at most four bytes, so this is enough for `QUOTE_LIMIT` characters.
     let beginning = String::from_utf8_lossy(&line[..line.len().min(4 * QUOTE_LIMIT)]);

@@ -17,9 +17,9 @@ pub(super) const INITIATOR: &str = "c0";
 /// A valid message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Message {
-    /// The sender, as the message says.
+    /// The sender, as stated in the message.
     pub(super) src: String,
-    /// The receiver, as the message says.
+    /// The receiver, as stated in the message.
     pub(super) dest: String,
     /// Whether the message already has an `id`.
     has_id: bool,
@@ -77,7 +77,7 @@ impl Message {
         self.line
     }
 
-    /// Returns the line with an `id`, which a Maelstrom network gives each message. An existing
+    /// Returns the line with an `id` field, as Maelstrom's network would deliver it. An existing
     /// `id` is kept.
     pub(super) fn numbered(self, number: u64) -> Vec<u8> {
         match self.line.iter().position(|byte| *byte == b'{') {
@@ -111,9 +111,9 @@ fn wrong(error: &serde_json::Error) -> String {
 /// The receiver of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Addressee {
-    /// A node, by the harness's number.
+    /// A node, in the harness's numbering.
     Node(u16),
-    /// A client, by its number, and the number of the node that it is connected to.
+    /// A client: its number, and the number of the node that it is connected to.
     Client(u64, u16),
     /// The sender of `init`.
     Initiator,

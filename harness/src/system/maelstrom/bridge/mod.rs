@@ -8,8 +8,8 @@
 //! each pair of nodes. Everything that the proxies do, such as one-way partitions and slow links,
 //! therefore affects Maelstrom's messages.
 //!
-//! Messages name the nodes as in Maelstrom, from n0 on. Everything else in the harness names them
-//! from n1 on, also the command line of a bridge.
+//! Node names start at n0 in messages, as in Maelstrom. They start at n1 everywhere else in the
+//! harness, including the bridge's command line.
 //!
 //! | module | contents |
 //! |---|---|
@@ -154,7 +154,7 @@ async fn run(args: &Args) -> Result<Exit, Failure> {
         await_init(&router).await?;
         router.mark_initialized();
         ready.map_or(Ok(()), |pipe| announce(pipe, addresses))?;
-        // Never finish: the `select!` below waits for another branch once the node is ready.
+        // Never complete, so that the `select!` below keeps waiting on its other branches.
         std::future::pending::<Result<(), Failure>>().await
     };
     let ended = tokio::select! {
@@ -187,8 +187,8 @@ async fn await_end(
         process.end().await;
         return None;
     };
-    // If the bridge receives SIGTERM now, the same signal has ended the program, because it is sent
-    // to both.
+    // A SIGTERM that arrives now means that the program was ended by SIGTERM too, because the
+    // signal is sent to both.
     timeout(SIGNAL_GRACE, terminate.recv()).await.is_err().then_some(how)
 }
 
@@ -220,7 +220,7 @@ async fn await_init(router: &Router) -> Result<(), Failure> {
     }
 }
 
-/// Takes ownership of the descriptor, and closes it on exec so that the program does not inherit
+/// Takes ownership of the descriptor, and sets close-on-exec so that the program does not inherit
 /// it.
 fn take_descriptor(fd: i32) -> Result<File, Failure> {
     let unopened = || Failure::usage(format!("descriptor {fd} in `--ready-fd` is not open"));

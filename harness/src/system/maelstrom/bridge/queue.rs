@@ -67,8 +67,7 @@ impl Queue {
         }
     }
 
-    /// Removes the oldest line, and waits for one if the queue is empty. Must not be called
-    /// concurrently.
+    /// Removes the oldest line, waiting if the queue is empty. Must not be called concurrently.
     pub(super) async fn take(&self) -> Vec<u8> {
         loop {
             if let Some(line) = self.try_take() {

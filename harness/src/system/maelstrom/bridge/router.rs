@@ -1,8 +1,8 @@
-//! Routes each message: from the node to peers, clients and services, and from those to the node.
+//! Routes messages between the node and its peers, clients and services.
 //!
 //! Routing never blocks: messages wait in bounded queues. An invalid line is logged and skipped. An
-//! answer to a client that has disconnected is dropped and is not an error, because a node does not
-//! learn that a client has disconnected.
+//! answer to a disconnected client is silently dropped, because nodes are not told about
+//! disconnects.
 //!
 //! A node may forward a message with the original sender in `src`. For example, a follower forwards
 //! a client's request to the leader, and the leader answers the client wherever it is connected.
@@ -26,7 +26,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The router of one node's messages.
 #[derive(Debug)]
 pub(super) struct Router {
-    /// The harness's number of this node.
+    /// This node, in the harness's numbering.
     own: u16,
     nodes: u16,
     log: Arc<Log>,
@@ -97,15 +97,14 @@ impl Router {
         self.tell_node(INITIATOR, &body.to_string());
     }
 
-    /// Records that the node has answered `init`. From then on, the node may be told its
-    /// neighbours.
+    /// Records that the node has answered `init`. From then on, the bridge may send `topology`.
     pub(super) fn mark_initialized(&self) {
         let next = self.lock_topology().begin();
         self.apply_topology(&next);
     }
 
-    /// Handles a client's request that the node be told its neighbours. The client receives an
-    /// answer once the node has confirmed them.
+    /// Handles a client's topology request. The client is answered once the node has acknowledged
+    /// the `topology` message.
     pub(super) fn request_topology(&self, client: u64) {
         let (next, answer) = {
             let mut topology = self.lock_topology();
@@ -169,8 +168,7 @@ impl Router {
     /// Handles the answer of a service.
     pub(super) fn handle_service(&self, line: &[u8]) {
         let Ok(message) = Message::parse(line) else { return };
-        // The answer goes to the sender that the request named, which may be another node or a
-        // client.
+        // Reply to the request's `src`, which may be another node or a client.
         match addressee(&message.dest, self.nodes) {
             Addressee::Node(node) if node == self.own => self.deliver(message),
             Addressee::Node(node) => self.forward(node, message),
@@ -278,7 +276,7 @@ impl Router {
         self.to_node.push(compose(self.number(), src, &node_name(self.own), body));
     }
 
-    /// Returns the names of all nodes in messages.
+    /// Returns the Maelstrom names of all nodes.
     fn node_names(&self) -> Vec<String> {
         (1..=self.nodes).map(node_name).collect()
     }

@@ -1,26 +1,26 @@
-//! Tells a node its neighbours, in workloads that use them: once per start, and before any client
-//! request.
+//! Sends a node the `topology` message, in workloads that use it: once per start, and before any
+//! client request.
 //!
 //! Maelstrom tells every node its neighbours once, before any operation. A node must not be told
 //! twice, because it may then restart its work. A bridge does not know the workload. A client
 //! therefore sends [`REQUEST`] before its first request, and is answered when the node has
 //! confirmed its neighbours.
 //!
-//! When a bridge receives [`REQUEST`] for the first time, it also sends it to all other bridges. On
-//! each link, [`REQUEST`] precedes all later messages of the node. A node therefore receives no
-//! messages about an operation before it knows its neighbours. The exception is a node that was
-//! killed and restarted: it may receive such messages until a client connects.
+//! When a bridge receives [`REQUEST`] for the first time, it relays the request to all other
+//! bridges. On each link, [`REQUEST`] precedes all later messages of the node. A node therefore
+//! receives no messages about an operation before it knows its neighbours. The exception is a node
+//! that was killed and restarted: it may receive such messages until a client connects.
 
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The word by which clients and bridges ask that a node be told its neighbours. It is not a valid
-/// message, so it cannot be confused with one.
+/// The line with which clients and bridges request the `topology` message for a node. It is not a
+/// valid message, so it cannot be confused with one.
 pub(in super::super) const REQUEST: &str = "topology";
 /// The `msg_id` of the `topology` message. The `init` message has 1.
 pub(super) const MESSAGE_ID: u64 = 2;
 
-/// The progress of telling one node its neighbours.
+/// The state of one node's topology handshake.
 #[derive(Debug, Default)]
 pub(super) struct Topology {
     begun: bool,
@@ -61,8 +61,7 @@ impl Topology {
         TopologyActions { tell_peers, tell_node }
     }
 
-    /// Returns the answer for a client. If there is no answer yet, the client is added to those
-    /// that wait for it.
+    /// Returns the answer for a client. If there is no answer yet, registers the client as waiting.
     pub(super) fn ask(&mut self, client: u64) -> Option<String> {
         if self.answer.is_none() {
             self.waiting.insert(client);
@@ -75,7 +74,7 @@ impl Topology {
         self.waiting.remove(&client);
     }
 
-    /// Handles a message of the node. If it answers `topology`, returns the waiting clients and
+    /// Handles a message from the node. If it answers `topology`, returns the waiting clients and
     /// their answer.
     pub(super) fn answered(&mut self, body: &Value) -> Option<(BTreeSet<u64>, String)> {
         if !self.sent || body["in_reply_to"].as_u64() != Some(MESSAGE_ID) {

@@ -1,4 +1,4 @@
-//! `lin-kv`: a single state, on which requests are executed in the order of their arrival.
+//! `lin-kv`: a single copy of the data, which executes requests in arrival order.
 
 use super::request::{RandomBelow, Request, Store, StoreSize, entry_bytes, full_error};
 use serde_json::Value;

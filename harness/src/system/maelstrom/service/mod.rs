@@ -2,15 +2,15 @@
 //!
 //! A node sends a request to a service by its name, like a message to another node. Each service
 //! guarantees exactly what it guarantees in Maelstrom (`src/maelstrom/service.clj`). To expose
-//! nodes that rely on stronger guarantees, the services show all allowed anomalies at random:
+//! nodes that rely on stronger guarantees, the services exhibit every permitted anomaly at random:
 //! `seq-kv` returns old states, and `lww-kv` loses writes. The random choices depend on the run's
 //! seed, but the order of requests does not.
 //!
 //! All nodes of a run share the services. They run in the harness's process ([`host`]) and end with
 //! the run. No fault affects them, because Maelstrom partitions only nodes from each other. An
 //! unknown request gets error 10; Maelstrom would not answer it. The total size of all stores is
-//! limited to [`MAX_STORE_BYTES`], not counting the copies that the replicas of `lww-kv` send each
-//! other, which may be as large again. A request that would exceed the limit gets error 11.
+//! limited to [`MAX_STORE_BYTES`]. Replication within `lww-kv` is exempt from the limit and may
+//! double that size. A request that would exceed the limit gets error 11.
 //!
 //! | module | contents |
 //! |---|---|
@@ -103,8 +103,7 @@ fn error(code: u64, text: &str) -> Value {
     json!({"type": "error", "code": code, "text": text})
 }
 
-/// Returns a random number below `bound`. Bounds are small, so the bias of the remainder is
-/// negligible.
+/// Returns a random number below `bound`. Bounds are small, so the modulo bias is negligible.
 fn below(rng: &mut ChaCha8Rng, bound: u64) -> u64 {
     rng.next_u64() % bound.max(1)
 }

@@ -33,8 +33,8 @@ pub(super) struct StoreSize {
 
 impl StoreSize {
     /// Records that a store replaces `old` bytes by `new` bytes. Returns `false` and changes
-    /// nothing if the stores would exceed their size limit. A replacement that is not larger always
-    /// succeeds.
+    /// nothing if the stores would exceed their size limit. Always succeeds if `new` is at most
+    /// `old`.
     pub(super) fn replace(&mut self, old: usize, new: usize) -> bool {
         let fits = new <= old || self.bytes - old + new <= MAX_STORE_BYTES;
         if fits {

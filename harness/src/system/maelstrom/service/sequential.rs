@@ -19,8 +19,7 @@ const READABLE_STATES: u64 = 32;
 #[derive(Debug, Default)]
 pub(super) struct Sequential {
     newest: u64,
-    /// The values of each key, with the first state in which each value is valid, in ascending
-    /// order.
+    /// The versions of each key, oldest first: the state that introduced each value, and the value.
     values: BTreeMap<String, VecDeque<(u64, Value)>>,
     /// The newest state that each node has used.
     last_used: BTreeMap<String, u64>,
@@ -46,7 +45,7 @@ impl Sequential {
         let oldest = self.oldest();
         let changes = self.values.entry(key.to_owned()).or_default();
         changes.push_back((self.newest, value));
-        // Remove values that were replaced before the oldest state that can still be read.
+        // Discard versions that no readable state contains.
         while changes.get(1).is_some_and(|(since, _)| *since <= oldest) {
             let over = changes.pop_front();
             size.replace_unlimited(over.map_or(0, |(_, value)| entry_bytes(key, &value)), 0);

@@ -1,5 +1,4 @@
-//! Tests that each service keeps its guarantees, and that the anomalies which it allows really
-//! occur.
+//! Tests that each service keeps its guarantees, and that the permitted anomalies do occur.
 
 use super::*;
 
@@ -67,9 +66,8 @@ fn timestamps_begin_at_nothing_and_are_given_once() {
     assert_eq!(ask(&mut services, "n2", "lin-tso", read("x")), json!(10));
 }
 
-/// `n1` writes increasing numbers. The other nodes never read an older value than before. Some of
-/// their reads are stale, but never older than the states that are kept. A node that has written
-/// reads the newest value.
+/// `n1` writes increasing numbers. The other nodes' reads are monotonic. Some are stale, but never
+/// older than the retained states. A node that has written reads the newest value.
 #[test]
 fn a_sequential_store_shows_each_node_a_past_that_only_moves_on() {
     for seed in 0..20 {
@@ -94,8 +92,8 @@ fn a_sequential_store_shows_each_node_a_past_that_only_moves_on() {
     }
 }
 
-/// A compare-and-set that matches only an old state is decided by the newest state, so no swap
-/// happens twice.
+/// A compare-and-set that matches a stale state is re-evaluated on the newest state, so no swap
+/// succeeds twice.
 #[test]
 fn a_sequential_compare_and_set_wins_once() {
     for seed in 0..50 {
@@ -106,7 +104,7 @@ fn a_sequential_compare_and_set_wins_once() {
             .iter()
             .filter(|node| ask(&mut services, node, "seq-kv", cas("x", 1, 2)) == swapped);
         assert!(won.count() <= 1, "seed {seed}");
-        // A compare-and-set that is repeated succeeds in the end, even if other nodes write too.
+        // A retried compare-and-set eventually succeeds, even if other nodes write too.
         let mut tries = 0;
         while ask(&mut services, "n4", "seq-kv", cas("x", 2, 3)) != swapped {
             ask(&mut services, "n1", "seq-kv", cas("x", 1, 2));

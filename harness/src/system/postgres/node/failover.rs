@@ -1,6 +1,6 @@
 //! Decides whether a node promotes itself or follows another primary.
 //!
-//! This is a minimal manager without fencing: a primary that is cut off takes writes until it sees its successor.
+//! This is minimal failover without fencing: a partitioned primary accepts writes until it sees its successor.
 
 use crate::system::{NodeStatus, Role};
 use history::NodeId;
@@ -47,7 +47,8 @@ mod tests {
     use super::*;
     use Role::{Follower, Leader};
 
-    /// Decides for n2 of three nodes. Each entry has a node, its role, its timeline and its position.
+    /// Runs the decision for n2 in a cluster of three. Each entry is a node, its role, its timeline
+    /// and its log position.
     fn second(seen: &[(u16, Role, u64, u64)]) -> Option<RoleChange> {
         let entry = |&(node, role, term, applied)| {
             (NodeId(node), NodeStatus { applied, ..NodeStatus::of(role, term) })

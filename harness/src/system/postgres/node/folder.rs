@@ -12,7 +12,8 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// An open data folder. All of PostgreSQL's processes inherit the descriptor, and with it a lock.
+/// An open, locked data folder. All of PostgreSQL's processes inherit the descriptor, and thus hold
+/// the lock.
 pub(super) struct DataFolder {
     handle: File,
     sandbox: Sandbox,
@@ -33,7 +34,7 @@ impl DataFolder {
         format!("/proc/self/fd/{}/{name}", self.handle.as_raw_fd())
     }
 
-    /// Returns the number and the source of the current database.
+    /// Returns the sequence number and the source node of the current database.
     pub(super) fn current(&self) -> io::Result<Option<(u32, NodeId)>> {
         let parse = |entry: fs::DirEntry| {
             let name = entry.file_name();
@@ -59,7 +60,7 @@ impl DataFolder {
         unless_missing(fs::remove_dir_all(&path)).map(|()| path)
     }
 
-    /// Replaces the current database with the one that was built.
+    /// Replaces the current database with the staged one.
     pub(super) fn install(&self, source: NodeId) -> io::Result<()> {
         let old = self.current()?;
         let number = old.map_or(1, |(number, _)| number + 1);

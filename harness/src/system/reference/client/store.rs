@@ -1,4 +1,4 @@
-//! Transactions, ranges, leases and locks: the calls of a [`Store`] as requests of the reference cluster.
+//! Implements [`Store`] for the reference cluster: transactions, ranges, leases and locks.
 
 use super::super::answer::{LEASE_NOT_FOUND, of_error, wrong};
 use super::ReferenceClient;

@@ -15,8 +15,7 @@ use tonic::{Status, Streaming};
 
 const DEADLINE: Duration = Duration::from_millis(1500);
 
-/// A node that gives these answers to operations, one after the other. After the last one it is
-/// silent.
+/// A node that gives these answers in order, and then stops responding.
 #[derive(Clone)]
 struct ScriptedNode(Arc<Mutex<VecDeque<Outcome>>>);
 
@@ -116,8 +115,8 @@ async fn without_retries_a_read_is_still_asked_again() {
     assert_eq!(client.call(&read(), DEADLINE).await, Ok(KvAnswer::Value(Some(3))));
 }
 
-/// A node may refuse a write only shortly before the deadline. A client that makes a single attempt
-/// therefore waits until the deadline.
+/// A node's refusal of a write might not arrive until just before the deadline. A client that makes
+/// a single attempt therefore waits until the deadline.
 #[tokio::test]
 async fn a_single_attempt_waits_until_the_deadline() {
     let (mut client, _node) = client(&[]);

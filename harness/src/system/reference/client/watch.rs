@@ -14,7 +14,7 @@ const PROGRESS_MS: u32 = 100;
 /// The maximum number of responses in one batch.
 const RESPONSES_MAX: usize = 1024;
 
-/// The stream of a watch, and its position.
+/// A watch stream and its position.
 #[derive(Debug)]
 pub(super) struct OpenWatch {
     pub(super) node: Option<NodeId>,
@@ -31,7 +31,7 @@ impl OpenWatch {
         WatchRequest { start, end, from, progress_ms: PROGRESS_MS }
     }
 
-    /// Waits for a response, and returns it together with the others that have arrived.
+    /// Waits for a response, and returns a batch of all responses that have arrived by then.
     pub(super) async fn next(&mut self, limit: Duration) -> Result<WatchBatch, AttemptError> {
         let mut batch = WatchBatch { through: self.from.saturating_sub(1), changes: Vec::new() };
         for count in 0..RESPONSES_MAX {
@@ -59,7 +59,7 @@ impl OpenWatch {
     }
 }
 
-/// Returns the end of the range of keys that start with `prefix`. No text contains the byte 0xff.
+/// Returns the exclusive end of the key range for `prefix`. The byte 0xff never occurs in UTF-8.
 pub(super) fn prefix_end(prefix: &str) -> Bytes {
     [prefix.as_bytes(), &[0xff]].concat().into()
 }

@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// How long to wait for the exit status of a process that has closed its pipe.
 const END_LIMIT: Duration = Duration::from_millis(200);
-/// The interval between checks whether the process has ended.
+/// How often to check whether the process has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How many bytes from the end of the standard error output are kept.
+/// How many trailing bytes of standard error to keep.
 const STDERR_LIMIT_BYTES: usize = 2048;
 /// How many of the last lines on standard error are reported.
 const STDERR_LINES: usize = 5;
@@ -51,7 +51,7 @@ pub(super) struct Process {
     pub(super) started: Instant,
     /// Whether the process has received an operation.
     pub(super) asked: bool,
-    /// The end of the process's output on standard error.
+    /// The tail of the process's standard error.
     stderr_tail: Arc<Mutex<VecDeque<u8>>>,
     /// The task that reads standard error. It ends when the pipe is closed.
     stderr_task: JoinHandle<()>,
@@ -116,7 +116,7 @@ impl Process {
         Some(text(&line))
     }
 
-    /// Returns what the process did without a request, if it wrote a line or closed its output.
+    /// Returns any unsolicited output: a line, or the end of the stream.
     pub(super) fn unsolicited_output(&mut self) -> Option<UnsolicitedOutput> {
         let mut buffer = [0; 4096];
         if self.read.is_empty() {

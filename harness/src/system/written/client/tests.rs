@@ -119,8 +119,8 @@ async fn a_client_is_told_whom_to_ask() {
     }
 }
 
-/// After any breach of the protocol, the operation has an unknown outcome, there is a finding, and
-/// the next operation uses a new process that works.
+/// After any protocol violation, the operation has an unknown outcome, there is a finding, and the
+/// next operation uses a new process that works.
 #[tokio::test]
 async fn whatever_else_it_does_is_info_and_a_finding_and_a_new_process() {
     let huge = "head -c 1100000 /dev/zero | tr '\\0' x";
@@ -184,7 +184,7 @@ async fn silence_ends_with_the_deadline_and_so_does_the_process() {
     assert_gone(pid).await;
 }
 
-/// Output without a request is reported, at the latest when the process is ended.
+/// Unsolicited output is reported, at the latest when the process is shut down.
 #[tokio::test]
 async fn a_line_between_two_operations_costs_none_of_them() {
     let again = r#"read init; read q; echo '{"id":1,"type":"ok"}'; sleep 0.3; echo more; read q;

@@ -34,7 +34,7 @@ const KEYS: [(&str, &str); 20] = [
 ];
 /// The number of required keys.
 const REQUIRED_KEYS: usize = 5;
-/// Phrases in the error messages of the TOML parser, each with the phrase that users see instead.
+/// Phrases in the TOML parser's error messages, and their user-facing replacements.
 const PARSER_PHRASES: [(&str, &str); 7] = [
     ("expected a string", "expected a text in quotes"),
     ("expected a sequence", "expected a list in brackets"),
@@ -69,7 +69,7 @@ pub(super) fn check(text: &str) -> Result<(), FileError> {
     }
 }
 
-/// Converts an error of the parser, and adds the key that it concerns and an example.
+/// Converts a parser error, adding the affected key and an example.
 pub(super) fn explain(text: &str, error: &Error) -> FileError {
     let at = error.span().map_or(0, |span| span.start);
     let mut why = error.message().to_owned();

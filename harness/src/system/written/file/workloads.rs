@@ -5,7 +5,7 @@ use toml::Spanned;
 
 /// The default of the key `workloads`.
 const DEFAULT_WORKLOADS: [&str; 2] = ["kv", "register"];
-/// The operations that a workload can do without.
+/// The operations that a client need not implement.
 const OPTIONAL_OPERATIONS: [&str; 6] = ["cas", "delete", "remove", "contains", "renew", "revoke"];
 
 /// Parses the names of workloads.

@@ -1,4 +1,4 @@
-//! Tests of the router of the second of three nodes. In messages, the nodes are n0, n1 and n2.
+//! Tests of the router of n1, in a cluster of n0, n1 and n2 (Maelstrom's names).
 
 use super::*;
 
