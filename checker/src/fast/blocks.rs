@@ -1,5 +1,5 @@
-//! Checks registers with reads, writes, compare-and-sets and deletes, if it is clear which write
-//! each read saw.
+//! Checks registers with reads, writes, compare-and-sets and deletes, provided that each read can
+//! be matched to one write.
 //!
 //! Here, a *write* is any call that changes the state. This includes deletes, and compare-and-sets
 //! (*cas*) that swapped. A *reader*, such as a read, needs exactly one state and leaves it
@@ -31,10 +31,10 @@
 //! A *block* consists of a source, its readers, the cas that replaced its state, the readers of
 //! that cas, and so on: for example `write 1`, `read 1`, `cas 1 2`, `read 2`. A block is contiguous
 //! in every legal order, because any other write in between would change the state that the next
-//! call needs. If two cas have the same source, or if cas form a cycle, the history is illegal. The
-//! calls of a block are ordered by *layers* (source, readers, cas, its readers, …). If a call ended
-//! before a call of an earlier layer started, that order contradicts real time, and the history is
-//! illegal. It then remains to order the blocks themselves, and `zones` says when that is possible.
+//! call needs. If two cas calls have the same source, or if cas calls form a cycle, the history is
+//! illegal. The calls of a block are ordered by *layers* (source, readers, cas, its readers, …). If
+//! a call ended before a call of an earlier layer started, that order contradicts real time, and
+//! the history is illegal. Finally, `zones` decides whether the blocks themselves can be ordered.
 //! The initial state is a source that ended before everything else.
 //!
 //! # Mismatches
@@ -43,7 +43,7 @@
 //! `mismatch` decides the mismatches that are legal in every order of the other calls, or in none.
 //! For the remaining mismatches this algorithm declines or tries the order that it found
 //! ([`Effort`]). A mismatch may have seen a call of unknown outcome that was left out. So the
-//! algorithm may decline a history that has a legal order, but no decision is wrong.
+//! algorithm may decline a legal history, but its verdicts are never wrong.
 //!
 //! # Several sources
 //!
@@ -97,8 +97,8 @@ pub(crate) enum Effort {
 }
 
 /// Checks whether the history up to and including the time `horizon` is linearizable. An illegal
-/// finding lists the calls in conflict, but not always all calls on which the conflict depends. A
-/// legal finding may have an empty order unless `certify` is set.
+/// finding lists the conflicting calls, but may omit calls that the conflict depends on. A legal
+/// finding may have an empty order unless `certify` is set.
 pub(crate) fn decide<S: Spec>(
     key_history: &KeyHistory<S>,
     horizon: u64,

@@ -1,7 +1,7 @@
 //! Checks whether the history of a counter is linearizable.
 //!
-//! If the adds have different amounts, `weighted` decides most histories. The rest of this page is
-//! about adds that all have the same amount, for which every history is decided.
+//! If the adds have different amounts, `weighted` decides most histories. The rest of this page
+//! assumes that all adds have the same amount. Every such history is decided.
 //!
 //! The value then determines how many adds came before a read. Measure values as multiples of that
 //! amount above the initial value: a read of value v belongs between add v and add v + 1 of the
@@ -32,8 +32,8 @@
 //! A greedy algorithm finds that matching: for each step in order, take the add whose last possible
 //! step comes first. The result is a maximum matching for the steps (Glover). It also covers the
 //! adds that must have a step. Their last steps come before those of all other adds, so no other
-//! add displaces them. Among themselves, they all get a step if that is possible (earliest deadline
-//! first). `steps` implements this.
+//! add displaces them. Earliest deadline first then gives each of them a step whenever that is
+//! possible. `steps` implements this.
 //!
 //! # The proof of an illegal history
 //!
@@ -50,8 +50,8 @@
 //! Other reads change nothing and are left out.
 //!
 //! Reads are considered in the order of their ends, and the first read that makes the history
-//! illegal is part of the proof. So the proof is about the first moment at which something was
-//! wrong. If that read is illegal without other reads, it is the only read of the proof.
+//! illegal is part of the proof. So the proof is about the earliest violation. If that read is
+//! illegal without other reads, it is the only read of the proof.
 //!
 //! After many adds such a proof is long. `excerpt` derives a short proof from it, which starts from
 //! a later value of the counter.
@@ -103,8 +103,8 @@ pub(crate) fn counter(
         }
         Err(conflict) => conflict,
     };
-    // An illegal history stays illegal with more reads, so a binary search finds its shortest
-    // illegal prefix of reads.
+    // An illegal history stays illegal with more reads, so binary search finds the shortest illegal
+    // prefix of the reads.
     let (mut legal, mut illegal) = (0, reads.len());
     while legal + 1 < illegal {
         let half = legal.midpoint(illegal);
@@ -131,7 +131,7 @@ fn proof(adds: &[Add], reads: &[Read], conflict: Conflict) -> Vec<u32> {
     let seen = |add: &Add| early.is_some_and(|read| add.start <= read.end);
     let between = |add: &Add| late.is_some_and(|read| add.end < read.start) && !seen(add);
     let value = |read: Option<Read>| read.map_or(0, |read| read.value);
-    // One add more than the difference between the two reads is enough for a contradiction.
+    // If the two reads differ by d, then d + 1 adds are enough for a contradiction.
     let many = value(late).saturating_add(1).saturating_sub(value(early)) as usize;
     let mut calls: Vec<u32> =
         adds.iter().filter(|add| between(add)).map(|add| add.place).take(many).collect();

@@ -2,14 +2,13 @@
 //! once.
 //!
 //! The reads of a legal history are prefixes of the longest read, which determines the element at
-//! each position. If several appends add the same element (*equal* appends), it remains to find
-//! which of them filled which position. One sweep through the starts and ends of the calls decides
-//! this:
+//! each position. If several appends add the same element (*equal* appends), the task is to match
+//! these appends to positions. One sweep through the starts and ends of the calls decides this:
 //!
 //! - Positions are filled in order, each as late as possible: when a read that shows it ends, or
 //!   when an append without a position ends. In the second case, positions are filled until the
-//!   append has one. If the positions that the reads show run out first, the append comes after all
-//!   those positions.
+//!   append has one. If it still has none once all positions of the longest read are filled, it
+//!   comes after them.
 //! - Of the equal appends that have started and have no position yet, the one that ends first fills
 //!   the position. Appends of unknown outcome never end, so they are chosen last.
 //!
@@ -124,7 +123,7 @@ impl AppendOnlyHistory {
         Ok(Self { shown, appends, reads, events, elements })
     }
 
-    /// Returns a legal order of the calls, or calls that are illegal on their own.
+    /// Returns a legal order of the calls, or a counterexample.
     pub(crate) fn decide(
         &self,
         budget: &mut Budget<'_>,
@@ -135,8 +134,8 @@ impl AppendOnlyHistory {
         }
     }
 
-    /// Looks for a legal order, with only the reads for which `is_kept` holds. Returns the appends
-    /// that happened, in that order.
+    /// Looks for a legal order, ignoring the reads that `is_kept` rejects. Returns the appends that
+    /// happened, in order.
     fn sweep(
         &self,
         is_kept: impl Fn(u32) -> bool,
@@ -187,7 +186,7 @@ impl AppendOnlyHistory {
     /// Returns a small part of an illegal history that is illegal on its own.
     fn proof(&self, budget: &mut Budget<'_>) -> Result<Vec<Span>, Halt> {
         let mut chosen: Vec<u32> = Vec::new();
-        // The chosen reads together with the first `others` reads are illegal.
+        // Invariant: the chosen reads and the first `others` reads are illegal together.
         let mut others = self.reads.len() as u32;
         loop {
             if let Err(conflict) = self.sweep(|read| chosen.contains(&read), budget)? {
@@ -282,8 +281,8 @@ impl Sweep<'_> {
         Ok(())
     }
 
-    /// Chooses an append for the next position that the reads show. The error is the element at
-    /// that position, if no append of it is available.
+    /// Chooses an append for the next position that the reads show. If no append is available,
+    /// returns the element at that position as the error.
     fn fill_position(&mut self) -> Result<(), u32> {
         let element = self.shown[self.order.len()];
         let Some(Reverse((_, append))) = self.waiting[element as usize].pop() else {

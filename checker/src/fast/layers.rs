@@ -2,12 +2,12 @@
 //! layer.
 //!
 //! Sometimes the answers determine the order of the calls: for example which reads came before an
-//! element was added, or which token was issued first. What remains is to check that order against
-//! real time. It agrees with real time if and only if no call ended before a call of a lower layer
-//! started. In that case the calls, sorted by layer and then by start, are a linearization: for any
-//! two calls in that order, the second did not end before the first started. The calls of one layer
-//! are sorted only by start, so the code that builds the layers must ensure that they are legal in
-//! any order.
+//! element was added, or which token was issued first. That order then only has to be checked
+//! against real time. The order agrees with real time if and only if no call ended before a call of
+//! a lower layer started. In that case the calls, sorted by layer and then by start, are a
+//! linearization: for any two calls in that order, the second did not end before the first started.
+//! The calls of one layer are sorted only by start, so the code that builds the layers must ensure
+//! that they are legal in any order.
 //!
 //! This module checks only real-time order, not whether the answers are legal. The caller includes
 //! a call of unknown outcome only if the call happened. The end of such a call is infinity.
@@ -52,8 +52,7 @@ pub(crate) struct Placed {
 /// Whether the order of the layers agrees with real time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Arranged {
-    /// The layers agree with real time. Contains an order of the calls, by index, that respects the
-    /// layers and real time.
+    /// The layers agree with real time. Contains the call indices in an order that respects both.
     Order(Vec<u32>),
     /// The layers contradict real time: `late` ended before `early` started, but `early` is in a
     /// lower layer.
@@ -101,8 +100,8 @@ mod tests {
         arrange(placed.to_vec(), &mut budget).expect("there is budget")
     }
 
-    /// Tries all sets of three calls in three layers, with four different times. This includes
-    /// calls with equal times and calls of unknown outcome.
+    /// Exhaustively tests three calls with three layers and four timestamps. This includes calls
+    /// with equal times and calls of unknown outcome.
     #[test]
     fn all_small_sets_of_calls() {
         let mut kinds = Vec::new();

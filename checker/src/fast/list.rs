@@ -63,8 +63,8 @@ pub(crate) fn list<T: Ord>(
     }
 }
 
-/// Returns the longest list that was read. The error is the first set of reads that are not
-/// prefixes of a common list. `reads` is sorted by end.
+/// Returns the longest list that was read. Fails with the first reads that are not prefixes of a
+/// common list. `reads` is sorted by end.
 fn longest_read<'a, T: Eq>(
     initial: &'a [T],
     reads: &[Read<'a, T>],
@@ -103,8 +103,8 @@ fn list_with_repeats<T: Ord>(
     };
     let mut elements: Vec<&T> = appends.iter().map(|(_, element)| *element).collect();
     elements.dedup();
-    // All elements that no call appends share one number, because a read that shows any of them is
-    // wrong.
+    // Elements that were never appended share one number, because a read is wrong whichever of them
+    // it shows.
     let number = |element: &T| elements.binary_search(&element).unwrap_or(elements.len()) as u32;
     let shown = longest[initial_count..].iter().map(number);
     let numbered =
@@ -120,7 +120,7 @@ fn list_with_repeats<T: Ord>(
     })
 }
 
-/// Returns a proof that consists of reads that are not prefixes of a common list, and all appends
+/// Returns the proof of a fork: the reads that are not prefixes of a common list, and all appends
 /// that they may show.
 fn fork_proof<T: Ord>(appends: &[(Span, &T)], reads: &[Read<'_, T>]) -> Finding {
     let last = reads.iter().map(|(span, _)| span.end).max().unwrap_or(0);
@@ -141,8 +141,8 @@ struct ListHistory<'a, T> {
 
 impl<'a, T: Ord> ListHistory<'a, T> {
     /// Returns, for each append, the position of its element in the longest list, or the length of
-    /// that list if the element is not in it. The error is a proof that the list shows an element
-    /// that no call appends, or shows an element twice.
+    /// that list if the element is not in it. Fails with a proof if the list contains a duplicate,
+    /// or an element that was never appended.
     fn positions(
         &self,
         longest: &[T],
@@ -196,8 +196,7 @@ impl<'a, T: Ord> ListHistory<'a, T> {
         self.proof(&shown, &pair)
     }
 
-    /// Returns a proof that consists of these calls and the appends of all elements that these
-    /// reads show.
+    /// Builds a proof from `reads`, `others`, and the appends of all elements in `reads`.
     fn proof(&self, reads: &[Read<'_, T>], others: &[Span]) -> Finding {
         let shown = reads.iter().flat_map(|(_, elements)| elements.iter());
         let appends = shown.filter_map(|element| self.appends.find(element));

@@ -72,7 +72,7 @@ pub(crate) fn lock(
             return Ok(finding);
         }
     }
-    // These are the steps for the sorting below.
+    // Charge the budget for the sort below.
     budget.spend(holds.len() as u64)?;
     let tokens = holds.iter().filter(|hold| hold.token.is_some()).count();
     if tokens == 0 {

@@ -1,4 +1,4 @@
-//! Finds the call that adds an element, where at most one call adds each element.
+//! Maps each element to the call that adds it. No element may be added twice.
 //!
 //! The table is sorted: a lookup is a binary search, without hashing.
 

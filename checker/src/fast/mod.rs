@@ -1,11 +1,11 @@
 //! Fast algorithms, each for one data type. They take near-linear time where the general search can
 //! take exponential time.
 //!
-//! Each algorithm decides a history exactly or declines it. Its module says what it decides and why
-//! it is right. The algorithms compare only the starts and ends of calls, not their
-//! processes. Call A precedes call B if A ended before B started; calls with equal times are
-//! concurrent. The tests replay each legal order that an algorithm returns, and run the general
-//! search on each proof that a history is illegal, unless that would take too long.
+//! Each algorithm decides a history exactly or declines it. Each module documents which histories
+//! it decides and why it is correct. The algorithms compare only the starts and ends of calls, not
+//! their processes. Call A precedes call B if A ended before B started; calls with equal times are
+//! concurrent. The tests replay each legal order that an algorithm returns, and confirm each
+//! counterexample with the general search, unless that would take too long.
 
 pub(crate) mod blocks;
 pub(crate) mod counter;

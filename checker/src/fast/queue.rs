@@ -27,12 +27,13 @@
 //!
 //! # Calls of unknown outcome
 //!
-//! An enqueue of unknown outcome ended no later than its item was taken. If the item was never
-//! taken, the enqueue need not have happened. A dequeue of unknown outcome may have taken any item,
-//! or nothing. `losses` determines which items must have been taken by such dequeues, and by when.
-//! It assigns the dequeues to these items, most urgent item first. If there are too few dequeues,
-//! no order is legal, by counting. Otherwise pattern 2 is only possible between items with known
-//! dequeues, and there it does not matter which items the other dequeues took.
+//! If the item of an enqueue of unknown outcome was taken, the enqueue had taken effect by then. If
+//! the item was never taken, the enqueue need not have happened. A dequeue of unknown outcome may
+//! have taken any item, or nothing. `losses` determines which items must have been taken by such
+//! dequeues, and by when. It assigns the dequeues to these items, most urgent item first. If there
+//! are too few dequeues, no order is legal (pigeonhole principle). Otherwise pattern 2 is only
+//! possible between items with known dequeues, and there it does not matter which items the other
+//! dequeues took.
 //!
 //! So histories with dequeues of unknown outcome are decided exactly if no dequeue returned null.
 //! If a dequeue did return null, dequeues of unknown outcome may have emptied the queue first. That
@@ -44,10 +45,10 @@
 //! # Equal items, drains, and initial items
 //!
 //! None of the above holds if an item is enqueued twice, because a dequeue then has several
-//! possible enqueues. Such histories, drains, and queues that are not empty initially are decided
-//! in two other ways. `counting` finds violations that hold whichever of the equal items was taken.
-//! `matching` looks for a legal order, which is replayed before it is reported. If neither
-//! succeeds, the algorithm declines.
+//! possible enqueues. Such histories, drains, and queues that are not empty initially are handled
+//! by two other algorithms. `counting` finds violations that do not depend on which of the equal
+//! items was taken. `matching` looks for a legal order, which is replayed before it is reported. If
+//! neither succeeds, the algorithm declines.
 //!
 //! The algorithm takes a few sorts and passes over the calls: O(n log n) time and linear memory.
 //! With equal items, the time of `matching` also depends on how many calls are open at once.
@@ -82,8 +83,7 @@ const BYTES_PER_CALL: u64 = 160;
 /// Approximate bytes held per call if items are enqueued more than once or drained.
 const BYTES_PER_CALL_WITH_EQUAL_ITEMS: u64 = 400;
 
-/// The step limit for the search for a legal order if items are enqueued more than once: some
-/// seconds.
+/// The step limit for `matching`: a few seconds.
 const MOST_STEPS: u64 = 500_000_000;
 
 /// The reason to leave a history to the general search.
@@ -129,7 +129,8 @@ struct QueueHistory {
 /// Calls that are illegal on their own.
 #[derive(Debug)]
 struct Contradiction {
-    /// When the call with the impossible answer ended. The violation was evident from then on.
+    /// The time at which the violation became evident: the end of the call with the impossible
+    /// answer.
     end: u64,
     calls: Vec<u32>,
 }
@@ -217,8 +218,8 @@ fn equal_items<T: Value>(
         Ok(Some(order)) if operations.is_legal(&order) => {
             Finding::Legal { by: NAME, order: if certify { order } else { Vec::new() } }
         }
-        // If the whole budget is spent, the general search reports that. The reason for declining
-        // says what would have helped.
+        // If the whole budget is spent, the general search reports that. The decline message tells
+        // the user what would help.
         Ok(_) | Err(Halt::Steps | Halt::Stopped) => Finding::Declined(NO_ORDER_FOUND),
         Err(halt) => return Err(halt),
     })

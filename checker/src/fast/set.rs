@@ -1,7 +1,7 @@
 //! Checks sets with reads of the whole set.
 //!
-//! [`set`] decides sets to which each element is added at most once and from which nothing is
-//! removed. [`mixed`] decides most other histories, as described in `fit` and `refute`.
+//! [`set`] decides grow-only sets to which each element is added at most once. [`mixed`] decides
+//! most other histories, as described in `fit` and `refute`.
 //!
 //! In a set that only grows, the larger of two reads shows everything that the smaller one shows,
 //! so the reads form a chain when sorted by size. The chain determines the order: an element is
@@ -88,7 +88,7 @@ pub(crate) fn set<T: Ord>(
 /// The step limit for the search for a legal order in [`mixed`]: a few seconds.
 const MOST_STEPS: u64 = 400_000_000;
 
-/// The reason to decline a history, and what would help.
+/// The decline message, which also tells the user what would help.
 const UNDECIDED: &str = "elements are removed or added again, and neither an order nor a contradiction was found; elements \
                          that are each added once and never removed are always decided";
 
@@ -196,8 +196,8 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
     }
 
     /// Returns, for each add, the position in `chain` of the smallest read that shows its element,
-    /// or the length of `chain` if no read shows it. The error is a read that shows an element that
-    /// no call adds.
+    /// or the length of `chain` if no read shows it. Fails with a read that shows an element that
+    /// was never added.
     fn levels(
         &self,
         chain: &Chain<'a, T>,
@@ -233,8 +233,7 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
         placed
     }
 
-    /// Returns a proof that consists of these calls and the adds of all elements that these reads
-    /// show.
+    /// Builds a proof from `reads`, `others`, and the adds of all elements in `reads`.
     fn proof(&self, reads: &[Read<'_, T>], others: &[Span]) -> Finding {
         let shown = reads.iter().flat_map(|(_, elements)| elements.iter());
         let adds =

@@ -19,11 +19,10 @@
 //! the string equals that state. The reason is that a write determines the whole string, and an
 //! append that finds its state adds exactly its text.
 //!
-//! A proof contains all calls that write or append the texts which its reads show. If the proof
-//! contains an append that some read of the history shows, the proof also contains such a read. If
-//! several calls write or append the same text, the proof contains the calls that determined which
-//! of them a read shows. Other calls can be left out: the remaining reads stay correct without
-//! them.
+//! A proof contains all writes and appends of the texts in its reads. For each append in the proof,
+//! it also contains a read that shows the append, if the history has one. If several calls write or
+//! append the same text, the proof contains the calls that determined which of them a read shows.
+//! Other calls can be left out: the remaining reads stay correct without them.
 //!
 //! If nothing is written, the string is a list of texts. Then `appended` decides histories in which
 //! texts are appended more than once, and `split` decides most histories in which one text is a
@@ -68,12 +67,12 @@ const NESTED: &str = "a text begins with another, so it is not certain which tex
 /// The step limit for [`unexplained::find`]: about a second.
 const MOST_STEPS_UNEXPLAINED: u64 = 100_000_000;
 
-/// Upper bound for the bytes held per call, without those of `blocks`.
+/// Upper bound for the bytes held per call, excluding what `blocks` holds.
 const BYTES_PER_CALL: u64 = 240;
 
-/// A number that stands for one value of the string.
+/// The ID of one value of the string.
 type State = u32;
-/// Stands for the empty string.
+/// The ID of the empty string.
 const EMPTY: State = 0;
 
 /// Checks whether the history of a string is linearizable; see [`crate::Spec::specialised`].
@@ -243,7 +242,7 @@ fn proof(
     let mut chosen: BTreeSet<u32> = BTreeSet::new();
     let mut shown: BTreeSet<u32> = BTreeSet::new();
     // `new` holds the calls that still have to be added to the proof. `appends` holds appends that
-    // are in the proof, although perhaps no read in the proof shows them.
+    // are in the proof but may still need a read that shows them.
     let (mut new, mut appends) = (conflict, Vec::new());
     loop {
         while let Some(place) = new.pop() {

@@ -81,7 +81,7 @@ struct Excess {
     end: u64,
 }
 
-/// The enqueue from which each taken item came.
+/// A matching of takes to enqueues.
 struct Matching {
     /// For each entry of `takes`, the index of its enqueue in `puts`.
     of_take: Vec<u32>,
@@ -102,8 +102,7 @@ pub(crate) fn unordered_queue<T: Value + Ord>(
         Err(reason) => return Ok(Finding::Declined(reason)),
     };
     let (matching, excess) = items.match_takes(budget)?;
-    // An item that was taken too often is reported rather than a lost item, because that violation
-    // was evident earlier.
+    // Report an excess take in preference to a lost item, because the excess was evident earlier.
     let proof = match (excess, items.last) {
         (Some(excess), _) => Some(items.excess_proof(&excess, budget)?),
         (None, Some(last)) => items.loss_proof(&matching, last, budget)?,
@@ -271,7 +270,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         Ok(proof)
     }
 
-    /// Returns the calls that prove that an item was lost, if one was.
+    /// Returns the proof of a lost item, or `None` if no item was lost.
     fn loss_proof(
         &self,
         matching: &Matching,
@@ -313,8 +312,8 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         Ok(proof)
     }
 
-    /// Returns a legal order. Each call takes effect at its start, but an item is taken no earlier
-    /// than it is enqueued.
+    /// Returns a legal order. Each call takes effect at its start, except that an item is taken no
+    /// earlier than it is enqueued.
     fn order(&self, matching: &Matching, budget: &mut Budget<'_>) -> Result<Vec<u32>, Halt> {
         budget.spend(self.calls.len() as u64)?;
         let mut moments: Vec<u64> = self.calls.iter().map(|call| call.start).collect();

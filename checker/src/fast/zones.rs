@@ -13,11 +13,11 @@
 //! If no two blocks are in conflict, an order exists. Call a block *forward* if its first end is
 //! before its last start: no other block can be placed between these two times. Two forward blocks
 //! that are not in conflict do not overlap. In a block that is not forward, all calls are open
-//! together between the last start and the first end. If the block is in no conflict, some moment
-//! in that interval lies in no forward block, and the block is placed at that moment. The order of
-//! these moments, with forward blocks at their first end, respects real time.
+//! together between the last start and the first end. If the block has no conflict, some moment in
+//! that interval lies outside all forward blocks, and the block is placed at that moment. The order
+//! of these moments, with forward blocks at their first end, respects real time.
 
-/// The constraints that real time puts on a block of calls.
+/// The real-time constraints on a block of calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Zone {
     /// The earliest end of the block's calls.
@@ -81,8 +81,8 @@ impl OrderedBlocks<'_> {
     }
 
     /// Returns the last forward block whose first end is before this block's last start. `next` is
-    /// the number of such forward blocks. The caller passes the same variable for all blocks,
-    /// sorted by their last start.
+    /// a cursor into `forward`, so the caller must reuse it and pass the blocks in order of last
+    /// start.
     fn last_forward_before(&self, place: u32, next: &mut usize) -> Option<u32> {
         let start = self.zone(place).last_start;
         while self.forward.get(*next).is_some_and(|other| self.zone(*other).first_end < start) {
@@ -112,8 +112,8 @@ impl OrderedBlocks<'_> {
 mod tests {
     use super::{Zone, arrange};
 
-    /// Tries every set of four zones with five different times: `arrange` returns an order exactly
-    /// if no two zones conflict, and the order respects every precedence.
+    /// Exhaustively tests four zones with five timestamps: `arrange` returns an order exactly if no
+    /// two zones conflict, and the order respects every precedence.
     #[test]
     fn all_small_sets_of_zones() {
         const MOMENTS: u64 = 5;

@@ -1,9 +1,8 @@
 //! Many objects of one kind, each with its own key.
 //!
 //! An operation names its key, and the history is split by key before it is checked. So the state
-//! is the object of *one* key, and the key of an operation is ignored. If operations of several
-//! keys are applied to one such state (as stateright's testers do, which do not split by key), they
-//! are checked as operations on one object.
+//! is the object of *one* key, and the key of an operation is ignored. Stateright's testers do not
+//! split by key, so they check the operations of all keys as if on one object.
 
 use crate::{Budget, Call, Finding, Halt, Shape, Spec};
 use stateright::semantics::SequentialSpec;

@@ -37,8 +37,7 @@ pub enum Ret {
     Token(Option<i64>),
     /// The lock was released.
     Done,
-    /// Nothing changed: the lock was already held, or its holder was not the owner that tried to
-    /// release it.
+    /// Nothing changed: the lock was already held, or the releasing owner did not hold it.
     Refused,
 }
 
@@ -59,9 +58,9 @@ impl SequentialSpec for Lock {
     /// Acquires or releases the lock. An acquire gets the lowest possible token, or no token if
     /// none was issued before.
     ///
-    /// This is how an acquire of unknown outcome is applied. It got *some* token, and the lowest
-    /// one restricts later acquires the least. If no token was issued before, later acquires are
-    /// not restricted at all, which is right as well: the unknown token may have been lower than
+    /// An acquire of unknown outcome is applied this way. It got *some* token, and the lowest one
+    /// restricts later acquires the least. If no token was issued before, later acquires are not
+    /// restricted at all. That is correct too, because the unknown token may have been lower than
     /// all later ones.
     fn invoke(&mut self, op: &Op) -> Ret {
         if self.refuses(*op) {

@@ -39,7 +39,7 @@ pub enum Ret<V> {
     Mismatch,
 }
 
-/// The requirements for the values of a register.
+/// The trait bounds for register values.
 pub trait Value: Clone + Eq + Hash + Debug + Display + Send + Sync {}
 
 impl<V: Clone + Eq + Hash + Debug + Display + Send + Sync> Value for V {}

@@ -1,7 +1,7 @@
 //! A string that can be written, appended to and read, like one key in Porcupine's key-value logs.
 //!
-//! The result of an append depends on the string before it. If it is clear which call added each
-//! part of a string, the reads show what that string was, and the history can be checked without a
+//! The result of an append depends on the string before it. If each part of a string can be traced
+//! to one call, the reads reveal that earlier string, and the history can be checked without a
 //! search (`fast/string.rs`). Other histories are checked by the general search, which stays small
 //! because each read shows the whole string.
 

@@ -1,4 +1,4 @@
-//! Formats long lists of elements briefly.
+//! Formats lists of elements, abbreviating long ones.
 
 use std::fmt::Display;
 

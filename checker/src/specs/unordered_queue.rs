@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 /// The items in the queue, and the calls of unknown outcome that may have taken some of them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct UnorderedQueue<T: Ord> {
-    /// For each item, how often it is in the queue. Never 0.
+    /// The number of copies of each item in the queue. Never 0.
     items: BTreeMap<T, u32>,
     /// The number of dequeues of unknown outcome. Each may have taken one of the items.
     unknown_dequeues: u32,

@@ -2,7 +2,7 @@
 
 use super::history::{KeyId, NONE};
 
-/// The value of a key that a transaction read before it wrote the key itself.
+/// An external read: a transaction's first access to a key, if that access is a read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ExternalRead {
     pub(super) key: KeyId,
@@ -10,10 +10,11 @@ pub(super) struct ExternalRead {
     pub(super) writer: u32,
 }
 
-/// The accesses of some transactions, which are identified by their indexes in a list.
+/// The read and write sets of a list of transactions. A transaction is identified by its index in
+/// the list.
 #[derive(Default)]
 pub(super) struct Accesses {
-    /// For each transaction, where its reads and writes end.
+    /// For each transaction, its end offsets in `reads` and `writes`.
     ends: Vec<(u32, u32)>,
     reads: Vec<ExternalRead>,
     writes: Vec<KeyId>,
@@ -41,7 +42,7 @@ impl Accesses {
         if place == 0 { (0, 0) } else { self.ends[place as usize - 1] }
     }
 
-    /// Returns what a transaction read, by key.
+    /// Returns the external reads of a transaction, sorted by key.
     pub(super) fn reads(&self, place: u32) -> &[ExternalRead] {
         &self.reads[self.begin(place).0 as usize..self.ends[place as usize].0 as usize]
     }
@@ -68,7 +69,7 @@ impl Accesses {
         }
     }
 
-    /// Returns the accesses to each key, by key.
+    /// Returns all accesses, grouped and sorted by key.
     pub(super) fn by_key(&self) -> Vec<KeyAccesses> {
         let places = 0..self.ends.len() as u32;
         let mut accesses: Vec<(KeyId, u32, Option<u32>)> = places

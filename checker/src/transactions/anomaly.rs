@@ -1,4 +1,4 @@
-//! The anomalies that a history can contain, each with a proof that people can read.
+//! The anomalies that a history can contain, each with a human-readable proof.
 
 use super::dependencies::Kind;
 use super::history::{DataType, History, KeyId, NONE, PackedOp, TxnId, ValueId};
@@ -13,16 +13,17 @@ pub enum AnomalyKind {
     UnwrittenValue,
     /// A cycle of `ww` dependencies.
     G0,
-    /// A read returned a value of a failed transaction.
+    /// Aborted read: a read returned a value written by a failed transaction.
     G1a,
-    /// A read returned a value that its writer replaced later in the same transaction.
+    /// Intermediate read: a read returned a value that its writer later overwrote in the same
+    /// transaction.
     G1b,
     /// A cycle of `ww` and `wr` dependencies, with at least one `wr`.
     G1c,
     /// An append of a committed transaction follows an append of a failed transaction.
     DirtyUpdate,
-    /// Reads returned the elements of a list in different orders, or in another order than the one
-    /// in which a transaction appended them.
+    /// Reads returned the elements of a list in different orders, or not in the order in which a
+    /// transaction appended them.
     IncompatibleOrder,
     /// A transaction read a value before it wrote the value.
     FutureRead,
@@ -106,7 +107,7 @@ pub enum Proof {
         key: KeyId,
         /// The wrong value, if the anomaly is about a single value.
         value: Option<ValueId>,
-        /// The other transaction of the anomaly, such as the writer of the value.
+        /// The other transaction involved, such as the writer of the value.
         other: Option<TxnId>,
     },
     /// Two operations on a key contradict each other. Either both belong to one transaction, or
@@ -190,7 +191,7 @@ impl Anomaly {
     }
 }
 
-/// The texts for transactions, keys and values in an explanation.
+/// How to display transactions, keys and values in an explanation.
 pub struct Names<'a> {
     /// What the keys hold.
     pub data_type: DataType,
@@ -203,7 +204,7 @@ pub struct Names<'a> {
 }
 
 impl History {
-    /// Converts an operation to an access of a proof.
+    /// Unpacks an operation into an [`Access`] for a proof.
     pub(super) fn access(&self, op: PackedOp) -> Access {
         match self.data_type {
             _ if op.is_write() => Access::Write(op.data),
@@ -216,8 +217,8 @@ impl History {
         }
     }
 
-    /// Returns why the read at an index in `ops` contradicts earlier operations of its transaction
-    /// on the same key.
+    /// Returns the proof that the read `ops[place]` contradicts earlier operations of its
+    /// transaction on the same key.
     pub(super) fn own_conflict(&self, txn: TxnId, place: usize) -> Proof {
         let read = self.ops[place];
         let earlier = self.ops_of(txn).take_while(|(other, _)| *other < place).map(|(_, op)| op);

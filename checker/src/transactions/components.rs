@@ -11,7 +11,7 @@ use crate::{Budget, Halt};
 /// there is no such component, the graph has no cycle.
 ///
 /// The search begins with the last transaction. Most edges lead to later transactions, which have
-/// been explored by then, so the path stays short, and memory is read in order.
+/// already been explored. So the stack stays shallow and memory is read sequentially.
 pub(super) fn components(
     graph: &Dependencies<'_>,
     budget: &mut Budget<'_>,
@@ -35,7 +35,7 @@ pub(super) fn components(
     Ok(search.found)
 }
 
-/// A vertex on the path that is being explored.
+/// A frame of the depth-first search.
 struct Visit {
     frame: Frame,
     /// False if the vertex reaches a vertex that was found earlier and is still open.
@@ -44,12 +44,13 @@ struct Visit {
 
 struct Search<'a> {
     graph: &'a Dependencies<'a>,
-    /// 0 for a new vertex. Open vertices count up from 1, finished ones count down from the top.
+    /// The index of each vertex, or 0 if it is unvisited. Open vertices count up from 1, and
+    /// finished vertices count down from `u32::MAX`.
     index: Vec<u32>,
     next: u32,
     finished: u32,
     path: Vec<Visit>,
-    /// Vertices whose edges were all followed, but whose component may still grow.
+    /// Tarjan's stack: fully explored vertices whose component is not complete yet.
     open: Vec<u32>,
     found: Vec<Vec<u32>>,
 }

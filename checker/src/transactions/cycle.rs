@@ -1,4 +1,4 @@
-//! Finds a short cycle, which is the proof that users read.
+//! Finds a short cycle to show to the user as the proof.
 
 use super::dependencies::Kind;
 use super::graph::Graph;
@@ -6,7 +6,7 @@ use super::history::NONE;
 use crate::Budget;
 use std::collections::VecDeque;
 
-/// How many vertices the search for a shorter cycle may visit, which takes about half a second.
+/// How many vertices the search for a shorter cycle may visit: about half a second of work.
 const STEPS: u64 = 30_000_000;
 
 /// Returns a cycle as the numbers of its edges, or `None` if the graph has no cycle. Every cycle
@@ -99,7 +99,7 @@ fn any_cycle(graph: &Graph, core: &[bool]) -> Option<Vec<u32>> {
 struct Search<'a> {
     graph: &'a Graph,
     core: &'a [bool],
-    /// For each vertex, the last search that found it, with its distance and the edge to it.
+    /// For each vertex: the last round that visited it, its distance, and its parent edge.
     found: Vec<(u32, u32, u32)>,
     round: u32,
     queue: VecDeque<(u32, u32)>,
@@ -111,9 +111,9 @@ impl<'a> Search<'a> {
         Self { graph, core, found, round: 0, queue: VecDeque::new() }
     }
 
-    /// Returns the shortest cycle whose first edge leaves `start` and is of the kind `through`, if
-    /// the cycle has at most `limit` transactions. An edge within a transaction, or to a vertex
-    /// that is not a transaction, does not add to the length.
+    /// Returns the shortest cycle of at most `limit` transactions that leaves `start` by an edge of
+    /// kind `through`. An edge within a transaction, or to a vertex that is not a transaction, does
+    /// not add to the length.
     fn cycle(
         &mut self,
         start: u32,

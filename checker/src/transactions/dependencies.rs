@@ -28,7 +28,7 @@ pub(super) enum Kind {
     RealTime,
 }
 
-/// An edge of the graph, without the vertex that it leaves.
+/// An outgoing edge, without its source vertex.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Successor {
     pub(super) vertex: u32,
@@ -37,7 +37,7 @@ pub(super) struct Successor {
     pub(super) key: KeyId,
 }
 
-/// The graph, with the kinds of edges that a level considers.
+/// The dependency graph, restricted to the kinds of edges that matter for a level.
 pub(super) struct Dependencies<'a> {
     pub(super) history: &'a History,
     pub(super) versions: &'a Versions,
@@ -45,7 +45,7 @@ pub(super) struct Dependencies<'a> {
     pub(super) order: Order,
 }
 
-/// An iteration over the successors of a vertex.
+/// A cursor over the successors of a vertex.
 pub(super) struct Frame {
     pub(super) vertex: u32,
     /// The index of the current operation, or `NONE` after the last.
@@ -69,8 +69,8 @@ impl Dependencies<'_> {
         vertex < self.transactions()
     }
 
-    /// Filters `vertices`: keeps all tails, and the vertices of the first `transactions`
-    /// transactions among them.
+    /// Restricts the sorted `vertices` to the first `transactions` transactions, their moments, and
+    /// all tails.
     pub(super) fn first(&self, vertices: &[u32], transactions: usize) -> Vec<u32> {
         let count = self.transactions();
         let last = vertices.get(transactions).copied().unwrap_or(count);
@@ -115,7 +115,7 @@ impl Dependencies<'_> {
             })
     }
 
-    /// Starts to list the successors of a vertex.
+    /// Returns a cursor at the first successor of a vertex.
     #[inline]
     pub(super) fn frame(&self, vertex: u32) -> Frame {
         let op = self.history.first_op.get(vertex as usize).copied().unwrap_or(NONE);
@@ -187,10 +187,10 @@ impl Dependencies<'_> {
     /// Returns the n-th successor in the tail of a key, for a transaction that wrote or read the
     /// last known version.
     ///
-    /// A transaction that read the last known version may be in the tail itself. It comes before
-    /// the other transactions of the tail, but not before itself. If there are several such
-    /// transactions, each comes before every other. To keep the number of edges linear, all of them
-    /// have an edge to `tail.reader`, and only `tail.reader` has edges to the others.
+    /// A transaction that read the last known version may be in the tail itself. That transaction
+    /// precedes the others in the tail, but not itself. If there are several such readers, each
+    /// precedes all the others. To keep the number of edges linear, all of them have an edge to
+    /// `tail.reader`, and only `tail.reader` has edges to the others.
     fn in_tail(&self, txn: TxnId, op: PackedOp, tail: &Tail, number: usize) -> Option<u32> {
         if op.is_write() || tail.reader == Some(txn) {
             return tail.txns.get(number).copied();

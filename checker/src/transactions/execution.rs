@@ -1,7 +1,7 @@
 //! Guesses the order in which transactions on registers took effect, by executing them.
 //!
-//! A transaction can be executed when the registers hold what it read, and no other transaction
-//! still has to read a value that it replaces. Of several such transactions, the one with the
+//! A transaction can be executed when the registers hold what it read, and it would not overwrite a
+//! value that another transaction has yet to read. Of several such transactions, the one with the
 //! earliest end is executed first. For most valid histories, this finds a legal order in one pass.
 //! If no transaction can be executed, one is executed anyway, and the solver corrects the order.
 
@@ -12,8 +12,8 @@ use crate::{Budget, Halt};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Returns the rank of each transaction in an order that agrees with a graph. `ends` has the end of
-/// each transaction, by which the transaction must have taken effect.
+/// Returns the rank of each transaction in a topological order of `graph`. `ends` holds the time by
+/// which each transaction must have taken effect.
 pub(super) fn execute(
     graph: &Graph,
     accesses: &Accesses,
@@ -48,7 +48,7 @@ struct Execution<'a> {
     graph: &'a Graph,
     accesses: &'a Accesses,
     ends: Vec<u32>,
-    /// For each vertex, how many others must come before it.
+    /// The remaining in-degree of each vertex.
     before: Vec<u32>,
     /// The vertices that may come next, ordered by the end of their transactions.
     ready: BinaryHeap<Reverse<(u32, u32)>>,

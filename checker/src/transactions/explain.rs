@@ -7,7 +7,7 @@ use super::history::{DataType, KeyId, TxnId, ValueId};
 const SHOWN: usize = 6;
 
 impl Anomaly {
-    /// Explains the anomaly in sentences with one fact each.
+    /// Explains the anomaly, one fact per sentence.
     pub fn explain(&self, names: &Names<'_>) -> Vec<String> {
         match &self.proof {
             Proof::Cycle(steps) => {
@@ -81,7 +81,7 @@ impl Names<'_> {
         format!("{txn} {}, and then {}.", did(&first.1), did(&second.1))
     }
 
-    /// Writes a list up to the first element that differs from another list.
+    /// Formats `list` up to the first element that differs from `other`.
     fn up_to_difference(&self, key: KeyId, list: &[ValueId], other: &[ValueId]) -> String {
         let same = list.iter().zip(other).take_while(|(one, other)| one == other).count();
         let end = list.len().min(same + 1);
@@ -92,7 +92,7 @@ impl Names<'_> {
         }
     }
 
-    /// Writes what a key held.
+    /// Formats the contents of a key.
     fn content(&self, key: KeyId, values: &[ValueId]) -> String {
         let hidden = values.len().saturating_sub(SHOWN);
         let shown: Vec<_> =

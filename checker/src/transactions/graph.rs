@@ -1,19 +1,19 @@
-//! A stored graph of dependencies, for the transactions that need a closer look.
+//! A materialized dependency graph, for the transactions that need further checks.
 //!
 //! Serializability requires one order of the transactions, so each transaction is one vertex.
 //! Snapshot isolation requires one order of their starts and commits: a transaction reads what had
-//! been committed at its start, and two transactions that write the same key do not overlap. So
-//! each transaction is two vertices there. Most dependencies lead from a commit to a start; only an
-//! `rw` edge leads from a start to a commit. In both cases, the level is violated if the graph has
-//! a cycle.
+//! been committed at its start, and two transactions that write the same key do not overlap. So for
+//! snapshot isolation, each transaction is two vertices. Most dependencies lead from a commit to a
+//! start; only an `rw` edge leads from a start to a commit. In both cases, the level is violated if
+//! the graph has a cycle.
 
 use super::dependencies::{Dependencies, Kind};
 use super::history::{KeyId, NONE, TxnId};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// An edge, which is part of two linked lists: the edges that leave `from`, and those that enter
-/// `to`.
+/// An edge. It is linked into two adjacency lists: the outgoing edges of `from` and the incoming
+/// edges of `to`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Edge {
     pub(super) from: u32,
@@ -45,7 +45,7 @@ pub(super) struct Graph {
 }
 
 impl Graph {
-    /// Creates a graph of transactions without dependencies, and `others` more vertices.
+    /// Creates a graph with these transactions, `others` helper vertices, and no dependencies.
     pub(super) fn new(transactions: Vec<TxnId>, others: usize, is_split: bool) -> Self {
         let count = transactions.len() * (1 + usize::from(is_split)) + others;
         let mut new = Self {
@@ -63,7 +63,7 @@ impl Graph {
         new
     }
 
-    /// Stores the part of a graph that has only the vertices `members`, in ascending order.
+    /// Materializes the subgraph induced by `members`, which must be sorted.
     pub(super) fn of_component(graph: &Dependencies<'_>, members: &[u32], is_split: bool) -> Self {
         let transactions: Vec<_> =
             members.iter().copied().filter(|vertex| graph.is_transaction(*vertex)).collect();
@@ -80,7 +80,7 @@ impl Graph {
         new
     }
 
-    /// Adds a dependency. Numbers after those of the transactions stand for the other vertices.
+    /// Adds a dependency. Transactions are numbered first, followed by the helper vertices.
     pub(super) fn connect(&mut self, from: u32, to: u32, kind: Kind, key: KeyId) {
         let (from, to) = self.ends(from, to, kind);
         self.add(from, to, kind, key);
@@ -141,7 +141,7 @@ impl Graph {
         self.first_out.len()
     }
 
-    /// Returns the edges that leave a vertex, with their numbers.
+    /// Returns the outgoing edges of a vertex, with their indexes.
     #[inline]
     pub(super) fn leaving(&self, vertex: u32) -> impl Iterator<Item = (u32, &Edge)> {
         let mut next = self.first_out[vertex as usize];
@@ -151,7 +151,7 @@ impl Graph {
         })
     }
 
-    /// Returns the edges that enter a vertex.
+    /// Returns the incoming edges of a vertex.
     #[inline]
     pub(super) fn entering(&self, vertex: u32) -> impl Iterator<Item = &Edge> {
         let mut next = self.first_in[vertex as usize];
@@ -181,8 +181,7 @@ impl Graph {
     }
 
     /// Returns the vertices in topological order, without those that are on a cycle or reachable
-    /// from one. Of the vertices that may come next, the one with the lowest `priority` comes
-    /// first.
+    /// from one. Among ready vertices, the lowest `priority` goes first.
     pub(super) fn sort(&self, priority: impl Fn(u32) -> u32) -> Vec<u32> {
         let mut waiting = vec![0_u32; self.len()];
         for edge in &self.edges {

@@ -1,11 +1,11 @@
 //! Collects the transactions of a history in arrays.
 //!
-//! Transactions are numbered in the order of their invocations. `next_after` has the number of
-//! transactions that were invoked before each transaction ended. These numbers represent the whole
-//! real-time order: transaction `a` ended before transaction `b` began if `next_after[a] <= b`.
+//! Transactions are numbered in the order of their invocations. For each transaction, `next_after`
+//! counts the invocations before it ended. These numbers represent the whole real-time order:
+//! transaction `a` ended before transaction `b` began if `next_after[a] <= b`.
 //!
-//! Most reads of a list repeat what earlier reads returned. So the history stores the longest list
-//! that was read of each key, and for each read only the length.
+//! Most reads of a list repeat what earlier reads returned. So the history stores only the longest
+//! list read from each key, and the length of each read.
 
 mod operations;
 
@@ -13,7 +13,7 @@ use super::text::ListText;
 use crate::hash::Table;
 pub use operations::Operations;
 
-/// The number of a transaction: 0 for the first that was invoked.
+/// The ID of a transaction. IDs count from 0 in invocation order.
 pub type TxnId = u32;
 /// The number of a key. The caller numbers the keys from 0, without large gaps.
 pub type KeyId = u32;
@@ -27,7 +27,7 @@ pub(super) const NONE: u32 = u32::MAX;
 /// What the keys of a history hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataType {
-    /// Lists, empty at first. A write appends one element.
+    /// Lists, initially empty. A write appends one element.
     List,
     /// Registers with an initial value that nobody writes. A write replaces the value.
     Register,
@@ -44,8 +44,9 @@ pub enum Outcome {
     Info,
 }
 
-/// An operation in eight bytes. `key` also has two flags. `data` is the value that was written, the
-/// length of the list that was read, or the value that was read from a register.
+/// An operation packed into eight bytes. The top two bits of `key` are flags. `data` is the value
+/// that was written, the length of the list that was read, or the value that was read from a
+/// register.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PackedOp {
     key: u32,
@@ -125,8 +126,8 @@ impl History {
 
     /// Records that a process begins a transaction.
     ///
-    /// A process whose transaction has an unknown outcome should go on under a new number, as in
-    /// Jepsen. Otherwise the order between that transaction and the later ones is not checked.
+    /// After a transaction of unknown outcome, the client should continue with a new process ID, as
+    /// in Jepsen. Otherwise the order between that transaction and the later ones is not checked.
     pub fn invoke(&mut self, process: u64) -> TxnId {
         let txn = self.len() as TxnId;
         self.next_after.push(NONE);
@@ -148,8 +149,8 @@ impl History {
     /// Records how a transaction ended. Add its operations to the returned value, in the order in
     /// which the transaction made them.
     ///
-    /// Call this for a transaction that never ended, too, with [`Outcome::Info`], because a read
-    /// may show that the transaction committed.
+    /// If a transaction never ended, call this with [`Outcome::Info`], because a read may show that
+    /// the transaction committed.
     pub fn complete(&mut self, txn: TxnId, outcome: Outcome) -> Operations<'_> {
         self.outcome[txn as usize] = outcome;
         self.first_op[txn as usize] = NONE;
@@ -175,7 +176,7 @@ impl History {
     }
 
     /// Returns two transactions that wrote a value, or the same transaction twice. Failed
-    /// transactions are ignored, because clients often repeat them with the same values.
+    /// transactions are ignored, because clients often retry them with the same values.
     pub(super) fn written_twice(&self, key: KeyId, value: ValueId) -> Option<[TxnId; 2]> {
         let is_write = |op: PackedOp| op.is_write() && op.key() == key && op.data == value;
         let mut writers = (0..self.len() as TxnId)

@@ -1,8 +1,7 @@
 //! Isolation levels, and which of them imply which.
 //!
-//! A level has two parts: a degree of isolation, and an order that transactions must keep. Each
-//! part ranges from weak to strong, so a level implies another level if both of its parts are at
-//! least as strong.
+//! A level has two parts: a degree of isolation, and an ordering guarantee. Each part ranges from
+//! weak to strong, so a level implies another level if both of its parts are at least as strong.
 
 use std::fmt;
 
@@ -30,7 +29,7 @@ pub(super) enum Order {
 
 /// An isolation level, with the names that Jepsen uses.
 ///
-/// `Strong…` levels keep the real-time order, `StrongSession…` levels the order of each process.
+/// `Strong…` levels respect real-time order, and `StrongSession…` levels respect process order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[allow(missing_docs, reason = "the names are those of the field")]
 pub enum Level {
@@ -42,7 +41,7 @@ pub enum Level {
     Serializable,
     StrongSessionReadUncommitted,
     StrongSessionReadCommitted,
-    /// Includes the order of each process.
+    /// Causal consistency, which includes process order.
     Causal,
     StrongSessionSnapshotIsolation,
     StrongSessionSerializable,

@@ -1,4 +1,4 @@
-//! Finds the anomalies of lists that a few reads prove without a cycle.
+//! Finds the non-cycle anomalies in a history of lists. A few reads prove each of them.
 
 use super::anomaly::{Access, Anomaly, AnomalyKind, Proof};
 use super::history::{History, KeyId, NONE, OddRead, Outcome, TxnId, ValueId};
@@ -29,7 +29,7 @@ struct Seen {
     has_gap: bool,
 }
 
-/// Returns the anomalies that a few reads of lists prove without a cycle, one of each kind.
+/// Returns the non-cycle anomalies, at most one of each kind.
 pub(super) fn list_reads(history: &History, versions: &Versions) -> Vec<Anomaly> {
     let mut reads = ListReads { history, versions, found: Vec::new() };
     reads.check_values();
@@ -111,7 +111,7 @@ impl ListReads<'_> {
         }
     }
 
-    /// Compares the operations of each transaction on the same key with each other.
+    /// Checks each transaction's operations on a key for internal consistency.
     fn check_transactions(&mut self) {
         let empty =
             Seen { txn: NONE, version: 0, base: 0, read: NONE, written: NONE, has_gap: false };
@@ -142,8 +142,8 @@ impl ListReads<'_> {
 
     fn check_read(&mut self, place: usize, version: u32, seen: &mut Seen) {
         if version != seen.version || seen.has_gap {
-            // The proof needs a value of another transaction between the versions. Without this
-            // value, the versions may be equal.
+            // The proof needs another transaction that wrote between the two versions. Without that
+            // write, the versions may be equal.
             let (low, high) = (seen.base.min(seen.version), seen.base.max(seen.version));
             let between = version.min(low)..=version.max(high);
             let mut writers = between.filter_map(|version| self.versions.any_writer(version));
@@ -175,7 +175,7 @@ impl ListReads<'_> {
         }
     }
 
-    /// Returns the length of a list with more than `place` elements that a transaction read.
+    /// Returns the length of the first read of `key` by `txn` that has more than `place` elements.
     fn length_shown(&self, txn: TxnId, key: KeyId, place: usize) -> usize {
         let ops = self.history.ops_of(txn).map(|(_, op)| op);
         let mut reads = ops.filter(|op| !op.is_write() && op.key() == key);

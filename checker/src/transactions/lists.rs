@@ -59,7 +59,7 @@ fn check_cycles(
     Ok(())
 }
 
-/// A strongly connected component of the graph with all edges that the strongest level considers.
+/// A strongly connected component of the dependency graph for the strongest level.
 struct Component<'a> {
     dependencies: &'a Dependencies<'a>,
     /// In ascending order.
@@ -68,10 +68,10 @@ struct Component<'a> {
     holds: Option<Level>,
 }
 
-/// In a component with more vertices than this, a part is searched for a cycle first.
+/// If a component has more vertices than this, a subgraph is searched for a cycle first.
 const PART: usize = 200_000;
 
-/// Estimated memory for each vertex of a stored graph, in bytes.
+/// Estimated memory per vertex of a materialized graph, in bytes.
 const BYTES_PER_VERTEX: u64 = 150;
 
 impl<'a> Component<'a> {
@@ -172,8 +172,7 @@ impl<'a> Component<'a> {
         }))
     }
 
-    /// Stores the dependencies between `members` that a level considers, and frees them after
-    /// `work`.
+    /// Materializes a level's dependency graph on `members`, and runs `work` on it.
     fn with_graph<T>(
         &self,
         level: Level,
@@ -192,8 +191,7 @@ impl<'a> Component<'a> {
         })
     }
 
-    /// Returns whether several transactions of the component made appends to the same key that no
-    /// read shows.
+    /// Returns whether some key has unobserved appends from several transactions of the component.
     fn has_open_order(&self) -> bool {
         let Dependencies { history, versions, .. } = *self.dependencies;
         let mut appends: Vec<(KeyId, TxnId)> = self
@@ -274,8 +272,7 @@ fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option
         let written = accesses(from, true).find(|write| Some(write.0) == read.map(|read| read.0));
         return (Reason::Read { key, value: written.map_or(0, |write| write.1) }, None);
     }
-    // Among the pairs of operations that are in the right order, the closest pair is reported as
-    // the reason.
+    // Report the closest pair of operations that is in the right order.
     let pairs = accesses(from, kind == Kind::Write)
         .flat_map(|first| accesses(to, true).map(move |second| (first, second)))
         .filter(|(first, second)| first.0 < second.0);

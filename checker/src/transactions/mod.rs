@@ -42,11 +42,11 @@
 //! | read uncommitted | a cycle of `ww`; a read of a value that no transaction wrote |
 //! | read committed | a cycle of `ww` and `wr`; a read of a failed or an intermediate write |
 //! | read atomic | also a transaction that read one write of T1 and missed another |
-//! | causal | also a missed write that came earlier by reads and by the order of each process |
+//! | causal | also a missed write that precedes the reader by `wr` and process order |
 //! | snapshot isolation | any cycle without two `rw` edges in a row |
 //! | repeatable read, serializable | any cycle; these levels differ only in predicate reads |
 //!
-//! The strong variants add edges for the order of each process or for real time.
+//! The strong variants add edges for process order or real-time order.
 //!
 //! # Lists
 //!
@@ -55,11 +55,11 @@
 //! versions, `dependencies` computes the edges from these numbers without storing any, and
 //! `components` finds the transactions on cycles in one pass. If there are no cycles, no level
 //! needs further checks. Otherwise `lists` stores the edges between these few transactions in a
-//! `graph` and checks the levels from weak to strong, and `cycle` and `shortcuts` find a short
+//! `graph` and checks the levels from weak to strong. Then `cycle` and `shortcuts` find a short
 //! proof.
 //!
 //! Appends that no read shows come after all others, in an unknown order. Only snapshot isolation
-//! depends on that order, which `solver` looks for.
+//! depends on that order, and `solver` searches for it.
 //!
 //! # Registers
 //!
@@ -104,7 +104,7 @@ pub use report::{LevelRuling, Report, Undecided};
 use crate::{Budget, Limits};
 use report::Findings;
 
-/// Checks which of `levels` a history satisfies. Fewer levels take less time.
+/// Checks which of `levels` a history satisfies. Checking fewer levels is faster.
 ///
 /// Put the level that the system promises first. If that level is strict serializability and a
 /// history of registers violates it, the other levels get a limited search and may stay unknown.

@@ -6,7 +6,7 @@ use crate::hash::Table;
 /// The positions of all values in their lists, counted from 1.
 ///
 /// Most clients write increasing numbers, so the values of a key are close together, and a small
-/// array for each key can be indexed by the value. `dense` has all these arrays.
+/// array for each key can be indexed by the value. `dense` is the concatenation of these arrays.
 pub(super) struct Positions {
     /// For each key, where its array begins in `dense`. The array is empty if the values of the key
     /// are far apart. Their positions are then in `sparse`.
@@ -18,8 +18,8 @@ pub(super) struct Positions {
 }
 
 impl Positions {
-    /// Numbers the values of each list. If a list contains a value again, `repeated` is called, and
-    /// the first position counts.
+    /// Numbers the values of each list. Calls `repeated` for each duplicate, and keeps the position
+    /// of the first occurrence.
     pub(super) fn new(lists: &[Vec<ValueId>], mut repeated: impl FnMut(KeyId, ValueId)) -> Self {
         let mut new = Self {
             from: Vec::with_capacity(lists.len() + 1),

@@ -1,4 +1,4 @@
-//! Matches the reads of registers with the writes, and finds the anomalies that a few reads prove.
+//! Matches register reads to writes, and finds the non-cycle anomalies.
 
 use super::anomaly::{Anomaly, AnomalyKind, Proof};
 use super::history::{History, KeyId, NONE, Outcome, TxnId, ValueId};
@@ -25,7 +25,7 @@ pub(super) struct RegisterReads {
     pub(super) shown_by: Table<TxnId, TxnId>,
     /// Values that were written to a key more than once, and read.
     pub(super) ambiguous: Vec<(KeyId, ValueId)>,
-    /// The anomalies that a few reads prove without a cycle, one of each kind.
+    /// The non-cycle anomalies, at most one of each kind.
     pub(super) anomalies: Vec<Anomaly>,
 }
 
@@ -53,8 +53,8 @@ impl RegisterReads {
         self.committed[writer as usize].then_some(writer)
     }
 
-    /// Records the writes of a transaction. `last` has, for each key, the last transaction that
-    /// wrote the key, and the value.
+    /// Records the writes of a transaction. `last` maps each key to its last writer and the value
+    /// written.
     fn add_writes(&mut self, history: &History, txn: TxnId, last: &mut [(TxnId, ValueId)]) {
         let failed = |txn: TxnId| history.outcome[txn as usize] == Outcome::Fail;
         for (_, op) in history.ops_of(txn).filter(|(_, op)| op.is_write()) {
@@ -70,7 +70,7 @@ impl RegisterReads {
                 Entry::Vacant(entry) => {
                     entry.insert(new);
                 }
-                // Clients often repeat a failed transaction with the same values. In a correct
+                // Clients often retry a failed transaction with the same values. In a correct
                 // system, no read returns a value of the failed transaction.
                 Entry::Occupied(mut entry) if failed(entry.get().txn) => {
                     entry.insert(new);
@@ -80,8 +80,8 @@ impl RegisterReads {
         }
     }
 
-    /// Matches the reads of a transaction with the writes. `last` has, for each key, the last
-    /// transaction that accessed the key, and the value after that access.
+    /// Matches the reads of a transaction with the writes. `last` maps each key to the last
+    /// transaction that accessed it and the value after that access.
     fn match_reads(&mut self, history: &History, txn: TxnId, last: &mut [(TxnId, ValueId)]) {
         for (place, op) in history.ops_of(txn) {
             let (key, value) = (op.key(), op.data);

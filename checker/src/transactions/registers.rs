@@ -67,13 +67,13 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Some committed transactions on registers.
+/// A subset of the committed transactions on registers.
 struct Registers<'a> {
     history: &'a History,
     reads: &'a RegisterReads,
     transactions: Vec<TxnId>,
     accesses: Accesses,
-    /// For each transaction, its rank in a guessed order in which the transactions took effect.
+    /// The rank of each transaction in the guessed serialization order.
     ranks: Vec<u32>,
 }
 
@@ -97,7 +97,7 @@ impl<'a> Registers<'a> {
         Self { history, reads, transactions, accesses, ranks }
     }
 
-    /// Guesses the order of the transactions. The guess is nearly right if the system keeps the
+    /// Guesses the order of the transactions. The guess is nearly right if the system respects
     /// real-time order.
     fn execute(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let graph = self.graph(Level::StrictSerializable);
@@ -254,8 +254,8 @@ impl<'a> Registers<'a> {
         }
     }
 
-    /// For each transaction that committed although its outcome is unknown, adds a transaction
-    /// whose read proves the commit.
+    /// Adds a witness for each transaction of unknown outcome: a transaction whose read proves that
+    /// it committed.
     fn with_witnesses(&self, mut transactions: Vec<TxnId>) -> Vec<TxnId> {
         for place in 0..transactions.len() {
             let txn = transactions[place];

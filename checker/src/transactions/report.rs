@@ -8,7 +8,7 @@ use crate::{Halt, Ruling};
 /// The result of a check: a ruling for each level, and the anomalies that were found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// A ruling for each level that was asked for, in that order.
+    /// A ruling for each requested level, in the order requested.
     pub levels: Vec<LevelRuling>,
     /// One anomaly of each kind that was found, the worst first.
     pub anomalies: Vec<Anomaly>,

@@ -1,7 +1,7 @@
 //! Shortens a cycle of transactions on lists.
 //!
-//! The graph only connects each version with the next, so a cycle may pass every append to a list.
-//! But one read shows the order of all these appends, so a proof can skip those in between.
+//! The graph only connects each version with the next, so a cycle may pass through every append to
+//! a list. But one read shows the order of all these appends, so a proof can skip those in between.
 
 use super::dependencies::Kind;
 use super::graph::Link;

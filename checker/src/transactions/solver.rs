@@ -1,6 +1,6 @@
 //! Decides levels for which the order of some versions is unknown.
 //!
-//! The solver keeps an order of all transactions that agrees with all known dependencies, and
+//! The solver keeps a topological order of the transactions under the known dependencies, and
 //! executes the transactions in this order. For snapshot isolation, the order has the start and the
 //! commit of each transaction. If each read returns the value that was written last, the level
 //! holds, and the order is the proof. Otherwise T3 read a value of T1, although T2 wrote the key in
@@ -9,8 +9,8 @@
 //! - If one of these possibilities contradicts the known dependencies, the other one becomes a
 //!   known dependency.
 //! - If both contradict them, the level is violated.
-//! - If neither does, the solver assumes one. If that leads to a contradiction, the other one
-//!   replaces it.
+//! - If neither does, the solver assumes one. If that leads to a contradiction, the solver
+//!   backtracks and takes the other.
 //!
 //! Read atomic and causal consistency do not require that all transactions see the same order.
 //! There, T2 came before T1 if T3 saw T2, so the solver needs no assumptions. This is the method of
@@ -35,9 +35,9 @@ use std::collections::VecDeque;
 pub(super) enum Visibility {
     /// Writes of the transactions that it read from.
     ReadFrom,
-    /// Also writes of the transactions that came before those, by reads and by process order.
+    /// Writes of all transactions that happened before it, by `wr` and process order.
     HappenedBefore,
-    /// All writes that came before it in one order of all transactions.
+    /// All writes that precede it in one total order of the transactions.
     Everything,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Contradiction {
     pub(super) links: Vec<Link>,
     /// The transactions that show why the edges of the cycle exist.
     pub(super) support: Vec<TxnId>,
-    /// Whether the proof considers several cases. Then the cycle belongs to the last case.
+    /// Whether the proof has a case split. If so, the cycle belongs to the last case.
     pub(super) has_cases: bool,
 }
 
@@ -60,7 +60,8 @@ struct Dependency {
     key: KeyId,
 }
 
-/// Two dependencies of which one must exist. `first` is `None` if only the second is possible.
+/// A disjunction: one of the two dependencies must hold. `first` is `None` if only the second is
+/// possible.
 struct Choice {
     first: Option<Dependency>,
     second: Dependency,
@@ -69,7 +70,7 @@ struct Choice {
     because: u32,
 }
 
-/// An assumed dependency, with the dependency that replaces it if the assumption is wrong.
+/// A decision point: where to backtrack to, and the dependency to add instead of the assumed one.
 struct Assumption {
     /// How many edges the graph had before the assumption.
     edges: usize,
@@ -171,7 +172,8 @@ impl<'a, 'b> Solver<'a, 'b> {
         Ok(choices)
     }
 
-    /// Returns the edges through which one transaction saw another, or `None` if it did not.
+    /// Returns the path that makes `other` visible to the transaction `place`, or `None` if there
+    /// is none.
     fn sees(&mut self, place: u32, other: u32) -> Result<Option<Vec<u32>>, Halt> {
         if self.visibility == Visibility::HappenedBefore {
             let is_used = |kind| matches!(kind, Kind::Read | Kind::Process);
@@ -183,7 +185,8 @@ impl<'a, 'b> Solver<'a, 'b> {
         Ok(edge.map(|(number, _)| vec![number]))
     }
 
-    /// Settles a choice with a new dependency, unless the current order agrees with the choice.
+    /// Resolves a choice by adding a dependency, unless the current order already satisfies the
+    /// choice.
     fn choose(&mut self, choice: &Choice) -> Result<Option<Contradiction>, Halt> {
         let everything = self.visibility == Visibility::Everything;
         if choice.first.is_some_and(|first| self.is_met(first))
@@ -228,7 +231,7 @@ impl<'a, 'b> Solver<'a, 'b> {
         }
     }
 
-    /// Returns whether the current order agrees with a dependency.
+    /// Returns whether the current order satisfies a dependency.
     fn is_met(&self, wanted: Dependency) -> bool {
         let (from, to) = self.order.graph.ends(wanted.from, wanted.to, wanted.kind);
         self.order.is_before(from, to)
@@ -264,8 +267,9 @@ impl<'a, 'b> Solver<'a, 'b> {
         self.add(assumed, reason)
     }
 
-    /// Replaces the last assumption that led to a contradiction. If there was no assumption,
-    /// returns the contradiction, because the level is violated.
+    /// Backjumps to the latest assumption that the contradiction depends on, and takes its
+    /// alternative. If there is no such assumption, the level is violated, and the contradiction is
+    /// returned.
     fn contradict(
         &mut self,
         closing: Dependency,
@@ -305,8 +309,7 @@ impl<'a, 'b> Solver<'a, 'b> {
     }
 }
 
-/// Returns the choice that follows if `reader` read `writer`'s value, but `other` wrote the key in
-/// between.
+/// Returns the choice for a write by `other` between `writer`'s write and `reader`'s read of it.
 fn choice(reader: u32, writer: u32, other: u32, key: KeyId) -> Choice {
     let first = Dependency { from: other, to: writer, kind: Kind::Write, key };
     let second = Dependency { from: reader, to: other, kind: Kind::Overwrite, key };

@@ -3,7 +3,7 @@
 //! Most bytes of a history are lists that earlier reads returned. Comparing the text of such a list
 //! is many times faster than parsing it again.
 
-/// The text of a list, without brackets, with the end of each element.
+/// The text of a list, without brackets, with the end offset of each element.
 #[derive(Default)]
 pub(super) struct ListText {
     text: Vec<u8>,
@@ -23,8 +23,8 @@ impl ListText {
         self.ends.binary_search(&end).ok().map(|place| place as u32 + 1)
     }
 
-    /// Returns how many elements and bytes of `text` need not be parsed because `text` begins with
-    /// this whole list.
+    /// Returns the length of this list in elements and bytes if `text` extends it, or `(0, 0)`
+    /// otherwise. That prefix need not be parsed again.
     pub(super) fn shared_with(&self, text: &[u8]) -> (usize, usize) {
         let is_separator = |byte: &u8| *byte == b',' || byte.is_ascii_whitespace();
         // Without a separator, the last element differs: `1, 23` begins with the text `1, 2`, but
@@ -37,8 +37,8 @@ impl ListText {
         }
     }
 
-    /// Replaces the list by a longer one with the text `text`. `ends` has the ends of all elements
-    /// after the first `known`.
+    /// Replaces the list by a longer one with the text `text`. `ends` holds the end offsets of the
+    /// elements after the first `known`.
     pub(super) fn extend(&mut self, known: usize, text: &[u8], ends: &[u32]) {
         if known == self.ends.len() {
             self.text.extend_from_slice(&text[self.text.len().min(text.len())..]);

@@ -21,10 +21,10 @@ pub(super) struct Tail {
 
 /// The versions of all keys. The versions of a key have consecutive numbers.
 pub(super) struct Versions {
-    /// The first version of each key, followed by the number of all versions.
+    /// The first version of each key, followed by the total number of versions.
     pub(super) first: Vec<u32>,
-    /// The transaction that made each version. `NONE` for empty lists, for tails, and for versions
-    /// that no committed transaction made.
+    /// The transaction that installed each version. `NONE` for empty lists, for tails, and for
+    /// versions without a committed writer.
     pub(super) writer: Vec<TxnId>,
     /// Where the readers of each version begin in `readers`.
     readers_from: Vec<u32>,
@@ -38,9 +38,9 @@ pub(super) struct Versions {
     pub(super) duplicates: Vec<(KeyId, ValueId)>,
     /// Values that a list shows although no transaction appended them.
     pub(super) unwritten: Vec<(KeyId, ValueId)>,
-    /// The ranges of versions that no committed transaction made.
+    /// The ranges of versions without a committed writer.
     gaps: Vec<Range<u32>>,
-    /// Versions that failed transactions made, with these transactions.
+    /// Versions written by failed transactions, each with its writer.
     pub(super) aborted: Vec<(u32, TxnId)>,
     /// The transaction that appended each value in an `OddRead`, or `NONE`.
     odd_writers: Table<(KeyId, ValueId), TxnId>,
@@ -98,8 +98,7 @@ impl Versions {
         &self.readers[self.readers_from[version] as usize..self.readers_from[version + 1] as usize]
     }
 
-    /// Returns the writer of the next version that a committed transaction made, or `None` if only
-    /// the tail follows.
+    /// Returns the writer of the next committed version, or `None` if only the tail follows.
     #[inline]
     pub(super) fn next_writer(&self, version: u32, tail: u32) -> Option<TxnId> {
         let next = version + 1;
@@ -117,7 +116,7 @@ impl Versions {
         (end < tail).then(|| self.writer[end as usize])
     }
 
-    /// Returns the transaction that made a version, whether it committed or not.
+    /// Returns the transaction that wrote a version, whether it committed or not.
     pub(super) fn any_writer(&self, version: u32) -> Option<TxnId> {
         let committed = Some(self.writer[version as usize]).filter(|writer| *writer != NONE);
         committed.or_else(|| {
@@ -226,7 +225,7 @@ impl Versions {
         }
     }
 
-    /// Sorts the reads by version.
+    /// Builds `readers` with a counting sort by version, and finds the reader of each tail.
     fn match_reads(&mut self, history: &History) {
         for (op, version) in history.ops.iter().zip(&self.of_op) {
             if !op.is_write() {
@@ -262,8 +261,8 @@ impl Versions {
 /// Records the writer of a value that was read. Returns false if another transaction may have
 /// written the value, too.
 ///
-/// Clients often repeat a failed transaction with the same values. In a correct system, the value
-/// that was read is not that of the failed transaction.
+/// Clients often retry a failed transaction with the same values. In a correct system, a read never
+/// returns the write of the failed attempt.
 #[cold]
 fn choose_writer(history: &History, writer: &mut TxnId, txn: TxnId) -> bool {
     let failed = |txn: TxnId| history.outcome[txn as usize] == Outcome::Fail;

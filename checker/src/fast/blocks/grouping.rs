@@ -1,6 +1,5 @@
-//! Groups calls into blocks. The calls of a block must follow one another without any other write
-//! in between. Checks that each block is legal on its own, and computes the constraints that real
-//! time puts on it.
+//! Groups calls into blocks. No other write may come between the calls of a block. Checks that each
+//! block is legal on its own, and computes its real-time constraints.
 
 use super::NoOrder;
 use super::history::{BEFORE, NEVER, RegisterCall, RegisterHistory};
@@ -71,10 +70,9 @@ impl BoundingCalls {
 pub(super) struct Blocks {
     /// For each write, the cas that replaced its value. The last entry is for the initial state.
     pub(super) replaced_by: Vec<u32>,
-    /// For each write: of the reads that saw its value, the one that ended first and the one that
-    /// started last.
+    /// For each write, its first reader to end and its last reader to start.
     pub(super) readers: Vec<BoundingCalls>,
-    /// For each block, the write that it begins with.
+    /// The first write of each block.
     pub(super) heads: Vec<u32>,
     /// For each block, the earliest end and the latest start of its calls.
     pub(super) zones: Vec<Zone>,
@@ -118,7 +116,7 @@ impl Blocks {
         }
     }
 
-    /// Assigns each read and each cas to the write that it saw. Returns the number of cas.
+    /// Assigns each read and each cas to the write that it saw. Returns the number of cas calls.
     fn assign_to_sources(
         &mut self,
         history: &RegisterHistory,
@@ -182,7 +180,7 @@ impl Blocks {
         Ok(())
     }
 
-    /// Returns a cycle of cas, in which each expects the value that another one writes.
+    /// Returns a cycle of cas calls: each expects the value that another one writes.
     fn find_cas_cycle(&self, history: &RegisterHistory, sources: &Sources) -> Vec<u32> {
         let mut reached = vec![false; history.calls.len() + 1];
         for &head in &self.heads {
@@ -208,8 +206,8 @@ impl Blocks {
         cycle
     }
 
-    /// Returns the calls that prove that two blocks contradict each other: each must come before
-    /// the other.
+    /// Returns the calls that prove a conflict between two blocks: each block must precede the
+    /// other.
     pub(super) fn conflict(&self, a: u32, b: u32) -> NoOrder {
         let bounds = [a, b].map(|block| self.bounding_calls[block as usize]);
         let calls = bounds.iter().flat_map(|of_block| [of_block.first_end, of_block.last_start]);

@@ -20,11 +20,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of writes considered for one read.
 const MOST_CANDIDATES: usize = 16;
-/// The base limit on moves of reads between blocks. The number of reads is added to it.
+/// The search may move reads between blocks this many times, plus once per read.
 const LEAST_MOVES: usize = 1_000;
 /// The search gives up after this many conflicts for which no read could be moved.
 const MOST_FAILURES: usize = 100;
-/// A read that was moved away from a write is not moved back for this many moves.
+/// The tabu tenure: for this many moves, a read may not return to a write that it left.
 const MOVES_BEFORE_RETRY: usize = 10;
 
 /// Chooses a write for each read that may have seen several. Returns true if no conflict is left.
@@ -88,9 +88,9 @@ struct GuessedBlocks {
     reads: Vec<Read>,
     /// For each block, the reads that are currently assigned to it and may move to another block.
     members: Table<u32, Vec<u32>>,
-    /// The last start of each forward block (see `zones`). The outer key is the number of bits of
-    /// the block's length, the inner key is its first end. With this index, the blocks that overlap
-    /// a given moment are found without a scan of all earlier blocks.
+    /// The last start of each forward block (see `zones`), keyed by the bit width of the block's
+    /// length and then by its first end. This index finds the blocks that overlap a given moment
+    /// without scanning all earlier blocks.
     forward: BTreeMap<u32, BTreeMap<(u64, u32), u64>>,
     /// The first end of each block that is not forward, by last start.
     others: BTreeMap<(u64, u32), u64>,
@@ -227,8 +227,7 @@ impl GuessedBlocks {
         true
     }
 
-    /// Returns the blocks that are in conflict with a block that has these time constraints. The
-    /// two blocks in `but` are left out.
+    /// Returns the blocks that conflict with `zone`, except the two blocks in `but`.
     fn conflicts(&self, zone: Zone, but: [u32; 2]) -> impl Iterator<Item = u32> {
         let Zone { first_end, last_start } = zone;
         let forward = self.forward.iter().flat_map(move |(bits, of_length)| {
@@ -256,7 +255,7 @@ impl GuessedBlocks {
                 waiting.push_back(block);
             }
         }
-        // For each read and write, the number of the move that last took the read away from the
+        // The tabu list: for each `(read, write)` pair, the move in which the read last left the
         // write.
         let mut left: Table<(u32, u32), usize> = Table::default();
         let (mut moves, mut failures) = (0, 0);
@@ -346,7 +345,7 @@ impl GuessedBlocks {
     }
 }
 
-/// Returns the number of bits that a length needs, at least one.
+/// Returns the bit width of `length`, at least 1.
 fn bits(length: u64) -> u32 {
     (u64::BITS - length.leading_zeros()).max(1)
 }

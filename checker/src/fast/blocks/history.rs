@@ -1,4 +1,4 @@
-//! The times and effects of the calls of a register, from which `grouping` builds blocks.
+//! The times and effects of a register's calls. `grouping` builds blocks from them.
 
 use super::NoOrder;
 use crate::budget::Budget;
@@ -7,8 +7,8 @@ use crate::{Leaves, Needs, Spec};
 
 /// The end of a call of unknown outcome, later than every other time.
 pub(super) const NEVER: u64 = u64::MAX;
-/// The time of the initial state, earlier than every other time. The times of calls are therefore
-/// increased by one.
+/// The time of the initial state, earlier than every other time. Call times are shifted by one to
+/// make room for it.
 pub(super) const BEFORE: u64 = 0;
 
 /// Which state a call requires, and how it changes the state.
@@ -109,7 +109,7 @@ impl RegisterHistory {
         Ok(history)
     }
 
-    /// Returns the index used for the initial state. It follows the indices of the calls.
+    /// Returns the index that stands for the initial state: one past the last call.
     pub(super) fn initial(&self) -> u32 {
         self.calls.len() as u32
     }

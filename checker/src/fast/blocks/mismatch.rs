@@ -5,8 +5,8 @@
 //!
 //! - Consider a write, the reads that saw it and the cas that replaced its state. Between the first
 //!   end and the last start among these calls, the register certainly has the written state. A
-//!   mismatch is legal if at some moment of the call the register certainly has another state than
-//!   the excluded one.
+//!   mismatch is legal if, at some moment during the call, the state certainly differs from the
+//!   excluded state.
 //! - If only one write M leaves the excluded state, the register does not have that state before M
 //!   starts, unless that state is the initial one. The state is gone for good once any write that
 //!   started after the end of M has ended. A mismatch that is open before the state can appear, or
@@ -14,8 +14,8 @@
 //! - A mismatch is illegal if the register certainly has the excluded state throughout the call.
 //!
 //! Any other mismatch may be legal in some orders of the other calls and illegal in others. The
-//! order that was found is then tried. If the mismatch is illegal in that order, this algorithm
-//! declines.
+//! algorithm then tries the order that it found, and declines if the mismatch is illegal in that
+//! order.
 
 use super::NoOrder;
 use super::grouping::{Blocks, TimeBounds};
@@ -105,8 +105,8 @@ fn certain_intervals(
     intervals
 }
 
-/// Returns whether the register certainly has another state than `state` at some moment of the
-/// call. Always returns false if several writes leave `state`.
+/// Returns whether the state certainly differs from `state` at some moment during the call. Always
+/// returns false if several writes leave `state`.
 fn is_absent(
     call: &RegisterCall,
     state: StateId,
@@ -131,7 +131,8 @@ fn is_absent(
 /// Finds the earliest end among the completed writes that started after a given time.
 struct EarliestOverwrite {
     starts: Vec<u64>,
-    /// For each entry of `starts`, the earliest end of a write from this index on.
+    /// Suffix minima: for each entry of `starts`, the earliest end of that write and all later
+    /// ones.
     ends: Vec<u64>,
 }
 

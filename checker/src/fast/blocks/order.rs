@@ -5,8 +5,8 @@
 //! by start. Each call takes effect at the latest start among the calls up to and including it in
 //! the order. The call is still open then, because no call ended before an earlier call of the
 //! order started. Mismatches, and calls that are legal in every state, are inserted afterwards.
-//! Each goes to the first of these moments at which it is open and accepts the state. If a mismatch
-//! has no such moment, the algorithm declines.
+//! Each is inserted at the first moment at which it is open and legal. If a mismatch has no such
+//! moment, the algorithm declines.
 
 use super::NoOrder;
 use super::grouping::Blocks;

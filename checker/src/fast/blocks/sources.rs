@@ -30,8 +30,8 @@ pub(super) struct Sources {
     /// For each call, whether it is known to have happened.
     pub(super) happened: Vec<bool>,
     pub(super) writers: Vec<Writers>,
-    /// For each call that may have seen one of several writes: a write that overwrote the earlier
-    /// candidates before the call started, and so rules them out.
+    /// For each call with several candidate writes, a write that rules out the earlier candidates
+    /// by overwriting them before the call started.
     overwriting_writes: Table<u32, u32>,
     /// For each call of unknown outcome that happened: a call that saw it.
     observers: Table<u32, u32>,
@@ -75,7 +75,7 @@ impl Sources {
 }
 
 /// Finds the write that each call saw. A call of unknown outcome must have happened if another call
-/// saw it. After an error, `sources` contains what was found until then.
+/// saw it. After an error, `sources` contains the results so far.
 pub(super) fn find_sources(
     history: &RegisterHistory,
     sources: &mut Sources,
@@ -161,11 +161,11 @@ impl SourceFinder<'_> {
 
 /// Finds which writes a call can have seen, if several writes leave the state that the call needs.
 pub(super) struct Candidates {
-    /// For each state that several writes leave: these writes sorted by start, each with the latest
-    /// end among the writes up to it.
+    /// For each state with several writers, those writes sorted by start, each with the running
+    /// maximum of their ends.
     lists: Vec<Vec<(u32, u64)>>,
-    /// The completed writes, sorted by end. Each entry has the end of a write, the latest start
-    /// among the writes up to this entry, and the index of the write with that start.
+    /// The completed writes, sorted by end. Each entry is
+    /// `(end, latest start so far, index of the write with that start)`.
     ends: Vec<(u64, u64, u32)>,
 }
 

@@ -10,20 +10,20 @@
 //! - the late read *may* count an add that had not ended before the point and started before the
 //!   late read ended.
 //!
-//! Say the late read shows too little. That is the case if it shows less than the sum of the known
-//! value, the positive amounts that it must count and the negative amounts that it may count. The
-//! proof contains
+//! Suppose that the late read is too low: it shows less than the sum of the known value, the
+//! positive amounts that it must count and the negative amounts that it may count. The proof
+//! contains
 //!
 //! - every negative amount that the late read may count;
 //! - just enough of the positive amounts that it must count for a contradiction, often none.
 //!
 //! *The proof is illegal on its own*: in every order of its calls, the late read would have to show
-//! more than it does. *The proof is sound*: in a legal order of all calls, the late read shows
-//! the known value and what was added since, which is no less than the sum above. The calls that
-//! are left out do not change that. For example, the earlier read may or may not have counted a
+//! more than it does. *The proof is sound*: in a legal order of all calls, the late read shows the
+//! known value and what was added since, which is no less than the sum above. The calls that are
+//! left out do not change that. For example, the earlier read may or may not have counted a
 //! positive amount that was added during it. If it did, the amount is part of the known value. If
-//! not, the late read could only show more. With all signs changed, this is the proof for a read
-//! that shows too much.
+//! not, the late read could only show more. Negating all amounts gives the proof for a read that is
+//! too high.
 //!
 //! A read may also show a value that no sum of the adds can produce, such as 7 where all amounts
 //! are even. The proof then begins at the start of that read and contains every add that the read
@@ -47,9 +47,9 @@ struct Add {
     amount: i128,
 }
 
-/// A point at which the value is known: a completed read, which returned the value, or the start of
-/// the late read. In the second case, `place` is `None`, and the value is the initial value plus
-/// all adds that had ended.
+/// A point at which the value is known: either a completed read or the start of the late read. In
+/// the second case, `place` is `None`, and the value is the initial value plus all adds that had
+/// ended.
 #[derive(Clone, Copy)]
 struct Known {
     place: Option<u32>,
@@ -80,8 +80,8 @@ pub(crate) fn excerpt(
         .flat_map(|point| bounds.iter().map(move |bound| (point, bound)))
         .filter_map(|(point, bound)| Some((bound.cost(point)?, point, bound)))
         .min_by_key(|(cost, point, _)| {
-            // The value that a read showed is more convincing than a sum of adds that are left out,
-            // so a short proof that starts with a read is preferred.
+            // Prefer a short proof that starts with a read: an observed value is more convincing
+            // than a sum of omitted adds.
             let is_few = point.place.is_some() && *cost <= FEW_ADDS;
             (!is_few, *cost, Reverse(point.end))
         });
@@ -125,7 +125,7 @@ struct Bound {
     may: Vec<Add>,
     /// The adds of positive amounts that ended before the read started, sorted by start.
     must: Vec<Add>,
-    /// For `may` and for `must`: for each index, the sum of the amounts from this index on.
+    /// The suffix sums of the amounts in `may` and in `must`.
     sums: [Vec<i128>; 2],
 }
 
@@ -156,8 +156,8 @@ impl Bound {
         ]
     }
 
-    /// Returns the maximum sum of the adds in `must` that would not contradict the read. It is
-    /// negative if the read is wrong even without them.
+    /// Returns how much the adds in `must` can sum to without contradicting the read. The result is
+    /// negative if the read is wrong even without those adds.
     fn allowed(&self, point: &Known, may: usize) -> i128 {
         (self.late.value - point.value) * self.sign - self.sums[0][may]
     }
@@ -190,8 +190,8 @@ impl Bound {
     }
 }
 
-/// Returns the adds that a read may count in addition to `value`, if no sum of them leads to the
-/// value that it returned. Otherwise returns `None`.
+/// Returns the adds that the read may count on top of `value`, if their greatest common divisor
+/// shows that they cannot produce the value that was read.
 fn indivisible(adds: &[Add], late: Known, value: i128) -> Option<Vec<Add>> {
     let open: Vec<Add> = adds.iter().copied().filter(|add| add.end >= late.start).collect();
     let divisor = open.iter().fold(0, |divisor, add| common_divisor(divisor, add.amount.abs()));

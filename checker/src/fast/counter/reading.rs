@@ -91,8 +91,8 @@ pub(super) fn read(
     Ok(Adds::Counted(counts))
 }
 
-/// A history is declined if its absolute amounts sum to more than this. A few such sums can be
-/// added without an overflow.
+/// A history is declined if its absolute amounts sum to more than this. The limit leaves room to
+/// add a few such sums without overflow.
 const MOST: i128 = i64::MAX as i128 / 16;
 
 /// Prepares a history with adds of different amounts.
@@ -130,8 +130,8 @@ fn read_weighted(
             }
             (Op::Read, None) => {}
             (Op::Read, Some(Ret::Value(value))) => {
-                // A value that no sum of the amounts can reach is clamped to avoid an overflow. It
-                // stays impossible.
+                // Clamp out-of-range values to avoid overflow. The clamped value is still out of
+                // range.
                 let value = (i128::from(value) - initial).clamp(-all - 1, all + 1) as i64;
                 history.reads.push(weighted::Read { place, start, end, value });
             }

@@ -23,7 +23,7 @@ use crate::{Budget, Halt};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// Two reads that contradict each other, or one that is wrong on its own, by index.
+/// The indices of two reads that contradict each other, or of one read that is wrong on its own.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Conflict {
     pub(super) first: u32,
@@ -36,9 +36,8 @@ pub(super) struct Assignment {
     pub(super) instants: Vec<(u64, u32)>,
 }
 
-/// For each position of an add in the legal order (a *step*), the time window in which the add must
-/// take effect. Steps are counted from 1. The last entry stands for all steps after the greatest
-/// value read.
+/// The time window in which each *step* must take effect. Step k is the k-th add in the legal
+/// order, counting from 1. The last entry stands for all steps after the greatest value read.
 struct Windows {
     /// For each step, the latest start of a read of a smaller value, and that read. 0 if there is
     /// none.
@@ -75,15 +74,13 @@ impl Windows {
         Some(Conflict { first: until.1, second: Some(from.1) })
     }
 
-    /// Returns the last step (position in the legal order) that is possible for an add that ended
-    /// at this time, or 0 if there is none.
+    /// Returns the last possible step for an add that ended at `end`, or 0 if there is none.
     fn last_by(&self, end: u64) -> usize {
         self.from[1..].partition_point(|(start, _)| *start <= end)
     }
 
     /// Returns the reads that prove that no step is left for an add. `last` is the last possible
-    /// step of that add. For each step, `given` contains the last possible step of the add that got
-    /// it.
+    /// step of that add. `given[k]` is the last possible step of the add assigned to step k + 1.
     fn passed(&self, last: usize, given: &[usize]) -> Conflict {
         let earlier = given[..last].iter().rev().take_while(|other| **other <= last).count();
         let before = last - earlier;
@@ -112,8 +109,8 @@ pub(super) fn assign(
         return Ok(Err(conflict));
     }
     let beyond = windows.from[steps + 1].0;
-    // The adds that can take the next step, sorted by their last possible step. So the adds that
-    // the read of the greatest value must count come first.
+    // The candidates for the next step, earliest deadline (last possible step) first. This favours
+    // the adds that the read of the greatest value must count.
     let mut waiting: BinaryHeap<Reverse<(usize, usize)>> = BinaryHeap::new();
     let mut arriving = adds.iter().enumerate().peekable();
     let mut given = Vec::with_capacity(steps);

@@ -1,17 +1,16 @@
 //! Checks counters with adds of different amounts.
 //!
-//! The adds that a read has counted are a solution of a subset-sum problem, so no fast algorithm
-//! decides every such history. Incomplete algorithms decide most histories that occur:
+//! Finding the adds that a read has counted is a subset-sum problem, so no fast algorithm decides
+//! every such history. Incomplete algorithms decide most histories in practice:
 //!
 //! - `bounds` finds most illegal histories. It derives limits for the value of each read, and for
 //!   the difference between any two reads, from the adds that must and may have been counted.
-//!   `bounds` treats an add as if a part of its amount could be counted. That makes little
-//!   difference if the amounts are small or many adds are open.
-//! - `order` and `guided` (for a counter that only grows) and `walk` (for other counters) look for
-//!   a legal order, and keep only a few of the possible choices at a time. The order they find is
-//!   replayed before it is reported, so correctness does not depend on how they choose. `order` is
-//!   fast with few clients or small amounts. `guided` first estimates what later reads need, which
-//!   saves time if there are many clients.
+//!   `bounds` treats an add as if a fraction of it could be counted. That makes little difference
+//!   if the amounts are small or many adds are open.
+//! - `order` and `guided` (for a counter that only grows) and `walk` (for other counters) run a
+//!   beam search for a legal order. The order is replayed before it is reported, so correctness
+//!   does not depend on their heuristics. `order` is fast with few clients or small amounts.
+//!   `guided` first estimates what later reads need, which saves time if there are many clients.
 //!
 //! If none of these algorithms decides, the general search takes over.
 
@@ -32,13 +31,13 @@ pub(super) use history::{Add, History, Read, UNENDED};
 use super::NAME;
 use crate::{Budget, Finding, Halt};
 
-/// The step limit for the search for a legal order: some seconds for thousands of calls. An order
-/// that is not found by then is seldom found later, and the general search needs time, too.
+/// The step limit for the search for a legal order: a few seconds for thousands of calls. Searching
+/// longer seldom helps, and the general search needs time too.
 const STEPS: u64 = 100_000_000;
 /// The step limit for the first attempt of `order`. That attempt usually needs less than half of
 /// the limit.
 const QUICK_STEPS: u64 = 20_000_000;
-/// `STEPS` and `QUICK_STEPS` are raised by this many steps for each call of the history.
+/// Extra steps per call, added to `STEPS` and `QUICK_STEPS`.
 const STEPS_PER_CALL: u64 = 2_000;
 
 /// Checks a history with adds of different amounts, or declines it.
@@ -74,7 +73,7 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
 /// An algorithm that looks for a legal order.
 type Find = fn(&History, &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt>;
 
-/// Looks for a legal order with a limit of `steps` steps, and more for a long history.
+/// Runs `find` for at most `steps` steps, plus `STEPS_PER_CALL` per call.
 fn attempt(
     find: Find,
     steps: u64,

@@ -1,5 +1,4 @@
-//! Finds violations in queues where equal items were enqueued more than once, without knowing which
-//! of them each dequeue took.
+//! Finds violations in queues with duplicate items, without matching dequeues to enqueues.
 //!
 //! Call an enqueue a *put*, and a dequeue that returned an item a *take*. Three things can be
 //! counted without knowing which put belongs to which take:
@@ -23,7 +22,7 @@ use super::timeline::{DrainTiming, NO_CALL, Operations, Step, StepKind, Timeline
 use crate::{Budget, Halt};
 use std::collections::BTreeSet;
 
-/// Returns the violation that was evident first, if there is one.
+/// Returns the earliest violation, if any.
 pub(super) fn find(
     operations: &Operations,
     budget: &mut Budget<'_>,
@@ -45,8 +44,8 @@ const ANY_NUMBER: i64 = i64::MAX / 2;
 
 /// Counts the items that must have left the queue although no known dequeue took them.
 struct MissingItems {
-    /// For each item, how often it must have left the queue, minus the number of its dequeues that
-    /// have started.
+    /// For each item, the number of copies that must have left the queue, minus the number of its
+    /// dequeues that have started.
     by_item: Vec<i64>,
     /// The sum of the positive entries of `by_item`: how many items calls of unknown outcome must
     /// have taken.
@@ -86,8 +85,7 @@ impl MissingItems {
         items.iter().map(|item| self.by_item[*item as usize].max(0)).sum()
     }
 
-    /// Adds missing items to a set, until the set has more of them than calls of unknown outcome
-    /// can have taken.
+    /// Adds missing items to `items` until calls of unknown outcome cannot account for all of them.
     fn add_until_unexplained(&self, items: &mut BTreeSet<u32>) {
         let mut among = self.count_among(items);
         let missing = (0..).zip(&self.by_item).filter(|(_, balance)| **balance > 0);
@@ -102,8 +100,8 @@ impl MissingItems {
     }
 }
 
-/// Finds an item that came out more often than it went in, or before an item that was put in
-/// earlier.
+/// Finds an item that was dequeued more often than it was enqueued, or that overtook an earlier
+/// item.
 fn find_too_many_out(
     operations: &Operations,
     timeline: &Timeline,
@@ -228,7 +226,7 @@ fn never_empty_proof(
 }
 
 /// Returns the calls of the chosen steps and all calls on which they depend. If one of these calls
-/// is a drain, this includes all calls about the other items that it returned.
+/// is a drain, this includes all calls on the other items that the drain returned.
 fn proof(
     operations: &Operations,
     timeline: &Timeline,

@@ -15,8 +15,7 @@ use crate::{Budget, Halt};
 pub(super) struct OccupiedTimes {
     /// Items that no known dequeue took count as present until this time.
     certain: u64,
-    /// The times at which some item was certainly in the queue, as open intervals that do not
-    /// overlap, ascending.
+    /// The union of all stays, as sorted, disjoint open intervals.
     union: Vec<(u64, u64)>,
 }
 
@@ -42,14 +41,15 @@ impl OccupiedTimes {
         Ok(occupied)
     }
 
-    /// Returns the two times between which an item was certainly in the queue.
+    /// Returns the open interval in which an item was certainly in the queue.
     fn stay(&self, history: &QueueHistory, item: u32) -> (u64, u64) {
         let item = &history.items[item as usize];
         let until = item.dequeue_start();
         (item.enqueue.end, if until == NEVER { self.certain } else { until })
     }
 
-    /// Returns a time during a dequeue that returned null at which the queue can have been empty.
+    /// For a dequeue that returned null, returns an instant within it at which the queue may have
+    /// been empty.
     fn empty_instant(&self, empty: &Span) -> Option<u64> {
         let before = self.union.partition_point(|(from, _)| *from < empty.start);
         match before.checked_sub(1).map(|last| self.union[last].1) {
@@ -92,8 +92,8 @@ impl OccupiedTimes {
         }
         let Some(empty) = first else { return Ok(None) };
         let mut calls = vec![empty.place];
-        // Until the time `covered`, some item of the chain was always in the queue. `longest` is
-        // the item that left last, of those enqueued before that time.
+        // The stays in the chain cover the dequeue up to `covered`. Of the items enqueued before
+        // `covered`, `longest` left the queue last.
         let (mut covered, mut longest) = (empty.start, None);
         let mut items = history.by_end.iter().peekable();
         while covered <= empty.end {

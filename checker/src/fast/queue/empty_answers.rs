@@ -7,13 +7,13 @@ use crate::{Budget, Halt};
 /// items.
 pub(super) struct EmptyAnswer {
     pub(super) step: u32,
-    /// The position of the event right after which the queue is assumed to be empty.
+    /// The queue is assumed to be empty right after the event at this position.
     pub(super) at: u32,
 }
 
-/// Chooses a time within each dequeue that returned null. The best time requires calls of unknown
-/// outcome to have taken the fewest items. In a tie, the best time requires the fewest open
-/// dequeues to have taken effect.
+/// Chooses a time within each dequeue that returned null. The choice minimizes the number of items
+/// that calls of unknown outcome must have taken, and then the number of open dequeues that must
+/// have taken effect.
 pub(super) fn guess_empty_times(
     timeline: &Timeline,
     items: usize,
@@ -52,8 +52,8 @@ pub(super) fn guess_empty_times(
         budget.spend(u64::from(now - start))?;
         let cost = |at: u32| costs[at as usize];
         let best = (start..now).min_by_key(|at| (cost(*at), std::cmp::Reverse(*at)));
-        // If the moment chosen for the previous null answer lies within this dequeue and costs no
-        // more, it is used again.
+        // Reuse the moment of the previous null answer if it lies within this dequeue and costs no
+        // more.
         let again = last.filter(|last| {
             *last >= start && best.is_some_and(|best| cost(*last).0 <= cost(best).0)
         });

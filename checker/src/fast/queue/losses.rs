@@ -6,11 +6,11 @@
 //! unknown outcome that started by the deadline can have taken `x`, and each can take only one
 //! item.
 //!
-//! So the items with a deadline are assigned to the unknown dequeues in the order in which those
-//! started, most urgent item first. If that fails at a deadline, the number of items that had to be
-//! taken by then exceeds the number of unknown dequeues that had started, so no order is legal. If
-//! it succeeds, each item can be taken in time, and no item needs to overtake another, because an
-//! item that was enqueued earlier has no later deadline.
+//! So items are assigned to the unknown dequeues earliest deadline first, using the dequeues in the
+//! order of their starts. If that fails at a deadline, the number of items that had to be taken by
+//! then exceeds the number of unknown dequeues that had started, so no order is legal. If it
+//! succeeds, each item can be taken in time, and no item needs to overtake another, because an item
+//! that was enqueued earlier has no later deadline.
 //!
 //! The proof of a failure consists of these items, the calls that set their deadlines, and every
 //! unknown dequeue that started in time. If one of those dequeues were left out, it might be the
@@ -19,7 +19,7 @@
 use super::{Contradiction, Item, QueueHistory, Span};
 use crate::{Budget, Halt};
 
-/// A dequeue that proves that all items enqueued before some time had left the queue.
+/// Evidence from a dequeue that all items enqueued before some time had left the queue.
 struct RemovalProof {
     /// All items enqueued before `start` had left the queue by `end`.
     start: u64,
@@ -69,8 +69,8 @@ pub(super) fn assign_lost_items(
     Ok(Ok(taken))
 }
 
-/// Returns a `RemovalProof` for each dequeue that provides one, sorted by start. Also returns, for
-/// each index, which of the dequeues from this index on ended first.
+/// Returns the `RemovalProof` of each dequeue that has one, sorted by start. Also returns, for each
+/// suffix of that list, the index of the proof that ends first.
 fn removal_proofs(
     history: &QueueHistory,
     budget: &mut Budget<'_>,

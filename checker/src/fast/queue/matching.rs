@@ -3,13 +3,13 @@
 //! The search goes through the starts and ends in order, and takes items out as late as possible.
 //! When the dequeue of an item ends and no enqueue has been chosen for it, one is chosen now. All
 //! items that were certainly enqueued before the chosen one have to be dequeued first, by dequeues
-//! that have started. To take out more than that at this moment would not help, because there are
-//! more dequeues to choose from later.
+//! that have started. Removing more items now would not help, because more dequeues are available
+//! later.
 //!
-//! Two choices lose no generality, because the calls can be exchanged in any legal order. Among the
-//! started dequeues of an item, the search takes the one that ends first. Among the enqueues of an
-//! item with the same enqueues before them, it also takes the one that ends first. The other
-//! choices are guesses:
+//! Two choices are made without loss of generality, because the calls can be exchanged in any legal
+//! order. Among the started dequeues of an item, the search takes the one that ends first. Among
+//! enqueues of an item that have the same predecessors, the search also takes the one that ends
+//! first. The other choices are guesses:
 //!
 //! - Of two enqueues, one may end earlier while the other has fewer enqueues before it. The search
 //!   then has to guess which to take. It prefers the one for which the fewest calls of unknown
@@ -17,7 +17,7 @@
 //! - For a dequeue that returned null, the search has to guess the moment at which the queue was
 //!   empty.
 //!
-//! A guess may turn out to be wrong some hundred calls later. The search then goes back to a call
+//! A guess may turn out to be wrong hundreds of calls later. The search then backtracks to a call
 //! that involved the stuck items, and chooses again at random, with a fixed seed. It gives up after
 //! many failures, and never reports that a history is illegal.
 
@@ -25,20 +25,18 @@ use super::empty_answers::guess_empty_times;
 use super::timeline::{NO_END, Operations, Step, StepKind, Timeline};
 use crate::{Budget, Halt};
 
-/// The maximum number of wrong guesses to correct, for each call of the history.
+/// The backtracking limit per call of the history.
 const FAILURES_PER_CALL: u64 = 4;
-/// The maximum number of wrong guesses to correct in total.
+/// The total backtracking limit.
 const MOST_FAILURES: u64 = 30_000;
-/// The number of wrong guesses to correct before the first restart.
+/// How many times to backtrack before the first restart.
 const FIRST_FAILURES: u64 = 500;
-/// The maximum number of items that the search takes out at once, to reach a certain item or an
-/// empty queue.
+/// The maximum number of items to remove at once in order to reach a given item or empty the queue.
 const MOST_BEFORE: usize = 1_000;
-/// The probability, in percent, of a random choice instead of the best one, while the search
-/// repeats a part of the history after a failure.
+/// The probability, in percent, of a random choice instead of the best one while retrying after a
+/// backtrack.
 const RANDOM_CHOICE_PERCENT: u64 = 3;
-/// The probability, in percent, that the search goes back after a failure to a call that involved
-/// the items in conflict.
+/// The probability, in percent, of backtracking to a call that involved the conflicting items.
 const GUIDED_BACKTRACK_PERCENT: u64 = 80;
 /// The probability, in percent, that a failure also changes the guesses of when the queue was
 /// empty.
@@ -68,8 +66,8 @@ enum Removal {
     },
 }
 
-/// Enqueues or dequeues, grouped by item. Each item has a list, and `used` is the number of steps
-/// at the start of the list that are known to be used.
+/// Enqueues or dequeues, grouped by item. For each item, `used` is the length of the prefix of its
+/// list that is known to be used.
 struct ByItem {
     steps: Vec<Vec<u32>>,
     used: Vec<u32>,
@@ -86,7 +84,7 @@ impl ByItem {
         steps.len() as u32 - 1
     }
 
-    /// Returns the steps of an item, without those at the start of its list that have been used.
+    /// Returns the steps of an item, skipping the used prefix.
     fn unused(&mut self, item: u32, is_used: &[bool]) -> &[u32] {
         let (steps, used) = (&self.steps[item as usize], &mut self.used[item as usize]);
         while steps.get(*used as usize).is_some_and(|step| is_used[*step as usize]) {
@@ -159,7 +157,7 @@ pub(super) fn order(
         if failures >= most {
             break;
         }
-        // Some attempts lead nowhere, and a restart is then better than a long search.
+        // Restart after a number of failures, because some attempts get stuck.
         let few = FIRST_FAILURES << (attempt / 2).min(8);
         if search.run(timeline, most.min(failures + few), budget)? {
             return Ok(Some(search.calls(operations)));
@@ -273,9 +271,9 @@ impl<'a> MatchSearch<'a> {
         Ok(true)
     }
 
-    /// Returns the position at which to continue after a failure: before a call that involved the
-    /// items in conflict, or a random earlier one. The search goes back further the longer it makes
-    /// no progress.
+    /// Returns the position to backtrack to: before a call that involved the conflicting items, or
+    /// a random earlier position. The longer the search makes no progress, the further it
+    /// backtracks.
     fn backtrack_position(&self, now: u32, since_progress: u64, random: &mut Random) -> u32 {
         let reach = match since_progress % 400 {
             0 => since_progress,
@@ -379,8 +377,8 @@ impl<'a> MatchSearch<'a> {
         Ok(Some((used, removals)))
     }
 
-    /// Chooses the enqueue whose item a dequeue took, unless it was chosen before. Called when the
-    /// dequeue ends. Returns false if no enqueue is possible.
+    /// Matches a dequeue to an enqueue when the dequeue ends, unless it is already matched. Returns
+    /// false if no enqueue is possible.
     fn match_dequeue(
         &mut self,
         now: u32,

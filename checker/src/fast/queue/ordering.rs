@@ -17,14 +17,14 @@
 //!
 //! The items are then taken one by one. The next item is one that no other item must precede: its
 //! enqueue starts before any enqueue of the others has ended, and its dequeue starts before any
-//! dequeue of the others has ended. Sorted lists with a pointer into each find these items in
-//! linear time, because an item that may go next stays eligible. The moments follow greedily, and
-//! the lists of enqueues, dequeues and empty answers are merged by epoch and moment.
+//! dequeue of the others has ended. Cursors into sorted lists find these items in linear time,
+//! because an item that may go next stays eligible. The moments follow greedily, and the lists of
+//! enqueues, dequeues and empty answers are merged by epoch and moment.
 
 use super::{Item, NEVER, QueueHistory, Span};
 use crate::{Budget, Halt};
 
-/// The time in which the dequeue of an item can take effect. An epoch is the time between two
+/// The interval in which the dequeue of an item can take effect. An epoch is the time between two
 /// moments at which the queue was empty.
 #[derive(Clone, Copy)]
 struct ClippedDequeue {
@@ -72,7 +72,7 @@ pub(super) fn order(
     Ok(Some(order.into_iter().map(|(_, place)| place).collect()))
 }
 
-/// Limits the dequeue of each item to the time between two moments at which the queue was empty.
+/// Clips the dequeue of each item to its epoch.
 fn clip(
     history: &QueueHistory,
     cuts: &[u64],

@@ -1,4 +1,5 @@
-//! Finds an item that was certainly enqueued later and taken earlier than another one.
+//! Finds FIFO violations: an item that was certainly enqueued after another one but dequeued before
+//! it.
 
 use super::{Contradiction, QueueHistory};
 use crate::{Budget, Halt};

@@ -2,8 +2,9 @@
 //!
 //! This also finds violations that concern one item alone: an answer of the wrong kind, a dequeue
 //! of an item that no call enqueued, two dequeues of one item, or a dequeue that ended before the
-//! enqueue of its item started. Only the violation that was evident first is kept. All items are
-//! read nevertheless, because a violation of another pattern may have been evident earlier.
+//! enqueue of its item started. Only the violation that was evident first is kept. Reading
+//! continues after a violation, because a violation of another pattern may have been evident
+//! earlier.
 
 use super::{Contradiction, Item, QueueHistory, Span, UNENDED};
 use crate::hash::hash_of;
@@ -74,8 +75,8 @@ struct Reader<'a, T: Value> {
     calls: &'a [Call<Queue<T>>],
     history: QueueHistory,
     /// The indices into `items`, hashed by item. The table holds only numbers, so most of it stays
-    /// in the processor's cache. It does not resist items crafted to collide: these make the check
-    /// slow (it can still be stopped), but never wrong.
+    /// in the processor's cache. The hash is not collision-resistant: crafted items can make the
+    /// check slow (it can still be stopped), but never wrong.
     numbers: HashTable<u32>,
     first_contradiction: Option<Contradiction>,
 }

@@ -14,7 +14,7 @@ use crate::specs::register::Value;
 use crate::{Budget, Call, Halt};
 use std::collections::VecDeque;
 
-/// The call index of an item that was in the queue initially, so that no call enqueued it.
+/// The call index of an initial item, which no call enqueued.
 pub(super) const NO_CALL: u32 = u32::MAX;
 
 /// The end position of a call of unknown outcome.
@@ -58,7 +58,7 @@ pub(super) enum OperationKind {
 #[derive(Debug, Default)]
 pub(super) struct Operations {
     list: Vec<Operation>,
-    /// The items that drains took, one drain after another.
+    /// The items of all drains, concatenated.
     drained: Vec<u32>,
     /// The number of items that were in the queue initially. They come first in `list`.
     initial: usize,
@@ -122,7 +122,7 @@ impl Operations {
         })
     }
 
-    /// Returns whether any drain was completed.
+    /// Returns whether any drain completed.
     pub(super) fn has_drains(&self) -> bool {
         self.drains().next().is_some()
     }
@@ -248,7 +248,7 @@ impl Operations {
     }
 }
 
-/// A call, or a part of a drain: one item that it took, or the moment at which the queue was empty.
+/// A call, or one part of a drain: either taking one item or finding the queue empty.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Step {
     pub(super) kind: StepKind,
@@ -264,8 +264,8 @@ pub(super) enum DrainTiming<'a> {
     Within,
     /// The parts take effect one after another at the end of the drain.
     AtEnd,
-    /// The parts take effect one after another at a given time. The table contains this time for
-    /// each drain, by the index of its call.
+    /// The parts take effect one after another at a given time. The table maps the call index of
+    /// each drain to that time.
     At(&'a Table<u32, u64>),
 }
 

@@ -6,12 +6,12 @@
 //! ([`find_changes`]). If the phases of all elements are known, the reads are independent: each
 //! read moves to the moment, between its start and its end, at which the fewest elements differ
 //! from what it shows. After a few rounds, the reads and the elements usually agree. A read or an
-//! element that disagrees for long gets a higher weight. If an element changes more often than its
-//! adds and removes allow, the use of these calls becomes more expensive in the next round.
+//! element that keeps disagreeing gains weight. If an element changes more often than its adds and
+//! removes allow, the price of those calls rises in the next round.
 //!
-//! An order that is found this way is legal, because it is replayed. If none is found, the history
-//! may still be legal. The algorithm then looks among the elements that still disagree for a proof
-//! that no order exists ([`Refuter`]).
+//! Any order found this way is replayed before it is reported. If none is found, the history may
+//! still be legal. The algorithm then looks among the elements that still disagree for a proof that
+//! no order exists ([`Refuter`]).
 
 use super::history::{CallKind, SetHistory};
 use super::phases::{Change, ReadRun, ReadTimes, Requirement, Time, assign, find_changes};
@@ -29,28 +29,28 @@ pub(super) enum FitResult {
     Nothing,
 }
 
-/// The minimum number of rounds.
+/// The base limit on rounds.
 const LEAST_ROUNDS: usize = 40;
-/// One more round is allowed for each group of this many calls.
+/// The limit on rounds grows by one for every this many calls.
 const CALLS_PER_ROUND: usize = 8;
-/// The maximum number of rounds.
+/// The highest round limit, before `EXTENSION` applies.
 const MOST_ROUNDS: usize = 600;
-/// If these rounds end without an order or a proof, the search goes on for this many times as long.
+/// If the search reaches the limit on rounds without an order or a proof, the limit is multiplied
+/// by this factor.
 const EXTENSION: usize = 4;
-/// The highest price of a call after a reset. Without any price, scarce calls would be overused again.
+/// A reset caps prices at this value. Resetting them to zero would let scarce calls be overused
+/// again.
 const KEPT_PRICE: u32 = 200;
-/// After this many rounds, the search looks for a proof that the history is illegal, among the
-/// elements that disagree with some read.
+/// The round in which to look for a counterexample among the elements that disagree with some read.
 const PROOF_ROUND: usize = 15;
 /// After this many rounds, the search moves only some of the reads at a time.
 const ROUNDS_MOVING_ALL_READS: usize = 30;
 /// A history is small if its number of reads times its number of elements is at most this.
 const SMALL_HISTORY: usize = 100_000;
-/// In a small history, the search looks for a proof that the history is illegal after this many
-/// rounds, among all elements.
+/// In a small history, the round in which to look for a counterexample among all elements.
 const PROOF_ROUND_IF_SMALL: usize = 2;
-/// All weights and prices are reset after this many rounds, because they may have led the search
-/// nowhere.
+/// How often to reset the weights and prices, in rounds, in case the search is stuck in a local
+/// minimum.
 const ROUNDS_PER_RESET: usize = 100;
 /// The initial weight of an element. When the search chooses the moment of a read, each element
 /// that disagrees with the read costs its weight.
@@ -66,11 +66,11 @@ struct Read {
     at: Time,
     /// The number of elements that differ from what the read shows.
     wrong: u32,
-    /// The cost of choosing phases of an element that disagree with this read.
+    /// The penalty for an element whose phases disagree with this read.
     weight: u64,
 }
 
-/// The calls about one element, and the times at which the element is assumed to be in the set.
+/// The calls on one element, and the times at which the element is assumed to be in the set.
 struct Element {
     requirements: Vec<Requirement>,
     changes: Vec<Change>,
@@ -303,8 +303,8 @@ impl<'a> Fitting<'a> {
     }
 
     /// Moves the reads that disagree with some element to the moment where the fewest elements
-    /// disagree. If `some` is set, moves only about half of them, and also the reads that agree.
-    /// Those would otherwise hold the phases of the elements in place.
+    /// disagree. If `some` is set, moves only about half of those reads, but also moves the reads
+    /// that agree, which would otherwise pin the phases of the elements.
     fn move_reads(&mut self, some: bool, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let mut changes: Vec<(Time, u32, bool)> = Vec::new();
         for (element, of_element) in (0..).zip(&self.elements) {
@@ -341,7 +341,7 @@ impl<'a> Fitting<'a> {
         let mut best = (i64::MAX, 0, at);
         let mut consider = |cost: i64, from: Time, until: Time| {
             let (from, until) = (from.max(start), until.min(end));
-            // Equally good moments are chosen at random.
+            // Break ties at random.
             let found = (cost, random.below(1 << 20), from + (until - from) * random.fraction());
             if (found.0, found.1) < (best.0, best.1) {
                 best = found;
@@ -352,8 +352,8 @@ impl<'a> Fitting<'a> {
             let weight = elements[element as usize].weight;
             if history.shows(read, element) == value { -weight } else { weight }
         };
-        // Another moment in the current interval is also tried. It has the same cost as the present
-        // one, but other calls may be open then.
+        // Also try another moment in the current interval. The cost is the same, but different
+        // calls may be open then.
         let before = here.checked_sub(1).map_or(start, |before| changes[before].0);
         consider(0, before, changes.get(here).map_or(end, |change| change.0));
         let mut sum = 0;

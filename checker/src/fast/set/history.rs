@@ -38,8 +38,8 @@ pub(super) struct SetHistory {
 }
 
 impl SetHistory {
-    /// Replaces the elements by numbers. Returns a finding if the calls can be decided or declined
-    /// at once.
+    /// Replaces the elements by numbers. Returns early with a finding if the history is trivially
+    /// illegal or must be declined.
     pub(super) fn new<T: Value + Ord>(
         initial: &Set<T>,
         calls: &[Call<Set<T>>],
@@ -84,7 +84,7 @@ impl SetHistory {
                     history.shown.push(shown);
                     CallKind::Read { read: history.shown.len() as u32 - 1 }
                 }
-                // A call without an answer that changes nothing has no effect on the verdict.
+                // A read-only call of unknown outcome cannot affect the verdict.
                 (Op::Read | Op::Contains(_), None) => continue,
                 _ => {
                     return Ok(Err(Finding::Declined("an answer is that of another operation")));

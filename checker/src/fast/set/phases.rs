@@ -1,13 +1,13 @@
 //! Chooses when an element is in the set. The choice must fit its adds, removes and `contains`
 //! calls, and should agree with as many reads as possible.
 //!
-//! An element is alternately in the set and out of it. These times are its *phases*. Each completed
-//! call about it (an add, a remove or a `contains`) needs one of these two states at some moment
-//! between its start and its end. The state changes only while an add or a remove is open. Each
-//! read has already been assigned a moment. If the state of the element at that moment is not what
-//! the read shows, this has a cost.
+//! An element is alternately in the set and out of it. These intervals are its *phases*. Each
+//! completed call on the element (an add, a remove or a `contains`) needs one of these two states
+//! at some moment between its start and its end. The state changes only while an add or a remove is
+//! open. Each read has already been assigned a moment. There is a penalty if the element's state at
+//! that moment differs from what the read shows.
 //!
-//! A sweep in time keeps, for each of the two states, the cheapest candidates for the current
+//! A sweep over time keeps, for each of the two states, the cheapest candidates for the current
 //! phase, sorted by start. When a call ends, the phases that began before the call started and that
 //! have the wrong state are excluded. Of two candidates, the one that began later is excluded
 //! later, so the earlier one is kept only while it costs less.
@@ -55,7 +55,8 @@ pub(super) struct ReadRun {
 #[derive(Debug, Default)]
 pub(super) struct ReadTimes {
     pub(super) at: Vec<Time>,
-    /// For each position, the cost of disagreeing with all reads before it.
+    /// Prefix sums of the read weights: for each position, the cost of disagreeing with all earlier
+    /// reads.
     pub(super) costs: Vec<u64>,
 }
 
@@ -84,11 +85,11 @@ struct Phase {
     node: u32,
 }
 
-/// The possible times at which the element entered its current state, cheapest and earliest first.
+/// A monotonic queue of candidates for the current phase, cheapest and earliest first.
 #[derive(Default)]
 struct Phases {
     all: VecDeque<Phase>,
-    /// An amount that is added to every cost.
+    /// A lazy offset that applies to every cost.
     extra_cost: i64,
 }
 
@@ -161,8 +162,8 @@ pub(super) fn find_changes(
     Ok(changes)
 }
 
-/// Returns the starts and ends of calls, and the reads between them, in order. Each event has the
-/// time of its start and of its end.
+/// Returns the starts and ends of calls, and the reads between them, in order. Each entry is
+/// `(start, end, event)`.
 fn events(
     requirements: &[Requirement],
     runs: &[ReadRun],
@@ -267,8 +268,8 @@ impl Sweep<'_> {
     }
 }
 
-/// Assigns each change an add or a remove of its own: the open call that ends first. If there are
-/// too few calls, returns `None` and raises the prices of the calls for which the changes compete.
+/// Assigns a distinct add or remove to each change, choosing the open call that ends first. If
+/// there are too few calls, returns `None` and raises the prices of the contended calls.
 pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Option<Vec<u32>> {
     let mut free: [BinaryHeap<(Reverse<u64>, u32)>; 2] = Default::default();
     let mut open: [Vec<u32>; 2] = Default::default();
@@ -280,7 +281,7 @@ pub(super) fn assign(requirements: &mut [Requirement], changes: &[Change]) -> Op
             requirements.get(next).filter(|requirement| requirement.start <= change.at)
         {
             if requirement.changes {
-                // Times are not negative, so their bits, compared as integers, have the same order.
+                // Non-negative floats sort in the same order as their bit patterns.
                 let end = Reverse(requirement.end.to_bits());
                 free[usize::from(requirement.value)].push((end, next as u32));
                 open[usize::from(requirement.value)].push(next as u32);

@@ -1,20 +1,19 @@
-//! Finds a few calls of a set that are illegal on their own, as a proof that no order is legal.
+//! Finds a small counterexample in the history of a set: a few calls that are illegal on their own.
 //!
 //! Consider one element: it is in the set or not, and every read of the set answers that question.
 //! If no order of these answers and of the element's adds and removes is legal, the whole history
 //! is illegal ([`find_changes`]). Calls are then removed as long as the rest stays illegal.
 //!
 //! A proof must be illegal on its own. It must also be chosen soundly: the same choice of calls
-//! from a legal history must be legal. So for each element that the reads and `contains` calls of a
-//! proof mention, the proof also contains the adds and removes on which these answers rely
-//! ([`required_changes`]).
+//! from a legal history must be legal. So a proof also contains the adds and removes that its reads
+//! and `contains` calls rely on, for every element that they mention ([`required_changes`]).
 
 use super::history::{CallKind, SetHistory};
 use super::phases::{ReadTimes, Requirement, Time, find_changes};
 use super::random::Random;
 use crate::budget::{Budget, Halt};
 
-/// Proofs with more answers than this are not reduced call by call.
+/// Proofs with more answers than this are not minimized.
 const MOST_SHRUNK: usize = 256;
 
 /// Looks for calls that prove that the history of a set is illegal.
@@ -26,8 +25,8 @@ pub(super) struct Refuter<'a> {
     reads: Vec<(Time, Time)>,
 }
 
-/// Returns the time by which the calls about one element are certainly illegal. `None` if they may
-/// be legal.
+/// Returns the time by which the calls on one element are certainly illegal. `None` if they may be
+/// legal.
 fn illegal_at(initial: bool, requirements: &[Requirement]) -> Option<Time> {
     find_changes(initial, requirements, &[], &ReadTimes::default(), &mut Random::new(0)).err()
 }
@@ -41,8 +40,7 @@ impl<'a> Refuter<'a> {
         Self { history, requirements, reads }
     }
 
-    /// Returns calls that are illegal on their own because they contradict each other about this
-    /// element, if any are found.
+    /// Looks for a counterexample: calls that contradict each other about this element.
     pub(super) fn of_element(
         &self,
         element: u32,
@@ -79,7 +77,7 @@ impl<'a> Refuter<'a> {
             budget.spend(2 * requirements.len() as u64)?;
             Ok(illegal_at(initial, &requirements).is_some())
         };
-        // The last few answers are usually enough for a proof, so few are tried first.
+        // The last few answers are usually enough, so start with a short suffix and double it.
         let mut count = 1;
         while !holds(&answers[answers.len().saturating_sub(count)..], budget)? {
             if count >= answers.len() {

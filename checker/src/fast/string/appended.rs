@@ -8,7 +8,7 @@ use crate::budget::{Budget, Halt};
 use crate::fast::layers::{Span, illegal};
 use crate::fast::list::list;
 
-/// Upper bound for the bytes held per call, without those of [`list`].
+/// Upper bound for the bytes held per call, excluding what [`list`] holds.
 pub(super) const BYTES_PER_CALL: u64 = 100;
 
 /// Checks whether the history of a string without writes is linearizable. The string must be empty
@@ -35,8 +35,7 @@ pub(super) fn appended(
     }
     let (parts, _) = texts.parts(longest);
     budget.spend(longest.len() as u64)?;
-    // For each length in bytes, the number of texts that make up the prefix of `longest` with that
-    // length.
+    // Maps the byte length of a prefix of `longest` to the number of texts in that prefix.
     let mut lengths = vec![0; longest.len() + 1];
     let mut bytes = 0;
     for (before, part) in parts.iter().enumerate() {

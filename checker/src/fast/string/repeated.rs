@@ -4,17 +4,16 @@
 //! A write replaces the string, so every legal order consists of *epochs*: a write, or the initial
 //! state, and all appends and reads before the next write. The calls of an epoch must stay
 //! together, and [`zones`](crate::fast::zones) says when epochs can be ordered in agreement with
-//! real time. So it is enough to find, for each read, the write and the appends that it shows, such
-//! that no two epochs are in conflict. A write or an append that no read shows is an epoch of its
-//! own: an append between two epochs changes nothing that is read, because the next epoch begins
-//! with a write.
+//! real time. So the task is to match each read to a write and appends without creating a conflict
+//! between epochs. A write or an append that no read shows is an epoch of its own: an append
+//! between two epochs changes nothing that is read, because the next epoch begins with a write.
 //!
 //! The reads are added to epochs one after another, and after each step no two epochs are in
 //! conflict. Each read takes the best of several explanations (`explain`). If all explanations are
-//! in conflict with other epochs or need an append that is used elsewhere, some reads have to leave
-//! their epochs, and wait to be explained again. Each read has a weight, which grows whenever it
-//! displaces other reads. The best explanation displaces the least total weight. So reads with few
-//! explanations prevail over those with many.
+//! in conflict with other epochs or need an append that is used elsewhere, some reads are evicted
+//! from their epochs and queued to be explained again. Each read has a weight, which grows whenever
+//! it displaces other reads. The best explanation displaces the least total weight. So reads with
+//! few explanations prevail over those with many.
 //!
 //! An order that is found is replayed before it is reported. If none is found, the history may
 //! still be legal.
@@ -34,15 +33,15 @@ use epochs::Epochs;
 
 /// Upper bound for the bytes held per call.
 const BYTES_PER_CALL: u64 = 400;
-/// The search may take this many steps for each call of the history. Most orders are found in a
-/// tenth of that.
+/// The step limit per call of the history. Most orders are found in a tenth of that.
 const STEPS_PER_CALL: u64 = 20_000;
-/// For each attempt to explain a read, how many explanations are compared for each prefix of its
-/// string. An explanation is a write and appends that make up the string. A later attempt is made
+/// The beam width of each attempt to explain a read: how many explanations are kept per prefix of
+/// its string. An explanation is a write and appends that make up the string. Each attempt runs
 /// only if the earlier ones found nothing.
 const WIDTHS: [usize; 4] = [8, 16, 32, 512];
-/// The weights above which a read skips the first attempts in `WIDTHS`. The weight of a read grows
-/// each time it displaces other reads. Many narrow attempts find an order sooner than few wide ones.
+/// Weight thresholds: a read skips one entry of `WIDTHS` for each threshold that its weight
+/// exceeds. The weight of a read grows each time it displaces other reads. Many narrow attempts
+/// find an order sooner than few wide ones.
 const WEIGHTS: [u64; 3] = [10, 100, 1_000];
 
 /// Returns a legal order of the calls, if one is found. The string must be empty initially.

@@ -1,18 +1,18 @@
 //! Checks strings that are only appended to, where a text may be a prefix of another.
 //!
-//! The longest read can then be split into texts in several ways, and which of them is right
-//! depends on when each text was appended. `conflict` finds three kinds of wrong reads without
-//! splitting anything. For the rest, a sweep like the one in [`growth`](crate::fast::growth) looks
-//! for a legal order. The sweep fills the string as late as possible, and among equal appends takes
-//! the one that ends first. If several texts fit, it continues with each of them: a *partial
-//! solution* records how far the string is filled and which appends were used.
+//! The longest read can then be split into texts in several ways, and the right split depends on
+//! when each text was appended. `conflict` finds three kinds of wrong reads without splitting
+//! anything. For the rest, a sweep like the one in [`growth`](crate::fast::growth) looks for a
+//! legal order. The sweep fills the string as late as possible, and among equal appends takes the
+//! one that ends first. If several texts fit, it continues with each of them: a *partial solution*
+//! records how far the string is filled and which appends were used.
 //!
 //! Only a limited number of partial solutions is kept at a time. Two rules select them:
 //!
 //! - Each read shows the whole string at some time, so no text extends across the end of a read.
 //! - An append that ended must fit somewhere within the shortest read that started later. A partial
-//!   solution that has passed the last such place of an unused append is dropped. The sweep prefers
-//!   partial solutions that used appends with few places left.
+//!   solution is dropped once it passes the last position at which an unused append fits. The sweep
+//!   prefers partial solutions that use up the appends with the fewest positions left.
 //!
 //! An order that is found is replayed before it is reported. If none is found, the history may
 //! still be legal.
@@ -33,11 +33,11 @@ use places::Places;
 const NOT_FOUND: &str =
     "a text begins with another, and no way was found to split the string that explains all reads";
 
-/// How many partial solutions are kept in each attempt.
+/// The beam width of each attempt.
 const WIDTHS: [usize; 4] = [4, 32, 256, 2_048];
-/// The step limit for all attempts: some seconds for thousands of calls.
+/// The step limit for all attempts: a few seconds for thousands of calls.
 const STEPS: u64 = 200_000_000;
-/// `STEPS` is raised by this many steps for each call of the history.
+/// Extra steps per call, added to `STEPS`.
 const STEPS_PER_CALL: u64 = 20_000;
 
 /// An append, with the number of its text.

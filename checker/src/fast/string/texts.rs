@@ -23,7 +23,7 @@ pub(super) struct Texts<'a> {
     places: Vec<u32>,
     /// The writes that make the string empty.
     pub(super) emptying: Vec<u32>,
-    /// The different lengths of the texts in bytes, ascending.
+    /// The distinct lengths of the texts in bytes, ascending.
     lengths: Vec<usize>,
 }
 

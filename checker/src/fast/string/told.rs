@@ -1,11 +1,12 @@
-//! Finds the values that the string had according to the reads, and the append that led to each.
+//! Reconstructs the values of the string from the reads, and finds the append that produced each
+//! value.
 //!
 //! Each such value is a *state*. It is described by the state before it and the text that was
 //! added. If only one call writes or appends that text, that call made the state. If several do, an
 //! append is excluded if it cannot have made the state in any order:
 //!
-//! - The append started after a read that shows the state had ended, and the string before that
-//!   state cannot occur twice. So the append did not find the string that it needs. A state cannot
+//! - The state's predecessor cannot occur twice, and the append started after the end of a read
+//!   that shows the state. So the append did not find the string that it needs. A state cannot
 //!   occur twice if only one call writes or appends its last text, or if the state before it cannot
 //!   occur twice and no write leads to it. The empty string cannot occur twice if no write makes
 //!   the string empty.
@@ -18,8 +19,8 @@
 //! that append. An append makes only one state, so it is excluded for all other states. That may
 //! leave one append for another state, and so on. If some state is left with several possible
 //! appends, the algorithm declines: if the state occurs twice, two different appends may have made
-//! it. If a proof has a read that shows a text, it also contains the calls that excluded appends of
-//! that text.
+//! it. For each text in its reads, a proof also contains the calls that excluded appends of that
+//! text.
 
 use super::texts::Texts;
 use super::{EMPTY, State};
@@ -29,16 +30,15 @@ use crate::hash::Table;
 use crate::specs::string::{Ret, Text};
 use std::collections::BTreeSet;
 
-/// A value that the string had according to some read, described by the value before it and the
-/// text that was added.
+/// An observed value of the string, described by the previous value and the text that was added.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Site {
     pub(super) before: State,
     /// The number of the text that was added.
     text: u32,
-    /// The first read, by end, that shows that the string had this value.
+    /// The first read, by end, that shows this value as a prefix.
     first: u32,
-    /// The shortest read that shows that the string had this value.
+    /// The shortest read that shows this value as a prefix.
     pub(super) least: u32,
     /// Whether the string certainly had this value only once.
     once: bool,
@@ -49,8 +49,7 @@ pub(super) struct Site {
 pub(super) struct Made {
     /// The state that each append led to.
     pub(super) by: Table<u32, State>,
-    /// For each text (by number) that several calls write or append: the calls that prove which of
-    /// them led to which state.
+    /// For each repeated text (by number), the calls that prove which append led to which state.
     pub(super) because: Table<u32, BTreeSet<u32>>,
 }
 
@@ -60,7 +59,7 @@ pub(super) enum Reads {
     Matched,
     /// These calls contradict each other.
     Conflict(Vec<u32>),
-    /// The reads show a text after more different prefixes than there are calls with that text.
+    /// A text appears after more distinct prefixes than there are calls that write or append it.
     TooMany,
 }
 
@@ -68,14 +67,14 @@ pub(super) enum Reads {
 /// in their number.
 const MOST_REPEATED: usize = 64;
 
-/// All values that the string had according to the reads. Each has a number, its state.
+/// All observed values of the string, each identified by a `State`.
 pub(super) struct ShownStates<'a> {
     pub(super) calls: &'a [Call<Text>],
     pub(super) texts: Texts<'a>,
     /// State n is at index n - 1. The empty state has no entry.
     sites: Vec<Site>,
     numbers: Table<(State, u32), State>,
-    /// For each state, the first state that was shown to follow it, or [`EMPTY`].
+    /// For each state, its first observed successor, or [`EMPTY`].
     next: Vec<State>,
     /// For each text (by number), the states that its writes and appends lead to.
     led_to: Table<u32, Vec<State>>,
@@ -107,8 +106,8 @@ impl<'a> ShownStates<'a> {
     }
 
     /// Splits a string into texts as far as possible. Returns the texts and the rest of the string.
-    /// A read usually begins like earlier reads, so the text that followed a state there is tried
-    /// first. This saves most lookups.
+    /// Reads usually share a prefix with earlier reads, so the known successor of each state is
+    /// tried first. This saves most lookups.
     pub(super) fn parts<'s>(&self, mut string: &'s str) -> (Vec<u32>, &'s str) {
         let mut parts = Vec::new();
         let mut state = Some(EMPTY);
@@ -237,8 +236,8 @@ impl<'a> ShownStates<'a> {
         Ok(Some(made))
     }
 
-    /// Finds which append led to each state that ends with this text, if several calls write or
-    /// append the text. Returns whether it succeeded.
+    /// Matches the appends of a repeated text to the states that end with that text. Returns
+    /// whether it succeeded.
     fn settle(
         &self,
         text: u32,
@@ -284,7 +283,7 @@ impl<'a> ShownStates<'a> {
         Ok(left.is_empty())
     }
 
-    /// Returns a call that proves that this append cannot have led to this state, if there is one.
+    /// Returns a call that rules out `append` as the cause of `state`, if there is one.
     fn rules_out(&self, append: u32, state: State) -> Option<u32> {
         let site = self.site(state)?;
         if self.once(site.before) && self.end(site.first) < self.start(append) {

@@ -1,4 +1,4 @@
-//! Finds reads that are wrong whatever the other reads show.
+//! Finds reads that are wrong regardless of the other reads.
 //!
 //! In a legal order, a read shows the text of the last write before it, followed by the texts of
 //! the appends in between. For each write that can be the last one, real time determines which
@@ -23,7 +23,8 @@
 //! appends that ended later and started before the read ended.
 //!
 //! Repeated texts are no problem here, so this finds stale reads where the other algorithms
-//! decline. The time is the number of reads times the number of writes and appends.
+//! decline. The running time is proportional to the number of reads times the number of writes and
+//! appends.
 
 use crate::Call;
 use crate::budget::{Budget, Halt};
@@ -49,7 +50,7 @@ pub(crate) fn find(
     let mut reads: Vec<(Span, &str)> = Vec::new();
     // The writes and appends, sorted by start.
     let (mut answered, mut unknown): (Vec<Mutator<'_>>, Vec<Mutator<'_>>) = Default::default();
-    // For each entry of `answered`, the latest end among the entries up to it.
+    // The running maximum of the ends in `answered`.
     let mut ended: Vec<u64> = Vec::new();
     for (place, call) in calls.iter().enumerate() {
         let span = Span::new(place, call);
@@ -87,7 +88,7 @@ pub(crate) fn find(
         let mut is_explained = false;
         for (write, text) in last {
             let Some(rest) = string.strip_prefix(text) else { continue };
-            // These are the steps for looking up each text in the rest of the string.
+            // Charge the budget for searching `rest` for each text.
             budget.spend(visible.len() as u64 * (1 + rest.len() as u64 / 64))?;
             is_explained = explains(write, rest, read, &visible)
                 && is_composed(write, rest, &visible, budget)?;
@@ -130,9 +131,8 @@ fn is_composed(
     visible: &[&Mutator<'_>],
     budget: &mut Budget<'_>,
 ) -> Result<bool, Halt> {
-    // For each prefix of `rest` that appends can make up, the latest start among these calls. If
-    // there are several choices of calls, the earliest such time counts. The next append must not
-    // have ended before this time.
+    // For each prefix of `rest` that appends can make up, the latest start among the calls used,
+    // minimized over all choices of calls. The next append must not have ended before this time.
     let mut latest: Vec<Option<u64>> = vec![None; rest.len() + 1];
     latest[0] = Some(write.map_or(0, |write| write.start));
     for length in 0..rest.len() {

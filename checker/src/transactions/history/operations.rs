@@ -39,9 +39,9 @@ impl Operations<'_> {
 
     /// Adds a read of a list from its text, without the brackets, such as `1, 2, 3`.
     ///
-    /// Only the part of the text that no earlier read of the key showed is parsed. `next` gets the
-    /// text that is left. It returns the first value in this text and the number of bytes up to the
-    /// end of that value, or `None` if there is no further value.
+    /// Only the part of the text that no earlier read of the key showed is parsed. `next` receives
+    /// the remaining text. It returns the first value and the number of bytes consumed, or `None`
+    /// if there is no further value.
     pub fn read_text(
         &mut self,
         key: KeyId,
@@ -91,7 +91,7 @@ impl Operations<'_> {
         false
     }
 
-    /// Returns whether the reads of the transaction count. Reads of a transaction that may not have
+    /// Returns whether to record the transaction's reads. Reads of a transaction that may not have
     /// committed prove nothing.
     fn is_observation(&self) -> bool {
         self.history.outcome[self.txn as usize] == Outcome::Ok

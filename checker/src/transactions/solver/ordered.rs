@@ -1,7 +1,7 @@
 //! An acyclic graph whose vertices stay in topological order while edges are added.
 //!
 //! This is the algorithm of Pearce and Kelly (2006): an edge that points backwards moves only the
-//! vertices between its ends.
+//! vertices between its endpoints.
 
 use crate::transactions::dependencies::Kind;
 use crate::transactions::graph::Graph;
@@ -17,13 +17,13 @@ pub(super) struct OrderedGraph {
     pub(super) position: Vec<u32>,
     /// The vertices that moved since the caller last emptied this list.
     pub(super) moved: Vec<u32>,
-    /// For each vertex, the last search that found it, and the edge that led there.
+    /// For each vertex, the last round that visited it, and its parent edge.
     found: Vec<(u32, u32)>,
     round: u32,
 }
 
 impl OrderedGraph {
-    /// Orders a graph. Returns `None` if it has a cycle.
+    /// Sorts a graph topologically. Returns `None` if it has a cycle.
     pub(super) fn new(graph: Graph, priority: impl Fn(u32) -> u32) -> Option<Self> {
         let vertices = graph.sort(priority);
         if vertices.len() < graph.len() {
@@ -42,8 +42,8 @@ impl OrderedGraph {
         self.position[one as usize] < self.position[other as usize]
     }
 
-    /// Returns the edges of a short path that uses only some kinds of edges. Of several real-time
-    /// edges in a row, the path contains only the first and the last.
+    /// Returns the edges of a short path that uses only edge kinds accepted by `is_used`. A run of
+    /// real-time edges is shortened to its first and last edge.
     pub(super) fn path(
         &mut self,
         from: u32,
@@ -112,7 +112,7 @@ impl OrderedGraph {
         Ok(())
     }
 
-    /// Moves `from` and its predecessors before `to` and its successors.
+    /// Moves `from` and its ancestors ahead of `to` and its descendants.
     fn reorder(&mut self, from: u32, to: u32, budget: &mut Budget<'_>) -> Result<(), Halt> {
         let between = self.position[to as usize]..=self.position[from as usize];
         let mut earlier = self.reach(from, false, &between, budget)?;
@@ -130,8 +130,8 @@ impl OrderedGraph {
         Ok(())
     }
 
-    /// Returns the vertices within these positions that are successors of `start`, or predecessors
-    /// if `is_forward` is false.
+    /// Returns the vertices with positions in `between` that are reachable from `start`. Follows
+    /// edges backwards if `is_forward` is false.
     fn reach(
         &mut self,
         start: u32,

@@ -29,7 +29,8 @@ impl Reasons {
         self.0.truncate(self.0.partition_point(|(edge, _)| (*edge as usize) < edges));
     }
 
-    /// Replaces the edges of a reason by the transactions and assumptions behind these edges.
+    /// Expands the edges of a reason transitively into the transactions and assumptions that they
+    /// depend on.
     pub(super) fn trace(&self, graph: &Graph, reason: Reason) -> Reason {
         let mut traced = Reason::default();
         let mut met = Table::<u32, ()>::default();

@@ -1,4 +1,4 @@
-//! Looks for a proof without assumptions, among few transactions.
+//! Looks for a proof without assumptions by saturating the graph of a small set of transactions.
 
 use super::{Contradiction, Dependency, Solver, choice};
 use crate::Halt;

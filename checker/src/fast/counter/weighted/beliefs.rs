@@ -10,13 +10,13 @@ use super::gaps::Gap;
 use super::history::{Add, UNENDED};
 use crate::{Budget, Halt};
 
-/// How often the estimates are improved. More rounds change little.
+/// The number of rounds of belief propagation. More rounds change little.
 const ROUNDS: usize = 5;
-/// An add of unknown outcome is considered only for the first gaps after its start, up to this
-/// many. Most such adds that take effect do so soon.
+/// How many gaps after its start an add of unknown outcome is considered for. Such adds usually
+/// take effect soon or never.
 const UNKNOWN_GAPS: usize = 256;
-/// The weight of the case that an add of unknown outcome never happened. The weights of its gaps
-/// sum to about the same, so both cases are equally likely at first.
+/// The prior weight for an add of unknown outcome never happening. The weights of its gaps sum to
+/// about the same, so both outcomes start out equally likely.
 const NEVER: f32 = 4.0;
 /// An add is not considered for a gap if its probability there is lower than this.
 const UNLIKELY: f32 = 1e-5;
@@ -29,7 +29,7 @@ const BYTES_PER_LINK: usize = 24;
 /// The estimate for an add in one of the gaps in which it may be counted.
 #[derive(Clone, Copy)]
 struct Link {
-    /// How likely it is that this gap counts the add, judged by their times only.
+    /// The prior: how likely this gap is to count the add, based on timing alone.
     weight: f32,
     /// A likelihood ratio: the probability of the gap's sum if the gap counts the add, divided by
     /// that probability if it does not.
@@ -49,8 +49,8 @@ impl Window {
     }
 }
 
-/// The costs of counting an add in a gap, and of leaving it for later. They are negative logarithms
-/// of the probabilities, given that the add was not counted before.
+/// The costs of counting an add in a gap, and of leaving it for later. Both are negative log
+/// probabilities, given that no earlier gap counted the add.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Costs {
     pub(super) now: f32,
@@ -157,7 +157,7 @@ fn weigh(
     budget: &mut Budget<'_>,
 ) -> Result<(), Halt> {
     // For each add that this gap may count: its index, its amount, and the probability that it is
-    // counted here, judged by all other gaps.
+    // counted here, given the evidence from all other gaps.
     let mut items: Vec<(u32, usize, f32)> = Vec::new();
     for add in candidates {
         let window = &windows[*add as usize];
@@ -170,7 +170,7 @@ fn weigh(
     }
     let width = sum as usize + 1;
     budget.spend((items.len() * width) as u64 / 32 + candidates.len() as u64)?;
-    // For each n, the probabilities of all sums of the first n items.
+    // Forward pass: for each n, the distribution of the sum of the first n items.
     let mut before = vec![0.0; width * (items.len() + 1)];
     before[0] = 1.0;
     for (place, (_, amount, likely)) in items.iter().enumerate() {
@@ -181,7 +181,8 @@ fn weigh(
             *to = if *to < ZERO { 0.0 } else { *to };
         }
     }
-    // For each sum so far, the probability that the remaining items lead to the sum of the gap.
+    // Backward pass: for each partial sum, the probability that the remaining items complete the
+    // gap's sum.
     let mut after = vec![0.0; width];
     after[width - 1] = 1.0;
     for (place, (add, amount, likely)) in items.iter().enumerate().rev() {
@@ -198,14 +199,14 @@ fn weigh(
     Ok(())
 }
 
-/// Adds each number in `from`, multiplied by `factor`, to the number at the same index in `to`.
+/// Computes `to[i] += factor * from[i]`.
 fn mix(to: &mut [f32], from: &[f32], factor: f32) {
     for (to, from) in to.iter_mut().zip(from) {
         *to += factor * from;
     }
 }
 
-/// Returns the scalar product. Several partial sums let the compiler use vector instructions.
+/// Returns the dot product. Separate accumulators let the compiler vectorize the loop.
 fn product(a: &[f32], b: &[f32]) -> f32 {
     let mut sums = [0.0; 16];
     for (a, b) in a.chunks(16).zip(b.chunks(16)) {

@@ -1,15 +1,15 @@
-//! Finds reads that no choice of adds explains, even if a read could count a part of an add.
+//! Finds reads that no choice of adds explains, even if a read could count a fraction of an add.
 //!
-//! Let one read end before another starts. In every order, the adds that started after the first
-//! read ended and ended before the second read started are between the two reads: they *must* be
-//! counted. Any other add can be between them if it ended no earlier than the first read started,
-//! and started no later than the second read ended: such adds *may* be counted. So the difference
-//! of the two reads is at least the sum of the positive amounts that must be counted and the
-//! negative amounts that may be counted. The beginning counts as a read of 0 that ended before
-//! everything else. With all signs changed, the same rule gives the maximum difference.
+//! Suppose that one read ends before another starts. In every order, the adds that started after
+//! the first read ended and ended before the second read started are between the two reads: they
+//! *must* be counted. Any other add can be between them if it ended no earlier than the first read
+//! started, and started no later than the second read ended: such adds *may* be counted. So the
+//! difference of the two reads is at least the sum of the positive amounts that must be counted and
+//! the negative amounts that may be counted. The initial value counts as a read of 0 that ended
+//! before everything else. Negating all amounts gives the maximum difference.
 //!
 //! One sweep through the reads, in the order of their starts, finds the pairs that break this rule.
-//! A tree holds, for each earlier read, the minimum that a later read must show.
+//! A segment tree holds, for each earlier read, the minimum that a later read must show.
 //!
 //! In addition, the value of a read must be a multiple of every common divisor of the adds that
 //! started before the read ended.
@@ -64,8 +64,8 @@ fn sorted(places: impl Iterator<Item = u32>) -> Vec<u32> {
     places
 }
 
-/// Returns the first read, by end, whose value is not divisible by a number that divides all adds
-/// that the read can count.
+/// Returns the first read, by end, whose value is not a multiple of the greatest common divisor of
+/// the adds that it can count.
 fn not_divisible(history: &History, budget: &mut Budget<'_>) -> Result<Option<Read>, Halt> {
     let mut reads = history.reads.clone();
     reads.sort_unstable_by_key(|read| read.end);
@@ -96,9 +96,9 @@ fn greatest_common_divisor(mut a: u64, mut b: u64) -> u64 {
 /// `sign` is -1. If there are several, returns the one that ended first, with the earlier read.
 fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<Option<Pair>, Halt> {
     let adds = &history.adds;
-    // Sums of the negative amounts. `started` sums the adds that started before a given time, which
-    // a later read may count. `gone` sums the adds that ended before a given time, which a later
-    // read must count.
+    // Prefix sums of the negative amounts. `started` sums the adds that started before a given
+    // time, which a later read may count. `gone` sums the adds that ended before a given time,
+    // which a later read must count.
     let negative = |add: &&Add| add.amount * sign < 0;
     let mut ended: Vec<&Add> = adds.iter().filter(|add| add.end < UNENDED).collect();
     ended.sort_unstable_by_key(|add| add.end);
@@ -167,7 +167,7 @@ fn proof(history: &History, pair: &Pair) -> Vec<u32> {
     sorted(calls.into_iter())
 }
 
-/// The sum of all amounts up to each time.
+/// Prefix sums of amounts, by time.
 struct Sums(Vec<(u32, i64)>);
 
 impl Sums {
@@ -194,11 +194,11 @@ impl Sums {
 /// not to overflow.
 const ABSENT: i64 = i64::MIN / 2;
 
-/// A segment tree of numbers that can increase a whole prefix at once and knows the maximum.
+/// A segment tree that supports adding to a prefix and querying the maximum.
 struct Least {
     size: usize,
-    /// For each node, the maximum below it and an increase that applies to the whole node. The
-    /// maximum excludes the increases at and above the node.
+    /// For each node, the maximum of its subtree and a lazy increment for the whole subtree. The
+    /// maximum excludes the increments of the node and its ancestors.
     nodes: Vec<(i64, i64)>,
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// Stands for the cost of a sum that cannot be reached.
+/// The cost of an unreachable sum.
 const IMPOSSIBLE: f32 = 1e9;
 
 /// An add that may be chosen. The cost can be negative.
@@ -59,8 +59,8 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
     while found.len() < most
         && let Some(mut best) = beginnings.pop().filter(|best| best.cost < IMPOSSIBLE / 2.0)
     {
-        // Decide each remaining item so that the total cost is least. The opposite decision is kept
-        // as another partial subset.
+        // Make the cheapest choice for each remaining item, and queue the opposite choice as
+        // another partial subset.
         for (place, item) in items.iter().enumerate().skip(best.items) {
             let without = least(place + 1, best.sum);
             let with = least(place + 1, best.sum + item.amount) + item.cost;
@@ -90,8 +90,8 @@ impl Beginning {
     }
 }
 
-/// Returns, for each index and each sum so far, the least cost at which the items from this index
-/// on lead to the sum `sum`.
+/// Returns the dynamic programming table: for each index and partial sum, the minimum cost of
+/// reaching `sum` with the remaining items.
 fn least_costs(items: &[Item], sum: usize) -> Vec<f32> {
     let width = sum + 1;
     let mut costs = vec![IMPOSSIBLE; width * (items.len() + 1)];

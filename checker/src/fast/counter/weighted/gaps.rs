@@ -6,9 +6,8 @@ use crate::Halt;
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// How many of the latest gaps the search can go back to and fill again. More are seldom needed:
-/// adds that are open at the same time are counted within fewer gaps, unless there are hundreds of
-/// clients.
+/// How many gaps the search can backtrack over. More are seldom needed: adds that are open at the
+/// same time are counted within fewer gaps, unless there are hundreds of clients.
 pub(super) const KEPT: usize = 512;
 
 /// All reads of one value, and the adds between these reads and those of the next lower value.
@@ -16,7 +15,7 @@ pub(super) struct Gap {
     /// The difference between the value and the next lower one, which is the sum of the adds in the
     /// gap.
     pub(super) sum: i64,
-    /// The reads, as a range of indices in the order of values.
+    /// The gap's reads, as a range of the reads sorted by value.
     reads: Range<usize>,
     /// The latest start of a read of a lower value. Adds that ended before that time are counted in
     /// earlier gaps.
@@ -38,7 +37,7 @@ pub(super) struct Choice {
     pub(super) adds: Vec<u32>,
 }
 
-/// Stands for the missing predecessor of the first [`Choice`].
+/// The `before` of the first [`Choice`], which has no predecessor.
 pub(super) const NONE: u32 = u32::MAX;
 
 /// Returns the reads of a history in the order of their values.
@@ -88,10 +87,9 @@ pub(super) fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
 /// Fills one gap after another, and returns the partial solutions after the last one. Returns `None`
 /// if there are none.
 ///
-/// `after` extends the partial solutions in a layer by one gap. Its last argument is the maximum
-/// number of solutions to keep, at first `width`. If a gap cannot be filled, some earlier gaps are
-/// filled again with the next number from `wider`. Each such attempt goes back twice as far as the
-/// one before.
+/// `after` extends the partial solutions in a layer by one gap. Its last argument is the beam
+/// width, initially `width`. If a gap cannot be filled, the search backtracks and retries with the
+/// next width from `wider`. Each retry backtracks twice as far as the one before.
 pub(super) fn fill<Layer>(
     gaps: usize,
     first: Layer,
@@ -124,9 +122,8 @@ pub(super) fn fill<Layer>(
 }
 
 /// Returns a legal order, as call indices: for each gap, the adds that were chosen for it and then
-/// its reads. `last` is the choice for the last gap. The adds that no gap counts follow the last
-/// read if their outcome is known. These are the adds in `left`, and all adds from index `started`
-/// on.
+/// its reads. `last` is the choice for the last gap. The uncounted adds are those in `left` and
+/// those from index `started` on. They follow the last read, unless their outcome is unknown.
 pub(super) fn order(
     history: &History,
     reads: &[Read],

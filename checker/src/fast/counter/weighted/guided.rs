@@ -3,8 +3,8 @@
 //! Like `order`, this search fills the gaps between successive values one after another and keeps
 //! the cheapest partial solutions. But the cost of an add comes from the module `beliefs`, which
 //! estimates in which gap each add is counted. An add that a later gap probably needs is expensive
-//! in earlier gaps. The cost of a partial solution is the negative logarithm of its probability,
-//! assuming that the adds are independent.
+//! in earlier gaps. The cost of a partial solution is its negative log probability, assuming that
+//! the adds are independent.
 
 use super::beliefs::Beliefs;
 use super::cheapest::{Item, cheapest};
@@ -12,13 +12,13 @@ use super::gaps::{Choice, Gap, KEPT, NONE, fill, gaps, order, sorted_reads};
 use super::history::{Add, History, UNENDED};
 use crate::{Budget, Halt};
 
-/// How many partial solutions are kept in the first attempt.
+/// The beam width of the first attempt.
 const WIDTH: usize = 64;
-/// How many partial solutions are kept in each later attempt.
+/// The beam width of each retry.
 const WIDER: [usize; 5] = [256, 256, 512, 1_024, 1_024];
 /// How many sets of adds are tried in a gap, for each partial solution.
 const CHOICES: usize = 16;
-/// An add that costs more than this in a gap is counted there only if it must be.
+/// An add that costs more than this in a gap is counted there only if real time requires it.
 const MOST_COST: f32 = 16.0;
 /// Approximate bytes held per [`Choice`].
 const BYTES_PER_CHOICE: usize = 64;
@@ -117,7 +117,7 @@ impl Search<'_> {
         self.beliefs.bytes() + (KEPT * open * 4 + self.choices.len() * BYTES_PER_CHOICE) as u64
     }
 
-    /// Returns whether an add has to be remembered for this gap and later ones. An add of unknown
+    /// Returns whether an add is still a candidate for this gap or a later one. An add of unknown
     /// outcome can be forgotten once `beliefs` no longer considers it.
     fn is_useful(&self, add: u32, gap: usize) -> bool {
         self.adds[add as usize].end < UNENDED || self.beliefs.costs(add, gap).is_some()

@@ -23,7 +23,7 @@ pub(in super::super) struct Read {
 }
 
 /// The adds and reads, each sorted by start. A time is its rank among all distinct times of the
-/// history, so the difference of two times says how much happened between them.
+/// history, so the difference between two times measures how many events lie between them.
 #[derive(Debug, Default)]
 pub(in super::super) struct History {
     pub(in super::super) adds: Vec<Add>,
@@ -31,7 +31,7 @@ pub(in super::super) struct History {
 }
 
 impl History {
-    /// Changes all signs. A legal history stays legal, and an illegal one stays illegal.
+    /// Negates all amounts and values, which does not change the verdict.
     pub(super) fn negate(&mut self) {
         for add in &mut self.adds {
             add.amount = -add.amount;

@@ -1,9 +1,9 @@
 //! Finds a legal order for a counter that only grows.
 //!
 //! The reads of such a counter come in the order of their values. The adds between two successive
-//! values sum to their difference and form a *gap*. The gaps are filled one after another. For each
-//! gap the algorithm tries several sets of adds, and it keeps several ways to fill all gaps so far,
-//! cheapest first:
+//! values sum to their difference and form a *gap*. The gaps are filled one after another. This is
+//! a beam search: it tries several sets of adds for each gap, and keeps the cheapest partial
+//! solutions:
 //!
 //! - The later an add ends, the more it costs to count the add now. So adds that end soon are
 //!   counted soon, which leaves choices for later. Adds of unknown outcome can wait forever and
@@ -11,30 +11,30 @@
 //! - An add that ended before a read of the gap starts has to be counted now.
 //! - A choice is dropped if some later read would then have to count more than it shows.
 //!
-//! If no choice is left, some gaps are filled again, with more choices kept.
+//! If no choice is left, the search backtracks a few gaps and retries with a wider beam.
 
 use super::gaps::{Choice, Gap, NONE, fill, gaps, order, sorted_reads};
 use super::history::{Add, History, UNENDED};
 use super::subsets::{Item, Subset, subsets};
 use crate::{Budget, Halt};
 
-/// How many partial solutions are kept in the first attempt. With few clients, there are seldom
-/// more.
+/// The beam width of the first attempt. With few clients, there are seldom more partial solutions
+/// than this.
 const WIDTH: usize = 4;
-/// How many partial solutions are kept in each later attempt. Each attempt goes back twice as far:
-/// with small amounts, starting earlier helps more than keeping more solutions.
+/// The beam width of each retry. Each retry also backtracks twice as far, which helps more than a
+/// wider beam if the amounts are small.
 const WIDER: [usize; 7] = [16, 16, 32, 64, 64, 256, 1_024];
-/// How many sets of adds are tried between two successive values, for each partial solution.
+/// How many sets of adds to try per gap and partial solution.
 const CHOICES: usize = 3;
 /// The maximum number of adds of unknown outcome that are kept as candidates for later reads.
 const MOST_UNKNOWN: usize = 256;
-/// How many of the latest adds of unknown outcome may be counted between two successive values.
-/// Most such adds that take effect do so soon.
+/// How many of the most recent adds of unknown outcome are candidates for a gap. Such adds usually
+/// take effect soon or never.
 const LATEST_UNKNOWN: usize = 24;
-/// How many older adds of unknown outcome are considered as well, in case the open adds run out.
+/// How many older adds of unknown outcome to keep as extra candidates, in case the open adds are
+/// not enough.
 const RESERVE: usize = 8;
-/// The maximum number of open adds that are considered at once when the adds between two successive
-/// values are chosen.
+/// The maximum number of candidate adds in one subset-sum search.
 const MOST_ITEMS: usize = 96;
 /// Approximate bytes held per add.
 const BYTES_PER_ADD: usize = 256;
@@ -164,7 +164,7 @@ impl Filling<'_> {
         adds.iter().map(|add| self.adds[*add as usize].amount).sum()
     }
 
-    /// Returns sets of adds whose amounts sum to the difference between two successive values.
+    /// Returns candidate sets of adds that fill a gap.
     fn choices_for(
         &self,
         gap: usize,
@@ -216,7 +216,7 @@ impl Filling<'_> {
         Ok(found)
     }
 
-    /// Returns the partial solution after these adds are counted as well. `None` if it cannot lead
+    /// Extends a partial solution with the `chosen` adds. Returns `None` if the result cannot lead
     /// to a legal order.
     fn with(
         &self,
@@ -260,8 +260,8 @@ impl Filling<'_> {
     }
 }
 
-/// Returns the cost of counting an add now, although it stays open for `left` more events. The cost
-/// is 16 times the binary logarithm of `left`.
+/// Returns the cost of counting an add now if it stays open for `left` more events: about
+/// `16 * log2(left + 8)`.
 pub(super) fn cost(left: u32) -> i64 {
     // A difference of a few events should not matter.
     let left = u64::from(left) + 8;

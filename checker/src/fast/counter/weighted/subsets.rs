@@ -2,15 +2,14 @@
 
 use crate::{Budget, Halt};
 
-/// The maximum size of the bit sets for looking up sums, in words of 64 sums. If the sums need
-/// more, the search runs without such a lookup. That is fast enough for the few open adds of one or
-/// two clients.
+/// The maximum size of a bit set of reachable sums, in 64-bit words. Above this size the search
+/// runs without the bit sets, which is fast enough for the few open adds of one or two clients.
 const MOST_WORDS: usize = 1 << 10;
-/// Subsets of up to this many adds are listed by size, so that small ones come first. If clients
-/// read as often as they add, one in four gaps between reads holds more than two adds, and one in
-/// 250 holds more than eight.
+/// Subsets of up to this many adds are enumerated by size, smallest first. If clients read as often
+/// as they add, one in four gaps between reads holds more than two adds, and one in 250 holds more
+/// than eight.
 const LISTED: usize = 6;
-/// The step limit for listing the subsets of one size.
+/// The step limit for enumerating the subsets of one size.
 const STEPS_OF_A_SIZE: u64 = 2_000;
 
 /// An add that may be chosen.
@@ -18,7 +17,7 @@ const STEPS_OF_A_SIZE: u64 = 2_000;
 pub(super) struct Item {
     pub(super) add: u32,
     pub(super) amount: i64,
-    /// The disadvantage of choosing this add. Cheap subsets come first.
+    /// The cost of choosing this add. Cheap subsets come first.
     pub(super) cost: i64,
 }
 
@@ -29,13 +28,13 @@ pub(super) struct Subset {
     pub(super) adds: Vec<u32>,
 }
 
-/// Tells which sums can be reached by choosing some of the items from a given index on.
+/// The subset sums that are reachable with each suffix of the items.
 struct Sums {
     least: i64,
     most: i64,
     words: usize,
-    /// A bit set of the reachable sums, for each index and each number of chosen items. The last
-    /// number stands for any number of items.
+    /// One bit set of reachable sums per suffix and subset size. The last size stands for subsets
+    /// of any size.
     bits: Vec<u64>,
 }
 
@@ -81,7 +80,7 @@ impl Sums {
         Ok(Some(sums))
     }
 
-    /// Returns whether `size` of the items from this index on may have this sum.
+    /// Returns false if no `size` items from index `place` on can sum to `sum`.
     fn may(&self, place: usize, size: usize, sum: i64) -> bool {
         if sum < self.least || sum > self.most {
             return false;
@@ -95,7 +94,7 @@ impl Sums {
     }
 }
 
-/// Adds the sums in the bit set `from`, each increased by `by`, to the bit set `to`.
+/// Shifts the bit set `from` by `by` and ORs it into `to`.
 fn join_shifted(to: &mut [u64], from: &[u64], by: i64) {
     let (words, bits) = (by.unsigned_abs() / 64, by.unsigned_abs() % 64);
     let words = words as usize;
@@ -124,8 +123,8 @@ fn join_shifted(to: &mut [u64], from: &[u64], by: i64) {
     }
 }
 
-/// Lists subsets with this sum, cheapest first, up to a maximum number. Among items of the same
-/// amount, the first is taken first.
+/// Returns up to `most` subsets with this sum, cheapest first. Items of equal amount are chosen in
+/// order.
 pub(super) fn subsets(
     items: &[Item],
     sum: i64,

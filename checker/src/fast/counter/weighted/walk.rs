@@ -2,15 +2,15 @@
 //!
 //! The values do not determine the order of the reads here, so the order is built call by call. All
 //! calls that can come next are open at the same time. A read whose value is the current sum is
-//! placed at once, which excludes no legal order. With many clients, an add is placed only when it
+//! placed at once, without loss of generality. With many clients, an add is placed only when it
 //! ends or when a read needs it (see `due`). With few clients, every open add is tried. Among adds
 //! of the same amount, the one that ends first comes first.
 //!
 //! A *way*, or partial solution, is a legal order of some of the calls. The algorithm compares the
 //! ways that wait for the same call to end, and continues with the most promising ones. A way is
 //! promising if it explains many reads, if its open adds end late, and if its sum is near the
-//! values of the reads that have to be explained soon. If no way is left, the algorithm tries an
-//! earlier part again with more ways.
+//! values of the reads that have to be explained soon. If no way is left, the algorithm backtracks
+//! and retries with a wider beam.
 
 mod due;
 
@@ -19,27 +19,26 @@ use super::order::cost;
 use crate::{Budget, Halt};
 use std::collections::BTreeMap;
 
-/// How many partial solutions are extended each time a call ends, at first.
+/// The initial beam width: how many partial solutions are extended each time a call ends.
 const WIDTH: usize = 16;
-/// How many partial solutions are extended each time a call ends, after several failures.
+/// The maximum beam width, reached after several failures.
 const WIDEST: usize = 1_024;
 /// A restart point is recorded each time this many calls have ended.
 const ENDS: usize = 128;
 /// The number of restart points that are kept.
 const PLACES: usize = 12;
-/// The maximum number of adds of unknown outcome that are considered. These are the latest ones.
+/// How many of the most recent adds of unknown outcome to keep as candidates.
 const MOST_UNKNOWN: usize = 64;
-/// The score that a partial solution gains for each read that it explains. The unit is arbitrary:
-/// doubling the time that an add can still wait is worth 16. These weights were tuned on randomly
-/// generated histories.
+/// The reward for each explained read. The unit is arbitrary: doubling the time that an add can
+/// still wait is worth 16. These weights were tuned on randomly generated histories.
 const EXPLAINED: i64 = 77;
-/// The score that a partial solution loses for each add of unknown outcome that it uses.
+/// The penalty for each add of unknown outcome that a partial solution uses.
 const UNKNOWN: i64 = 231;
 /// The weight of the penalty for the distance between the current sum and the value of an open
 /// read.
 const DISTANCE: i64 = 62;
-/// The weight of a second penalty for that distance. This penalty measures the distance as a share
-/// of the largest change that the available adds allow.
+/// The weight of the penalty for the same distance, relative to the largest change that the
+/// available adds allow.
 const SHARE: i64 = 77;
 const BYTES_PER_STEP: usize = 48;
 const BYTES_PER_WAY: usize = 1_024;
@@ -60,8 +59,8 @@ struct Way {
     /// The number of calls that have been opened so far. Calls are opened in the order of their
     /// starts.
     started: usize,
-    /// The open adds that are not in the order yet. `unknown` has those of unknown outcome, and
-    /// `reads` the open reads.
+    /// The open adds that are not in the order yet. Adds of unknown outcome are in `unknown`
+    /// instead, and open reads are in `reads`.
     adds: Vec<u32>,
     unknown: Vec<u32>,
     reads: Vec<u32>,
@@ -93,8 +92,7 @@ type Ways = BTreeMap<u32, Vec<Way>>;
 
 struct Walk {
     calls: Vec<Call>,
-    /// For each number n, the sums of the positive and of the negative amounts among the first n
-    /// calls.
+    /// Prefix sums over `calls`, of the positive amounts and of the negative amounts.
     parts: Vec<[i64; 2]>,
     steps: Vec<Step>,
 }
@@ -256,8 +254,7 @@ impl Walk {
         }
     }
 
-    /// Returns how promising a partial solution is, or `None` if some read can no longer be
-    /// explained.
+    /// Returns the score of a partial solution, or `None` if some read can no longer be explained.
     fn promise(&self, way: &Way, end: u32) -> Option<i64> {
         let call = |call: &u32| &self.calls[*call as usize];
         let mut promise = EXPLAINED * way.explained - UNKNOWN * way.used;

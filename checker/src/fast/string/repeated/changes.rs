@@ -27,10 +27,9 @@ pub(super) struct Changes<'a> {
     groups: Vec<Group>,
     /// The group of each write and append.
     group_of: Vec<u32>,
-    /// The ends of the writes, ascending, each with the latest start among the writes that had
-    /// ended by then.
+    /// The ends of the writes, ascending, each with the running maximum of their starts.
     ended: Vec<(u64, u64)>,
-    /// The longest time that an answered write or append took.
+    /// The longest duration of a completed write or append.
     longest: u64,
 }
 
@@ -93,8 +92,7 @@ impl<'a> Changes<'a> {
         before.checked_sub(1).map_or(0, |last| self.ended[last].1)
     }
 
-    /// Returns the writes of a text that were open at some time in this period. `None` stands for
-    /// the empty text.
+    /// Returns the writes of a text that overlap this period. `None` stands for the empty text.
     pub(super) fn writes(
         &self,
         text: Option<u32>,
@@ -105,13 +103,12 @@ impl<'a> Changes<'a> {
         self.open(&self.groups[text], from, to)
     }
 
-    /// Returns the appends of a text that were open at some time in this period.
+    /// Returns the appends of a text that overlap this period.
     pub(super) fn appends(&self, text: u32, from: u64, to: u64) -> impl Iterator<Item = u32> {
         self.open(&self.groups[2 * text as usize], from, to)
     }
 
-    /// Returns the calls that do the same as this write or append, and were open at some time in
-    /// this period.
+    /// Returns the calls with the same operation and text as `change` that overlap this period.
     pub(super) fn alike(&self, change: u32, from: u64, to: u64) -> impl Iterator<Item = u32> {
         let group = self.group_of[change as usize];
         self.open(&self.groups[group as usize], from, to)

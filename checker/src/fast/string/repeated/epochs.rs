@@ -115,7 +115,7 @@ impl<'a> Epochs<'a> {
         }
     }
 
-    /// Returns where an append is in its epoch.
+    /// Returns the epoch of an append and the append's position in it.
     pub(super) fn position(&self, append: u32) -> Option<(u32, usize)> {
         let epoch = self.of[append as usize];
         let steps = self.steps.get(epoch as usize)?;
@@ -126,8 +126,8 @@ impl<'a> Epochs<'a> {
         self.steps[epoch as usize].iter().any(|step| !step.readers.is_empty())
     }
 
-    /// Puts an epoch on the timeline again after it changed. An epoch that no read shows and that
-    /// conflicts with another epoch goes to `waiting` instead.
+    /// Reinserts a changed epoch into the timeline. If the epoch has no reads and conflicts with
+    /// another epoch, it goes to `waiting` instead.
     pub(super) fn update(&mut self, epoch: u32) {
         self.timeline.remove(epoch);
         let is_shown = self.is_shown(epoch);
@@ -145,8 +145,7 @@ impl<'a> Epochs<'a> {
         }
     }
 
-    /// Puts an epoch on the timeline, and removes the reads from all epochs that are in conflict
-    /// with it.
+    /// Puts an epoch on the timeline, and evicts the reads of all conflicting epochs.
     pub(super) fn place(&mut self, epoch: u32, zone: Zone) {
         let rivals: Vec<u32> = self.timeline.conflicts(zone, epoch).collect();
         for rival in &rivals {
@@ -158,9 +157,8 @@ impl<'a> Epochs<'a> {
         }
     }
 
-    /// Removes all steps after the first `keep` from an epoch. Then also removes appends from its
-    /// end until some read shows the last one. The write always stays, but if `keep` is 0, its
-    /// readers leave the epoch.
+    /// Truncates an epoch to `keep` steps, then removes trailing appends that have no readers. The
+    /// write always stays, but its readers are evicted if `keep` is 0.
     fn cut(&mut self, epoch: u32, keep: usize) {
         let steps = &mut self.steps[epoch as usize];
         if let (0, Some(first)) = (keep, steps.first_mut()) {

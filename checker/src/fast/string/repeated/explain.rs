@@ -7,10 +7,10 @@ use crate::fast::zones::Zone;
 use crate::hash::hash;
 use std::collections::BTreeMap;
 
-/// How good an explanation is. Lower is better.
+/// The score of an explanation. Lower is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
-    /// The total weight of the reads that this explanation forces to leave their epochs.
+    /// The total weight of the reads that this explanation evicts from their epochs.
     pub(super) displaced: u64,
     /// The minimum duration of the epoch.
     length: u64,
@@ -27,7 +27,7 @@ pub(super) struct Explanation {
     pub(super) epoch: u32,
     /// How many steps of the epoch are kept. A step is a write or an append, with its readers.
     pub(super) keep: usize,
-    /// Whether the other readers of the kept steps have to leave.
+    /// Whether the other readers of the kept steps are evicted.
     pub(super) is_cleared: bool,
     /// The appends that are added to the epoch, each with the length of the string after it.
     pub(super) appends: Vec<(u32, usize)>,
@@ -41,12 +41,12 @@ pub(super) struct Explanation {
     zone: Zone,
 }
 
-/// The cost of using a call of unknown outcome, compared to one that was answered.
+/// The cost of using a call of unknown outcome. A completed call costs 1.
 const COST_OF_UNKNOWN: u64 = 5;
 
 impl Epochs<'_> {
-    /// Returns the best explanation of a read, if one is found. Compares `width` explanations for
-    /// each prefix of its string.
+    /// Returns the best explanation of a read, if one is found. Runs a beam search that keeps
+    /// `width` explanations per prefix of the read's string.
     pub(super) fn explain(
         &self,
         read: u32,
@@ -90,8 +90,8 @@ impl Epochs<'_> {
         Ok(best.map(|best| whole.swap_remove(best)))
     }
 
-    /// Returns the writes that can be the last one before a read, judging by time and by the
-    /// beginning of the string.
+    /// Returns the candidates for the last write before a read, based on real time and on the
+    /// prefix of the read's string.
     fn visible_writes(&self, read: u32) -> Vec<u32> {
         let shown = self.strings[read as usize].as_bytes();
         let from = self.changes.visible_from(read);
@@ -102,8 +102,8 @@ impl Epochs<'_> {
         writes.chain(initial).collect()
     }
 
-    /// Returns how a read of this string can join an epoch: how many steps of the epoch are kept,
-    /// and whether their readers have to leave.
+    /// Returns the ways in which a read of `shown` can join an epoch: how many steps to keep, and
+    /// whether to evict their readers.
     fn ways_to_join(&self, epoch: u32, shown: &str) -> Vec<(usize, bool)> {
         let steps = &self.steps[epoch as usize];
         let common = steps.iter().take_while(|step| shown.starts_with(step.string)).count();
@@ -221,8 +221,8 @@ impl Epochs<'_> {
         self.position(append).map_or(0, |position| self.weight_of(steps(position)))
     }
 
-    /// Returns the total weight of the epochs that are in conflict with `epoch` if it has these
-    /// time constraints. The appends that are added to `epoch` are not counted.
+    /// Returns the total weight of the epochs that would conflict with `epoch` if its zone were
+    /// `zone`. The epochs of `appends` are not counted.
     fn displaced(&self, epoch: u32, appends: &[(u32, usize)], zone: Zone) -> u64 {
         let rivals = self.timeline.conflicts(zone, epoch);
         let others = rivals.filter(|rival| appends.iter().all(|(append, _)| append != rival));

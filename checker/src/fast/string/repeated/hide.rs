@@ -26,7 +26,7 @@ impl Epochs<'_> {
         self.place(change, span);
     }
 
-    /// Lets `change` take the place of `other` in its epoch.
+    /// Replaces `other` with `change` in the epoch of `other`.
     fn replace(&mut self, other: u32, change: u32) {
         if let Some((epoch, position)) = self.position(other) {
             self.steps[epoch as usize][position].change = change;
@@ -76,8 +76,8 @@ impl Epochs<'_> {
         best.map(|(_, other)| other)
     }
 
-    /// Returns the time constraints of an epoch after `change` has taken the place of `other`.
-    /// `None` if the steps would contradict real time.
+    /// Returns the time constraints of an epoch with `other` replaced by `change`. `None` if the
+    /// steps would contradict real time.
     fn zone_with(&self, epoch: u32, other: u32, change: u32) -> Option<Zone> {
         let mut zone = NOTHING;
         for step in &self.steps[epoch as usize] {

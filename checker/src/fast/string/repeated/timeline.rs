@@ -1,4 +1,4 @@
-//! The time constraints of all epochs, none of which are in conflict.
+//! The time constraints of all epochs. No two epochs on the timeline conflict.
 
 use crate::fast::zones::{Zone, arrange};
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 /// The time constraints of an empty set of calls.
 pub(super) const NOTHING: Zone = Zone { first_end: u64::MAX, last_start: 0 };
 
-/// Returns the time constraints of two sets of calls together.
+/// Returns the time constraints of the union of two sets of calls.
 pub(super) fn join(a: Zone, b: Zone) -> Zone {
     Zone { first_end: a.first_end.min(b.first_end), last_start: a.last_start.max(b.last_start) }
 }
@@ -19,10 +19,10 @@ pub(super) fn length(zone: Zone) -> u64 {
 /// The time constraints of the epochs. An epoch is identified by the index of its first call.
 pub(super) struct Timeline {
     zones: Vec<Option<Zone>>,
-    /// The last start of each epoch whose first end is before its last start, by first end. These
-    /// epochs do not overlap.
+    /// The forward epochs (first end before last start), as a map from first end to last start.
+    /// They do not overlap.
     lasting: BTreeMap<(u64, u32), u64>,
-    /// The first end of each epoch that is not in `lasting`, by last start.
+    /// All other epochs, as a map from last start to first end.
     others: BTreeMap<(u64, u32), u64>,
 }
 

@@ -1,12 +1,11 @@
-//! Finds reads that are wrong however the string is split into texts.
+//! Finds reads that are wrong no matter how the string is split into texts.
 
 use super::{Append, Read};
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::{Arranged, Placed, Span, arrange};
 use crate::fast::string::texts::Texts;
 
-/// Returns the longest string that was read, or calls that are illegal on their own. `reads` is
-/// sorted by end.
+/// Returns the longest string that was read, or a counterexample. `reads` is sorted by end.
 pub(super) fn find<'a>(
     texts: &Texts<'_>,
     appends: &[Append],
@@ -45,8 +44,8 @@ fn with_appends(appends: &[Append], reads: &[Read<'_>]) -> Vec<Span> {
 }
 
 /// Finds a read with an impossible length, and returns it with the appends that prove this. The
-/// string must be at least as long as all appends that had ended when the read started. It must be
-/// no longer than all appends that had started when the read ended.
+/// lower bound is the total length of the appends that had ended when the read started. The upper
+/// bound is the total length of those that had started when the read ended.
 fn wrong_length(
     texts: &Texts<'_>,
     appends: &[Append],

@@ -6,8 +6,7 @@ use super::{Append, Read};
 use crate::budget::{Budget, Halt};
 use std::cmp::Reverse;
 
-/// A bit set of appends that are open at the same time. The slot of an append is the number of its
-/// bit.
+/// A bit set of appends that are open at the same time. The slot of an append is its bit index.
 type Slots = [u64; 4];
 /// The maximum number of appends that may be open at the same time.
 const MOST_OPEN: u32 = 64 * 4;
@@ -28,7 +27,7 @@ struct Partial {
     used: Slots,
     /// For each text, the number of appends of unknown outcome that are in this order.
     unknown: Vec<u16>,
-    /// The cost of the appends in this order. If it is low, many choices are left for later.
+    /// The cost of the appends in this order. A low cost leaves many choices for later.
     cost: u64,
     /// The last append, as an index into [`Sweep::steps`].
     last: u32,
@@ -169,8 +168,8 @@ impl<'a> Sweep<'a> {
         }
     }
 
-    /// Extends all partial solutions until they contain `append`. Without `append`, extends them
-    /// until the string has this length.
+    /// Extends all partial solutions until they contain `append`. If `append` is `None`, extends
+    /// them until the string is `length` bytes long.
     fn advance(
         &mut self,
         length: u32,
@@ -206,8 +205,8 @@ impl<'a> Sweep<'a> {
         Ok(())
     }
 
-    /// Returns all partial solutions that extend this one by one append. An append that is ending
-    /// may also come after everything that reads show.
+    /// Returns all partial solutions that extend this one by one append. The `ending` append may
+    /// also go past the end of the longest read.
     fn longer(&mut self, partial: &Partial, ending: Option<u32>) -> Vec<Partial> {
         if partial.length >= self.places.length {
             let beyond = ending.filter(|append| self.places.last[*append as usize] == BEYOND);
@@ -219,7 +218,7 @@ impl<'a> Sweep<'a> {
     }
 
     /// Extends a partial solution by an append of this text. Returns `None` if no append of this
-    /// text is available, or if another append would then have no place left.
+    /// text is available, or if another append would then fit nowhere.
     fn with(&mut self, partial: &Partial, text: u32, length: u32) -> Option<Partial> {
         let mut open = self.open[text as usize].iter();
         let next = partial.length + length;
@@ -281,7 +280,7 @@ impl<'a> Sweep<'a> {
     }
 }
 
-/// Keeps one partial solution for each set of used appends, and of those the `width` cheapest.
+/// Deduplicates the partial solutions by their used appends, then keeps the `width` cheapest.
 fn keep_best(partials: &mut Vec<Partial>, width: usize) {
     partials.sort_unstable();
     partials.dedup_by(|a, b| a.length == b.length && a.used == b.used && a.unknown == b.unknown);

@@ -1,4 +1,4 @@
-//! Finds where in the longest read each appended text can be.
+//! Finds the possible positions of each appended text in the longest read.
 
 use super::{Append, Read};
 use crate::budget::{Budget, Halt};
@@ -7,7 +7,7 @@ use crate::fast::string::texts::Texts;
 /// Stands for a position after the end of the longest read.
 pub(super) const BEYOND: u32 = u32::MAX;
 
-/// Where the texts can be in the longest string that was read.
+/// The possible positions of the texts in the longest read.
 pub(super) struct Places {
     /// The length of the longest string that was read, in bytes.
     pub(super) length: u32,
@@ -88,7 +88,7 @@ impl Places {
         self.lengths[text as usize]
     }
 
-    /// Returns at how many positions between `from` and `to` a text can begin.
+    /// Counts the positions in `(from, to]` at which a text can begin.
     pub(super) fn between(&self, text: u32, from: u32, to: u32) -> u32 {
         let of = &self.of[text as usize];
         let up_to = |end: u32| of.partition_point(|place| *place <= end);

@@ -13,12 +13,12 @@ use crate::{Budget, Halt};
 
 /// How many sets of adds are tried to reach the value of a read.
 const CHOICES: usize = 8;
-/// The maximum sum for which sets of open adds are looked for.
+/// The largest target sum for the subset-sum search.
 const MOST_SUM: usize = 1 << 14;
 
 impl Walk {
-    /// Takes the most promising partial solutions in which an open call ends at `end`, and extends
-    /// them by that call.
+    /// Extends the most promising partial solutions in `list` by their open call that ends at
+    /// `end`.
     pub(super) fn pass_due(
         &mut self,
         end: u32,
@@ -102,8 +102,8 @@ impl Walk {
         end: u32,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<Vec<u32>>, Halt> {
-        // At first, all adds with negative amounts are used. To choose an item then means to use an
-        // add with a positive amount, or to leave out one with a negative amount.
+        // Reduce to subset sum over positive amounts: start with all negative adds applied.
+        // Choosing an item then applies a positive add or undoes a negative one.
         let mut sum = value - way.sum;
         let mut items = Vec::new();
         for add in way.adds.iter().chain(&way.unknown) {
