@@ -1,18 +1,18 @@
 //! Measures the cost of a large state in a cluster of three node processes on a real disk.
 //!
 //! `cargo bench -p cluster --bench state -- snapshot` loads 1 GiB (or the number of MiB given as
-//! the next argument). It measures write latency while all nodes write a snapshot, and at other
-//! times. Both measurements use the same processes, state and writers. Snapshots are taken after
-//! four times the default number of bytes, because a snapshot of such a large state would otherwise
-//! always be in progress.
+//! the next argument). It measures write latency with and without snapshots in progress. Both
+//! measurements use the same processes, state and writers. Snapshots are taken after four times the
+//! default number of bytes, because a snapshot of such a large state would otherwise always be in
+//! progress.
 //!
 //! `cargo bench -p cluster --bench state -- memory` loads a million keys with 256 bytes each (or
 //! the number given as the next argument). It prints the resident memory of each node, before and
 //! after one of them is restarted, and how long the restart takes.
 //!
-//! `TMPDIR` chooses the disk. The client runs in this process and shares the processors with the
-//! nodes. The load of the machine is printed too, because the results mean little if other programs
-//! use it.
+//! `TMPDIR` chooses the disk. The client runs in this process and shares the CPUs with the nodes.
+//! The load of the machine is printed too, because the results mean little if other programs use
+//! it.
 
 #![expect(clippy::print_stdout, reason = "a bench says what it measured")]
 #![expect(clippy::unwrap_used, reason = "a bench may fail where it stands")]
@@ -41,13 +41,13 @@ const SETTINGS: &str = "CLUSTER_BENCH_NODE";
 const LOADERS: u64 = 128;
 /// The number of writers whose latency is measured.
 const WRITERS: u64 = 16;
-/// The minimum time to measure with a snapshot in progress, and without one.
+/// The minimum measurement time, both with and without a snapshot in progress.
 const MEASURE_TIME_MIN: Duration = Duration::from_secs(25);
-/// The time limit for measuring latencies with and without a snapshot in progress.
+/// The timeout for both latency measurements together.
 const MEASURE_TIMEOUT: Duration = Duration::from_secs(400);
-/// Snapshots are taken after this many times the default number of bytes.
+/// The snapshot threshold, as a multiple of the default number of bytes.
 const SNAPSHOT_BYTES_FACTOR: u64 = 4;
-/// The time limit for waiting until a node reaches a certain state.
+/// How long to wait for a node to reach an expected status.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(120);
 
 fn main() {
@@ -82,7 +82,7 @@ struct Cluster {
     directory: tempfile::TempDir,
     addresses: Addresses,
     running: BTreeMap<u64, Child>,
-    /// The number of bytes of commands after which a snapshot is taken.
+    /// The snapshot threshold, in bytes of commands.
     snapshot_bytes: u64,
 }
 
@@ -383,7 +383,7 @@ impl fmt::Display for Quantiles {
     }
 }
 
-/// Returns the default number of bytes of commands after which a snapshot is taken.
+/// Returns the default snapshot threshold, in bytes of commands.
 fn default_snapshot_bytes() -> u64 {
     Config::new(1, "unused").snapshot_bytes
 }

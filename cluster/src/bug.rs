@@ -6,7 +6,7 @@
 //!
 //! Each bug changes one decision in one file, and its doc comment names that file. The bugs of the
 //! Raft core are all in `bug/raft.rs`. The changed code emits *marks*: [`Mark::Reached`] when the
-//! decision is taken, and [`Mark::Triggered`] when a correct node would have decided differently.
+//! decision is made, and [`Mark::Triggered`] when a correct node would have decided differently.
 //! The marks are counted in a separate file that does not affect the verdict. If a bug is not
 //! found, the marks show whether the checker missed it or the bug had no effect.
 //!
@@ -79,7 +79,7 @@ bugs! {
     /// A node votes for several candidates in one term (in `bug/raft.rs`).
     DoubleVote = "double-vote",
         "a node gives its vote to every candidate of a term that asks for it: one term gets two leaders";
-    /// A restarted node has forgotten its vote (in `bug/raft.rs`).
+    /// A node forgets its vote when it restarts (in `bug/raft.rs`).
     VoteLostOnRestart = "vote-lost-on-restart",
         "a node that restarts remembers the term but not its vote in it: it votes again, and one term gets two \
          leaders";
@@ -123,7 +123,7 @@ bugs! {
     /// Votes from an earlier term are counted (in `bug/raft.rs`).
     StaleVote = "stale-vote",
         "a candidate counts votes of an earlier term: one term gets two leaders";
-    /// A leader retries from the same position after a rejection (in `bug/raft.rs`).
+    /// A leader does not backtrack after a rejected append (in `bug/raft.rs`).
     BacktrackStuck = "backtrack-stuck",
         "after a rejection, the leader retries from the same position: a follower whose log differs never catches up";
     /// A new leader answers reads before it has committed an entry of its own term (in
@@ -149,7 +149,7 @@ bugs! {
     /// A node installs a snapshot that covers less than it has already applied (in `bug/raft.rs`).
     SnapshotRegress = "snapshot-regress",
         "a node restores a snapshot that is older than its own state: it forgets entries that it had acknowledged";
-    /// Voters change one at a time without a joint configuration, possibly before the leader has
+    /// Voters change one at a time without joint consensus, possibly before the leader has
     /// committed an entry of its term (in `bug/raft.rs`).
     SingleChangeNoCommit = "single-change-no-commit",
         "voters are changed one at a time without a joint configuration, by a leader that has committed no entry of \
@@ -193,12 +193,12 @@ bugs! {
     StaleAppend = "stale-append",
         "a follower accepts appends from the leader of an earlier term: a deposed leader overwrites committed \
          entries";
-    /// Entries that follow a leader's no-op, and are applied in the same step, are skipped (in
+    /// When a step applies several entries, it skips those after a leader's no-op (in
     /// `bug/raft.rs`).
     ApplyStopsAtNoop = "apply-stops-at-noop",
         "a node that applies several entries at once stops at the first one without a command and skips the rest: \
          its state lacks acknowledged writes";
-    /// A leader that steps down answers the reads that wait for confirmation (in `bug/raft.rs`).
+    /// A leader that steps down answers its unconfirmed reads (in `bug/raft.rs`).
     ReadAfterStepDown = "read-after-step-down",
         "a leader that steps down answers the reads that no quorum has confirmed instead of rejecting them: it \
          returns stale values if another node leads already";
@@ -234,7 +234,8 @@ bugs! {
     /// A watch resumes one revision too early (in `node/watches.rs`).
     WatchRepeatsChange = "watch-repeats-change",
         "a watch that is resumed starts one revision too early: clients get a change twice";
-    /// A node that restores a snapshot claims to have all changes before it (in `kv/export.rs`).
+    /// After restoring a snapshot, a node claims to still have all earlier changes (in
+    /// `kv/export.rs`).
     WatchSkipsGap = "watch-skips-gap",
         "a node that restores a snapshot loses the earlier changes but claims to have them: a resumed watch misses \
          changes";
@@ -249,7 +250,7 @@ bugs! {
     ReleaseIgnoresToken = "release-ignores-token",
         "a lock is released without comparing the token: a holder whose lease has ended releases the lock of the next \
          holder, and two clients hold the lock";
-    /// The fencing token of a lock is the number of the lease (in `kv/locks.rs`).
+    /// The fencing token of a lock is the lease ID (in `kv/locks.rs`).
     TokenFromLease = "token-from-lease",
         "the fencing token of a lock is the number of its lease: a client with an older lease gets a smaller token \
          than the holder before it";
@@ -257,7 +258,7 @@ bugs! {
     LeaseEndsAtElection = "lease-ends-at-election",
         "a new leader treats all leases as expired, because it has not seen when they were renewed: a lock is lost \
          although its holder renews the lease";
-    /// A snapshot does not say which keys belong to a lease (in `kv/export.rs`).
+    /// A snapshot does not record which keys belong to a lease (in `kv/export.rs`).
     SnapshotDetachesLeases = "snapshot-detaches-leases",
         "a snapshot does not say which keys belong to a lease: on a node that restores it, keys and locks outlive \
          their lease";
@@ -266,15 +267,14 @@ bugs! {
         "any node answers ranges from what it has applied: a node that lags returns stale values";
 }
 
-/// Settings that a bug needs in order to have an effect. These settings must be applied whenever
-/// the bug is enabled.
+/// Settings that a bug needs to take effect. They must be applied whenever the bug is enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
     /// The maximum number of entries in an append.
     pub append_entries: Option<usize>,
-    /// Whether leases must be enabled, and clients must use them.
+    /// Whether lease reads must be enabled and used by clients.
     pub lease: bool,
-    /// Whether clients must use locks and the leases of keys.
+    /// Whether clients must use locks and key leases.
     pub locks: bool,
 }
 
@@ -333,7 +333,7 @@ impl FromStr for Bug {
     }
 }
 
-/// How far a bug took effect, as reported by the changed code.
+/// What a bug's code reports: that it was reached, or that it changed a decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mark {
     /// The changed code ran.

@@ -1,4 +1,4 @@
-//! Counters of the deliberate bugs, in a file that survives a crash of the node.
+//! Hit counters for the deliberate bugs, in a file that survives a node crash.
 //!
 //! If a bug was not found, it may never have had an effect. The node therefore counts how often
 //! each bug was reached and triggered. The counters are in a memory-mapped page, so they survive a
@@ -58,7 +58,7 @@ impl Marks {
         Ok(Marks { page })
     }
 
-    /// Counts that a bug was reached or triggered.
+    /// Increments a bug's reached or triggered counter.
     pub fn count(&mut self, bug: Bug, mark: Mark) {
         let at = place(bug) + if mark == Mark::Reached { 0 } else { 8 };
         let count = number(&self.page, at).wrapping_add(1);

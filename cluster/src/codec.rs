@@ -1,8 +1,8 @@
 //! A protobuf codec for gRPC with small buffers.
 //!
 //! tonic's own codec allocates 8 KiB for each direction of each call. A call here has a few hundred
-//! bytes, and allocating and freeing those buffers took a twentieth of a leader's processor time.
-//! The format on the wire is the same.
+//! bytes, and allocating and freeing those buffers took 5% of a leader's CPU time. The wire format
+//! is the same.
 
 use std::marker::PhantomData;
 
@@ -12,7 +12,7 @@ use tonic::codec::{BufferSettings, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 /// The initial size of a send buffer: enough for the answer to a write.
 const BUFFER_SIZE: usize = 64;
-/// Messages of a stream that are ready at the same time are sent together, up to this many bytes.
+/// Stream messages that are ready at the same time are batched, up to this many bytes.
 const YIELD_THRESHOLD: usize = 32 << 10;
 
 /// The codec of all services.

@@ -9,16 +9,15 @@ pub(crate) use crate::bug::{Bug, Mark};
 /// The settings of one node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Config {
-    /// The number of this node.
+    /// This node's ID.
     pub id: NodeId,
     /// The initial cluster configuration, used until the log contains one. Empty for a node that
     /// joins an existing cluster: it waits until a leader contacts it.
     pub configuration: Configuration,
     /// Limits on messages and memory.
     pub limits: Limits,
-    /// The number of heartbeats in the shortest election timeout. A leader steps down if its own
-    /// disk, or the disks of too many followers, make no progress on writes for more than this many
-    /// heartbeats.
+    /// The number of heartbeats in the shortest election timeout. A leader steps down if writes
+    /// stall for more heartbeats than this, on its own disk or on too many followers.
     pub election_beats: u8,
     /// The clock guarantees for lease reads, if they are enabled (see `raft::lease`). Must be the
     /// same on all nodes.
@@ -27,7 +26,7 @@ pub struct Config {
     pub bugs: Bugs,
 }
 
-/// The guarantees about the clocks of all nodes that lease reads depend on.
+/// The clock assumptions that lease reads depend on. They must hold on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lease {
     /// The shortest election timeout, in microseconds.
@@ -61,7 +60,7 @@ pub struct Limits {
     /// The maximum number of unanswered appends to one follower. When it is reached, entries
     /// accumulate, so a slow follower gets a few large appends instead of many small ones.
     pub appends_in_flight: usize,
-    /// The maximum number of bytes of commands that this leader has appended but not committed.
+    /// The maximum size of a leader's uncommitted commands, in bytes.
     pub uncommitted_bytes: usize,
     /// The maximum number of entries passed to the state machine at once, so that applying a long
     /// log does not block the node.
@@ -72,9 +71,9 @@ pub struct Limits {
     /// The maximum total size, in bytes, of the commands kept in the log after a snapshot covers
     /// them.
     pub tail_bytes: usize,
-    /// The maximum number of reads that wait for confirmation.
+    /// The maximum number of reads awaiting confirmation.
     pub reads_waiting: usize,
-    /// The maximum number of entries that a learner may lack when it is promoted to voter.
+    /// How many entries a learner may lag behind and still be promoted to voter.
     pub catch_up_entries: u64,
 }
 

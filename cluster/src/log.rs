@@ -27,7 +27,7 @@ pub enum Level {
 
 static SILENT: AtomicBool = AtomicBool::new(false);
 
-/// Disables logging, for tests that run nodes in their own process.
+/// Disables logging, for tests that run nodes in-process.
 pub fn silence() {
     SILENT.store(true, Ordering::Relaxed);
 }

@@ -43,7 +43,7 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Option<Configuration> {
 }
 
 fn take_set(bytes: &mut &[u8]) -> Option<BTreeSet<NodeId>> {
-    // Stops at the first missing number, so a wrong count does not allocate memory.
+    // Stops at the end of the input, so a corrupt count cannot cause a huge allocation.
     (0..take_u32(bytes)?).map(|_| take_u64(bytes)).collect()
 }
 

@@ -79,7 +79,7 @@ async fn without_a_quorum_a_write_is_unknown_a_read_is_not_and_later_both_work()
     assert!([Answer::value("1"), Answer::value("2")].contains(&value), "{value:?}");
 }
 
-/// A stale read is answered as requested and says that it is stale, even without a quorum.
+/// A stale read is served even without a quorum, and is marked as stale.
 #[tokio::test]
 async fn a_stale_read_says_so_and_needs_nobody() {
     let mut nodes = Nodes::start(3, Bugs::NONE);
@@ -106,8 +106,8 @@ async fn a_stale_read_says_so_and_needs_nobody() {
     assert!(matches!(client.execute(read("k")).await, Answer::Error(..)));
 }
 
-/// A recently confirmed leader answers by its lease. It does so only on request, only if leases are
-/// enabled, and not after the lease has expired.
+/// A recently confirmed leader serves reads from its lease. It does so only on request, only if
+/// leases are enabled, and not after the lease has expired.
 #[tokio::test]
 async fn a_lease_read_says_so_and_a_lease_ends() {
     let mut nodes =
@@ -158,8 +158,7 @@ async fn a_value_over_the_limit_is_refused_with_its_size() {
     assert!(client.message().contains("1048577 bytes; the limit is 1048576"));
 }
 
-/// The deliberate bugs whose code runs during a few requests to a healthy cluster. The other bugs
-/// need faults.
+/// The deliberate bugs that a few requests to a healthy cluster reach. The other bugs need faults.
 const ALWAYS_REACHED: [Bug; 9] = [
     Bug::LocalRead,
     Bug::FollowerRead,
@@ -195,8 +194,8 @@ async fn with_each_bug_a_cluster_still_serves_and_counts() {
     }
 }
 
-/// A node that was down catches up by a snapshot. It has the shortest election timeout, so it then
-/// becomes leader with the state from the snapshot.
+/// A node that was down catches up from a snapshot. It has the shortest election timeout, so it
+/// then becomes leader with the state from the snapshot.
 #[tokio::test]
 async fn a_follower_that_was_down_comes_back_by_snapshot_and_may_lead() {
     const LAGGING: u64 = 3;

@@ -12,7 +12,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::Result;
 use crate::etcd::Etcd;
 
-/// The cluster that is measured: this one or etcd.
+/// The system under test: this cluster or etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum System {
     Ours,
@@ -28,11 +28,11 @@ pub(crate) enum Client {
     Etcd(Etcd),
 }
 
-/// The status of a node, as far as the benchmark needs it.
+/// The parts of a node's status that the benchmark needs.
 pub(crate) struct MemberStatus {
     pub(crate) leads: bool,
     pub(crate) has_leader: bool,
-    /// The number of syncs of the log so far. etcd does not report it.
+    /// The number of log syncs so far. etcd does not report it.
     pub(crate) syncs: Option<u64>,
 }
 

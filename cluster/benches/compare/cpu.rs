@@ -1,4 +1,4 @@
-//! Measures the processor time of the servers, of this process, and of all other processes.
+//! Measures the CPU time of the servers, of this process, and of all other processes.
 
 use std::fs;
 use std::time::Instant;
@@ -7,18 +7,18 @@ use nix::unistd::{SysconfVar, sysconf};
 
 use crate::Result;
 
-/// The processor time used so far, in microseconds, and when it was measured.
+/// The CPU time used so far, in microseconds, and when it was measured.
 #[derive(Clone, Copy)]
 pub(crate) struct CpuSample {
     at: Instant,
     servers: u64,
     client: u64,
-    /// The processor time of the other cluster, which runs without load during a measurement.
+    /// The CPU time of the other cluster, which is idle during a measurement.
     idle: u64,
     everyone: u64,
 }
 
-/// The processor time used between two samples.
+/// The CPU time used between two samples.
 #[derive(Clone, Copy)]
 pub(crate) struct CpuUsage {
     pub(crate) seconds: f64,
@@ -40,7 +40,7 @@ pub(crate) fn sample(servers: &[u32], idle: &[u32]) -> Result<CpuSample> {
 }
 
 impl CpuSample {
-    /// Returns the processor time used since an earlier sample.
+    /// Returns the CPU time used since an earlier sample.
     pub(crate) fn since(&self, earlier: &CpuSample) -> CpuUsage {
         let seconds = (self.at - earlier.at).as_secs_f64();
         let (servers, client) = (self.servers - earlier.servers, self.client - earlier.client);
@@ -68,8 +68,8 @@ fn process(pid: &str) -> Result<u64> {
     Ok((user.parse::<u64>()? + system.parse::<u64>()?) * tick_us()?)
 }
 
-/// Returns the total processor time of the machine. Time in interrupts is not counted, because the
-/// measured load itself causes them.
+/// Returns the total CPU time of the machine. Interrupt time is excluded, because the measured load
+/// causes the interrupts.
 fn machine() -> Result<u64> {
     let stat = fs::read_to_string("/proc/stat")?;
     let line = stat.lines().next().ok_or("/proc/stat is empty")?;

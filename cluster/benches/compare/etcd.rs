@@ -1,5 +1,5 @@
-//! The part of etcd's v3 API that is measured: `Put`, `Range` and `Status`, with handwritten
-//! messages.
+//! The subset of etcd's v3 API that the benchmark uses: `Put`, `Range` and `Status`. The messages
+//! are defined here, not generated.
 //!
 //! The messages contain only the fields that the benchmark needs. protobuf ignores unknown fields.
 

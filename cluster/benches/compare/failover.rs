@@ -19,14 +19,14 @@ use crate::processes::Cluster;
 
 /// The number of writers for each surviving node.
 const WRITERS: usize = 2;
-/// The time limit for a write, after which the writer tries again.
+/// The timeout of a write, after which the writer retries.
 const WRITE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The pause between two writes.
 const WRITE_PAUSE: Duration = Duration::from_millis(2);
 /// How long the writers run before the leader is killed, and how long the cluster rests after it
 /// has recovered.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
-/// The time limit for the recovery.
+/// How long to wait for the cluster to recover.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of killing a leader once.

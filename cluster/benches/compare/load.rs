@@ -1,4 +1,4 @@
-//! Clients that send operations continuously, and the results of a measurement window.
+//! Closed-loop clients, and the results of a measurement window.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,13 +25,13 @@ const KEYS: u64 = 10_000;
 const VALUE_SIZE: usize = 256;
 /// The number of connections that the unary clients share.
 const CONNECTIONS: usize = 32;
-/// The length of the unmeasured start of each window, while connections, caches and batch sizes
+/// The unmeasured warm-up at the start of each window, while connections, caches and batch sizes
 /// settle.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// The pause after a failed operation.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 
-/// The kind of load on a cluster, and its amount.
+/// The kind of load and its concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Load {
     /// Unary writes from this many clients.
@@ -53,8 +53,8 @@ pub(crate) struct Window {
     /// order.
     latencies_us: Vec<u32>,
     pub(crate) failures: u64,
-    /// The number of syncs of all logs, counted from shortly before the window to shortly after it.
-    /// `None` for etcd, which does not report it.
+    /// The number of log syncs on all nodes, counted from shortly before the window to shortly
+    /// after it. `None` for etcd, which does not report it.
     pub(crate) syncs: Option<u64>,
 }
 
@@ -63,7 +63,7 @@ impl Window {
         self.latencies_us.len() as f64 / self.used.seconds
     }
 
-    /// Returns the processor time of all servers for each operation, in microseconds.
+    /// Returns the total server CPU time per operation, in microseconds.
     pub(crate) fn servers_us(&self) -> f64 {
         self.used.servers_us as f64 / self.latencies_us.len().max(1) as f64
     }
@@ -155,8 +155,7 @@ pub(crate) async fn fill(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Puts a load on the leader for the length of a window. `idle` is another cluster that runs
-/// without load.
+/// Applies a load to the leader for one window. `idle` is the other cluster, which gets no load.
 pub(crate) async fn window(
     cluster: &Cluster,
     idle: Option<&Cluster>,
@@ -213,7 +212,7 @@ pub(crate) async fn window(
     Ok(Window { used, latencies_us, failures, syncs })
 }
 
-/// Runs a client that waits for each answer before it sends the next operation.
+/// Runs a closed-loop client with one outstanding operation.
 async fn unary(mut client: Client, load: Load, mut keys: Keys, meter: Arc<Meter>) {
     loop {
         let (key, began) = (keys.next(), Instant::now());

@@ -15,9 +15,9 @@
 //! measurement windows of both clusters alternate. The first second of each window is dropped, and
 //! each result is the median over all windows.
 //!
-//! The benchmark also measures the processor time of all other programs. If they used more than a
-//! tenth of a core during a window, the window is marked "disturbed". Its rates and latencies then
-//! mean little, but the processor time for each operation can still be compared.
+//! The benchmark also measures the CPU time of all other programs. If they used more than a tenth
+//! of a core during a window, the window is marked "disturbed". Its rates and latencies then mean
+//! little, but the CPU time per operation can still be compared.
 //!
 //! If `etcd` is not installed, only this cluster is measured. The exit code is 1 if the measurement
 //! failed. A missed target is printed, but is not a failure.

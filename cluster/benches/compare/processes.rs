@@ -1,7 +1,7 @@
 //! Starts and stops clusters of three processes, for this cluster and for etcd.
 //!
-//! Every child process is another instance of this program. A child either runs a node or executes
-//! etcd. Before it executes etcd, the child asks the kernel to kill it when the parent dies. No
+//! Every child process is another instance of this program. A child either runs a node or execs
+//! etcd. Before it execs etcd, the child asks the kernel to kill it when the parent dies. No
 //! process thus survives the benchmark, however it ends.
 
 use std::fs::File;
@@ -30,9 +30,9 @@ pub(crate) const ETCD: &str = "--serve-etcd";
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(100);
 /// The election timeout of this cluster and of etcd. It is etcd's default.
 pub(crate) const ELECTION: Duration = Duration::from_millis(1000);
-/// The time limit until a cluster is ready.
+/// How long to wait for a cluster to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// The pause between two checks of a cluster that is not ready.
+/// How often to check whether a cluster is ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster of three processes.
@@ -188,7 +188,7 @@ impl Cluster {
         self.members.iter().filter_map(Member::pid).collect()
     }
 
-    /// Returns the total number of syncs of all logs so far, or `None` if the cluster does not
+    /// Returns the total number of log syncs on all nodes so far, or `None` if the cluster does not
     /// report it.
     pub(crate) async fn syncs(&self) -> Result<Option<u64>> {
         let mut sum = None;
@@ -229,7 +229,7 @@ pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
     Ok(node::run(config)?)
 }
 
-/// Replaces this process by an etcd member. Returns only if etcd cannot be started.
+/// Replaces this process with an etcd member. Returns only if etcd cannot be started.
 pub(crate) fn serve_etcd(arguments: &[String]) -> Result<()> {
     prctl::set_pdeathsig(Signal::SIGKILL)?;
     Err(Command::new("etcd").args(arguments).exec().into())

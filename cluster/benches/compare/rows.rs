@@ -12,8 +12,8 @@ use crate::{Options, Result};
 /// The names of the rows.
 pub(crate) const ROWS: [&str; 5] = ["writes", "session", "latency", "reads", "failover"];
 
-/// The processor time that other programs may use, in cores. If they use more, the measured rates
-/// and latencies mean little.
+/// The CPU usage allowed for other programs, in cores. Above this, the measured rates and latencies
+/// mean little.
 const OTHER_CORES_MAX: f64 = 0.1;
 
 /// The two clusters that are compared.
@@ -30,7 +30,7 @@ impl Pair {
         }
     }
 
-    /// Measures several series. Their windows alternate.
+    /// Measures several series, interleaving their windows.
     async fn alternate(&self, options: &Options, series: &[Series]) -> Result<Vec<Vec<Window>>> {
         let mut windows = vec![Vec::new(); series.len()];
         for _ in 0..options.rounds {
@@ -209,7 +209,7 @@ fn print_downtime(system: &str, gap: Downtime) -> Result<Downtime> {
     Ok(gap)
 }
 
-/// Returns the smallest value that 95 percent of the values do not exceed.
+/// Returns the 95th percentile (nearest rank).
 fn percentile_95(figures: impl Iterator<Item = f64>) -> f64 {
     let mut figures: Vec<f64> = figures.collect();
     figures.sort_by(f64::total_cmp);

@@ -7,10 +7,10 @@ use std::io::{self, Write as _};
 pub(crate) struct Line {
     pub(crate) what: String,
     pub(crate) ours: f64,
-    /// The value of etcd, or `None` if etcd is not installed.
+    /// etcd's value, or `None` if etcd is not installed.
     pub(crate) etcd: Option<f64>,
     pub(crate) unit: &'static str,
-    /// The target for the value of this cluster, relative to etcd's value or as an absolute limit.
+    /// The target for this cluster's value, relative to etcd's value or as an absolute limit.
     pub(crate) goal: Goal,
 }
 
@@ -87,7 +87,7 @@ fn figure(number: f64, unit: &str) -> String {
     format!("{number} {unit}")
 }
 
-/// Formats a number with separators: `1,000,000`.
+/// Formats a number with thousands separators: `1,000,000`.
 fn count(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

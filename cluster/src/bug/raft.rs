@@ -1,6 +1,6 @@
 //! The bugs of the Raft core: wrong versions of its rules.
 //!
-//! The core takes every decision through [`Rules`]. A correct node uses the rules of the paper
+//! The core makes every decision through [`Rules`]. A correct node uses the rules of the paper
 //! ([`PaperRules`]). A node with a bug uses [`BuggyRules`], which replaces one rule and records a
 //! mark: *reached* when the rule was used, and *triggered* when the correct rule would have decided
 //! differently.
@@ -16,7 +16,7 @@ use crate::raft::{
 };
 use std::fmt::Arguments;
 
-/// The rules of a node with these bugs.
+/// Returns the rules for a node with these bugs.
 pub(crate) fn rules(bugs: Bugs) -> Box<dyn Rules> {
     match bugs.is_empty() {
         // `PaperRules` has no fields, so this box does not allocate.

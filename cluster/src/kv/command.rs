@@ -16,7 +16,7 @@
 //! Numbers are little-endian. Commands stay in the log on disk, so the meaning of a kind must never
 //! change.
 //!
-//! Commands of the kinds 1 to 6 set the revision of a key to 0, not to the index of the entry. This
+//! Commands of kinds 1 to 6 set the revision of a key to 0, not to the index of the entry. This
 //! keeps all nodes in the same state: some nodes may have restored these keys from an older
 //! version's snapshot, which contains no revisions.
 
@@ -38,7 +38,7 @@ const FIRST_WITH_REVISION: u8 = 7;
 pub struct Command {
     /// The client's session; 0 if the command belongs to no session.
     pub session: u64,
-    /// The number of the operation within its session.
+    /// The operation's sequence number within its session.
     pub sequence: u64,
     /// The client has received the answers to all its operations up to this sequence number.
     pub acknowledged: u64,
@@ -69,12 +69,11 @@ pub enum Action {
         from: Option<Bytes>,
         /// The new value of the key.
         to: Bytes,
-        /// Whether the leader has compared the expected value before it proposed the command. The
-        /// value is then not compared again. Set only with
-        /// [`Bug::CasAtLeader`](crate::bug::Bug::CasAtLeader).
+        /// Whether the leader already did the comparison before proposing the command. If so, it is
+        /// not repeated. Set only with [`Bug::CasAtLeader`](crate::bug::Bug::CasAtLeader).
         decided: bool,
     },
-    /// Opens a session. The session gets the index of this log entry as its number.
+    /// Opens a session. The session ID is the index of this log entry.
     OpenSession,
     /// Sets the value of a key. The key is deleted when the lease ends.
     WriteWithLease {
@@ -94,7 +93,7 @@ pub enum Action {
         /// [`Bug::TransactionAtLeader`](crate::bug::Bug::TransactionAtLeader).
         decided: Option<bool>,
     },
-    /// Grants a lease. The lease gets the index of this log entry as its number.
+    /// Grants a lease. The lease ID is the index of this log entry.
     GrantLease {
         /// The time to live.
         ttl_ms: u32,
@@ -113,7 +112,7 @@ pub enum Action {
     EndLease {
         /// The lease.
         lease: u64,
-        /// The index of the last renewal that the leader knew. The lease does not end if it was
+        /// The index of the last renewal known to the leader. The lease does not end if it has been
         /// renewed since.
         renewed: Index,
     },
@@ -230,7 +229,7 @@ impl Action {
         }
     }
 
-    /// Decodes the content of a command of the kinds 14 to 21.
+    /// Decodes the content of a command of kinds 14 to 21.
     fn decode(kind: u8, input: &mut &[u8]) -> Option<Action> {
         Some(match kind {
             14 => Action::WriteWithLease {

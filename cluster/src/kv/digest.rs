@@ -2,8 +2,8 @@
 //!
 //! The digests cover the encoded records of a snapshot, that is, everything that later commands
 //! depend on. The recent changes are left out, because their number can differ between nodes after
-//! an upgrade. The digests are computed from the state itself and not updated with each command, so
-//! they also reveal a state that was damaged in memory.
+//! an upgrade. The digests are computed from scratch, not incrementally, so they also reveal
+//! in-memory corruption.
 
 use super::Store;
 use super::export::{encode_lease, encode_pair, encode_session};
@@ -18,8 +18,8 @@ pub struct Digests {
 }
 
 impl Store {
-    /// Computes the digests. This reads the whole state, so it should not run on a thread that has
-    /// to respond quickly.
+    /// Computes the digests. This reads the whole state, so it should not run on a
+    /// latency-sensitive thread.
     pub fn digests(&self) -> Digests {
         let leases = self.keys.leases.table.iter().map(|(id, lease)| encode_lease(*id, lease));
         let pairs = self.keys.map.iter().map(|(key, stored)| encode_pair(key, stored));

@@ -1,5 +1,5 @@
-//! The basic encoding of commands and snapshot records: little-endian numbers, and bytes preceded
-//! by their length.
+//! Encoding primitives for commands and snapshot records: little-endian numbers and length-prefixed
+//! bytes.
 
 use bytes::Bytes;
 
@@ -13,7 +13,7 @@ pub(super) fn put_length(bytes: &mut Vec<u8>, length: usize) {
     bytes.extend_from_slice(&(length as u32).to_le_bytes());
 }
 
-/// Appends a key or value with its length.
+/// Appends a length-prefixed key or value.
 pub(super) fn put_field(bytes: &mut Vec<u8>, field: &[u8]) {
     put_length(bytes, field.len());
     bytes.extend_from_slice(field);
@@ -31,7 +31,7 @@ pub(super) fn take_number(input: &mut &[u8]) -> Option<u64> {
     take(input).map(u64::from_le_bytes)
 }
 
-/// Takes a number of four bytes from the front of `input`.
+/// Takes a `u32` from the front of `input`.
 pub(super) fn take_length(input: &mut &[u8]) -> Option<u32> {
     take(input).map(u32::from_le_bytes)
 }
@@ -64,6 +64,6 @@ pub(super) fn take_list<T>(
     input: &mut &[u8],
     item: impl Fn(&mut &[u8]) -> Option<T>,
 ) -> Option<Vec<T>> {
-    // The list is not allocated in advance, because a damaged length can be huge.
+    // Do not preallocate the list: a corrupt length can be huge.
     (0..take_length(input)?).map(|_| item(input)).collect()
 }

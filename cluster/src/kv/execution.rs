@@ -1,8 +1,8 @@
 //! Executes transactions.
 //!
 //! The conditions are checked when the log entry is applied, so nothing can change between the
-//! check and the operations. A transaction either takes effect as a whole or not at all: if an
-//! operation cannot be executed, the earlier ones are undone.
+//! check and the operations. A transaction is atomic: if an operation fails, the earlier ones are
+//! rolled back.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl Keys {
         })
     }
 
-    /// Executes a transaction that only reads. Returns `None` if the result is too large.
+    /// Executes a read-only transaction. Returns `None` if the result is too large.
     pub(super) fn query(
         &self,
         applied: Index,
@@ -53,7 +53,7 @@ impl Keys {
         Some(TransactionResult { revision: applied, succeeded, results })
     }
 
-    /// Executes an operation that only reads. Returns `None` for other operations.
+    /// Executes a read-only operation. Returns `None` for other operations.
     fn read_operation(&self, operation: &Operation) -> Option<OperationResult> {
         Some(match operation {
             Operation::Read(key) => OperationResult::Value(self.map.get(key).cloned()),

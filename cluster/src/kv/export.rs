@@ -17,7 +17,7 @@
 //! The export contains everything that later commands depend on, including the session table:
 //! without it, a command that is retried after a restore would take effect twice. The eviction
 //! order of sessions follows from `used`, so it is not stored. This module rejects data that
-//! [`Store::export`] could not have written. Other damage is detected by the checksums of the
+//! [`Store::export`] could not have written. Other corruption is detected by the checksums of the
 //! snapshot file.
 
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ use super::transaction::{OperationResult, TransactionResult};
 use super::{Answer, Store};
 use crate::bug::{Bug, Bugs};
 
-/// The size in bytes at which a block stops accepting records.
+/// The target size of a block in bytes. A block ends with the record that reaches this size.
 pub(super) const BLOCK: usize = 64 << 10;
 /// The maximum size of a block: almost 64 KiB, plus the largest record.
 pub const BLOCK_MAX: usize = BLOCK + (6 << 20);
@@ -207,8 +207,8 @@ fn encode_result(bytes: &mut Vec<u8>, result: &OperationResult) {
 struct Import {
     head: Option<(u64, u64)>,
     keys: Keys,
-    /// The first revision of the recent changes. `None` for snapshots of versions without
-    /// revisions.
+    /// The first revision of the recent changes. `None` for snapshots written before revisions were
+    /// introduced.
     oldest: Option<u64>,
     table: OrdMap<u64, Session>,
 }

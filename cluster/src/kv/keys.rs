@@ -1,7 +1,7 @@
 //! The keys with their values, revisions and leases.
 //!
-//! The revision of a key is the index of the log entry that last changed it. Log entries of older
-//! versions set the revision to 0.
+//! The revision of a key is the index of the log entry that last changed it. Log entries written by
+//! older versions set the revision to 0.
 //!
 //! Every change goes through this file, which keeps three things consistent: the map of keys, the
 //! keys of each lease, and the recent changes for watches.

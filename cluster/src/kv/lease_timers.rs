@@ -1,9 +1,9 @@
-//! The leader's clock for leases.
+//! The leader's lease expiry timers.
 //!
 //! A leader measures how long ago it applied the last renewal of each lease. A new leader does not
 //! know when its predecessor applied the renewals, so it restarts each lease's timer with the full
-//! time to live. A lease may thus last longer after a change of leader, but it never ends before
-//! its time to live has passed since the last renewal.
+//! time to live. A lease may thus last longer after a leader change, but it never ends before its
+//! time to live has passed since the last renewal.
 
 use std::collections::BTreeMap;
 
@@ -15,23 +15,22 @@ use super::leases::Lease;
 use crate::bug::Bug;
 use crate::raft::Index;
 
-/// How long to wait until the end of a lease is proposed again, in microseconds. The first proposal
+/// How long to wait before proposing a lease's expiry again, in microseconds. The first proposal
 /// may have been rejected or lost.
 const RETRY: u64 = 1_000_000;
 
-/// The deadlines of all leases on a leader. Times are in microseconds, on a clock that never goes
-/// back.
+/// The deadlines of all leases on a leader. Times are in microseconds, on a monotonic clock.
 #[derive(Clone, Debug, Default)]
 pub struct LeaseTimers {
     /// For each lease, the index of its last renewal and its deadline.
     deadlines: BTreeMap<u64, (Index, u64)>,
-    /// The leases at the last update; `None` on a node that does not lead.
+    /// The leases at the last update; `None` if this node is not the leader.
     known: Option<OrdMap<u64, Lease>>,
     next: Option<u64>,
 }
 
 impl LeaseTimers {
-    /// Forgets all deadlines, because this node no longer leads.
+    /// Clears all deadlines. Called when this node loses leadership.
     pub fn stop(&mut self) {
         *self = LeaseTimers::default();
     }

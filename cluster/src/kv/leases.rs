@@ -28,7 +28,7 @@ impl Lease {
     }
 }
 
-/// All leases, by the index of the log entry that granted them.
+/// All leases, keyed by the index of the log entry that granted them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Leases {
     pub(super) table: OrdMap<u64, Lease>,
@@ -51,7 +51,7 @@ impl Leases {
         }
     }
 
-    /// Grants a lease. It gets the index of its log entry as its number.
+    /// Grants a lease. The lease ID is the index of its log entry.
     pub(super) fn grant(&mut self, index: Index, ttl_ms: u32) {
         self.table.insert(index, Lease::new(ttl_ms, index));
     }

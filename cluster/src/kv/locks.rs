@@ -2,10 +2,11 @@
 //!
 //! A lock is a key with a lease. It is held as long as the key exists, so it is also released when
 //! the holder stops renewing its lease. The revision at which the key was created is the fencing
-//! token. Revisions only grow, so each holder has a greater token than the holders before it.
+//! token. Revisions increase monotonically, so each holder has a greater token than the holders
+//! before it.
 //!
 //! A holder that was paused cannot know whether its lease has ended in the meantime. It therefore
-//! writes in transactions, with the condition that the key of the lock was created at its token
+//! writes in transactions, on condition that the lock key's creation revision equals its token
 //! ([`Test::Created`](super::Test::Created)).
 
 use bytes::Bytes;
@@ -31,7 +32,7 @@ impl Store {
             return Answer::Held(held.created);
         }
         let mut token = index;
-        // Implements the bug `token-from-lease`: the token is the number of the lease.
+        // Implements the bug `token-from-lease`: the token is the lease ID.
         if self.bugs.has(Bug::TokenFromLease) {
             token = lease;
             self.mark(Bug::TokenFromLease, true);

@@ -74,7 +74,7 @@ pub enum Answer {
     Mismatch,
     /// A session was opened.
     Opened(u64),
-    /// The session is not in the table; nothing was changed.
+    /// The session is not in the session table; nothing was changed.
     SessionExpired,
     /// The answer for this sequence number is no longer stored; nothing was changed.
     SessionStale,
@@ -106,7 +106,7 @@ pub enum Answer {
 pub struct Applied {
     /// The answer to the command.
     pub answer: Answer,
-    /// Whether `answer` is the stored answer to an earlier copy of the same command.
+    /// Whether the command was a duplicate, so that `answer` comes from the session table.
     pub replayed: bool,
 }
 
@@ -153,7 +153,7 @@ impl Store {
         self.keys.map.get(key)
     }
 
-    /// Returns all keys and values, in the order of the keys.
+    /// Returns all keys and values, in key order.
     pub fn iter(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         self.keys.map.iter().map(|(key, stored)| (key, &stored.value))
     }
@@ -163,7 +163,7 @@ impl Store {
         self.keys.range(read)
     }
 
-    /// Executes a transaction that only reads. Returns `None` if the result is too large, or if the
+    /// Executes a read-only transaction. Returns `None` if the result is too large, or if the
     /// transaction would change something.
     pub fn query(&self, transaction: &Transaction) -> Option<TransactionResult> {
         self.keys.query(self.applied, transaction)
@@ -196,7 +196,7 @@ impl Store {
         }
     }
 
-    /// Marks an entry without a command as applied.
+    /// Advances the applied index past an entry that has no command.
     pub fn skip(&mut self, index: Index) {
         self.applied = index;
     }
@@ -236,8 +236,8 @@ impl Store {
                 let answer = if is_cas { Answer::Swapped } else { Answer::Done };
                 return Applied { answer, replayed: true };
             }
-            // The time to live counts from the last renewal, and the client counts it from sending
-            // this retry. A retried command therefore renews the lease again.
+            // The client counts the time to live from when it sent this retry, so a retried command
+            // must renew the lease again.
             Lookup::Applied(Answer::Leased { lease, .. }) => {
                 let answer = self.execute(index, revision, Action::RenewLease { lease });
                 return Applied { answer, replayed: true };
@@ -252,7 +252,7 @@ impl Store {
     }
 
     /// Executes the action of the entry at `index`. Writes without a lease, deletes and
-    /// compare-and-sets use `revision`, which is 0 for entries of older versions.
+    /// compare-and-sets use `revision`, which is 0 for entries written by older versions.
     fn execute(&mut self, index: Index, revision: Index, action: Action) -> Answer {
         if revision == 0 {
             // Watches cannot report changes without a revision, so the recent changes start after

@@ -1,4 +1,4 @@
-//! Ranges of keys, and reading them.
+//! Key ranges and range reads.
 
 use std::ops::Bound;
 
@@ -9,7 +9,7 @@ use super::keys::{Keys, StoredValue};
 
 /// The maximum number of keys in the result of a range.
 pub const RANGE_KEYS_MAX: usize = 4096;
-/// The size in bytes at which a result stops accepting keys.
+/// The soft size limit of a result, in bytes. No keys are added once it is reached.
 const RANGE_BYTES: usize = 1 << 20;
 
 /// The keys from `start` up to, but not including, `end`.
@@ -17,14 +17,14 @@ const RANGE_BYTES: usize = 1 << 20;
 pub struct KeyRange {
     /// The first key.
     pub start: Bytes,
-    /// The first key after the range. If `end` is empty, the range has no end.
+    /// The exclusive upper bound. Empty if the range is unbounded.
     pub end: Bytes,
 }
 
 impl KeyRange {
     /// Returns the range that contains only `key`.
     pub fn of_key(key: &Bytes) -> KeyRange {
-        // The next key after `key` is `key` with a zero byte appended.
+        // The successor of `key` is `key` with a zero byte appended.
         let end = key.iter().copied().chain([0]).collect();
         KeyRange { start: key.clone(), end }
     }
@@ -47,7 +47,7 @@ pub struct RangeRead {
 /// The keys and values in a range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RangeResult {
-    /// The keys and values, in the order of the keys.
+    /// The keys and values, in key order.
     pub entries: Vec<(Bytes, StoredValue)>,
     /// Whether the range contains more keys.
     pub more: bool,

@@ -22,14 +22,14 @@ use super::range::KeyRange;
 use crate::bug::Bug;
 use crate::raft::Index;
 
-/// The maximum size of all blocks in bytes, unless the last one alone is larger. Each snapshot
-/// contains the blocks.
+/// The maximum total size of the blocks in bytes, unless the last block alone is larger. The blocks
+/// are included in every snapshot.
 const BYTES_MAX: usize = 4 << 20;
-/// The size in bytes at which a block stops accepting revisions.
+/// The soft size limit of a block, in bytes. A revision is never split across blocks.
 const BLOCK_BYTES: usize = 16 << 10;
-/// The number of changes at which a batch stops accepting revisions.
+/// The soft limit on the number of changes in a batch. A revision is never split across batches.
 const BATCH_CHANGES: usize = 1024;
-/// The size in bytes at which a batch stops accepting revisions.
+/// The soft size limit of a batch, in bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
 /// The state of a key after a revision that changed it.
@@ -57,12 +57,12 @@ impl Change {
     }
 }
 
-/// The changes of a range of keys in consecutive revisions.
+/// The changes to a key range over consecutive revisions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChangeBatch {
-    /// All changes of the range up to this revision are in this batch or in earlier ones.
+    /// All changes to the range up to this revision are in this batch or in earlier ones.
     pub revision: Index,
-    /// The changes, in the order of their revisions.
+    /// The changes, in revision order.
     pub changes: Vec<Change>,
 }
 
@@ -76,7 +76,7 @@ pub struct TooOld {
 /// The changes of consecutive revisions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Block {
-    /// The revision of each change, and where its encoding ends.
+    /// The revision of each change, and its end offset in `bytes`.
     changes: Vec<(Index, usize)>,
     bytes: Vec<u8>,
 }
@@ -102,7 +102,7 @@ impl Block {
     }
 }
 
-/// The most recent changes, in the order of their revisions.
+/// The most recent changes, in revision order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RecentChanges {
     blocks: VecDeque<Arc<Block>>,
@@ -113,7 +113,7 @@ pub(super) struct RecentChanges {
 }
 
 impl RecentChanges {
-    /// Creates an empty list, to which changes from the revision `oldest` on can be added.
+    /// Creates an empty list that starts at revision `oldest`.
     pub(super) fn new(oldest: Index) -> RecentChanges {
         RecentChanges { blocks: VecDeque::new(), oldest, bytes: 0 }
     }
@@ -157,7 +157,7 @@ impl RecentChanges {
         self.blocks.range(first..).flat_map(move |block| block.read(from))
     }
 
-    /// Returns the changes of `range` from the revision `from` on. `applied` is the index of the
+    /// Returns the changes to `range`, starting at revision `from`. `applied` is the index of the
     /// last applied entry.
     fn read(&self, from: Index, applied: Index, range: &KeyRange) -> Result<ChangeBatch, TooOld> {
         if from < self.oldest {
@@ -181,7 +181,7 @@ impl RecentChanges {
 }
 
 impl Store {
-    /// Returns the changes of a range of keys from the revision `from` on. The size of a batch is
+    /// Returns the changes to a key range, starting at revision `from`. The size of a batch is
     /// limited. The next batch starts after [`ChangeBatch::revision`].
     ///
     /// # Errors
@@ -197,7 +197,7 @@ impl Store {
     }
 }
 
-/// Implements the bug `watch-drops-change`: of several changes of a key, keeps only the newest one.
+/// Implements the bug `watch-drops-change`: keeps only the newest change to each key.
 fn keep_newest(mut batch: ChangeBatch) -> ChangeBatch {
     let all = std::mem::take(&mut batch.changes);
     for (place, change) in all.iter().enumerate() {

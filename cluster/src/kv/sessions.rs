@@ -17,8 +17,8 @@
 //! that exceeds [`SESSION_BYTES_MAX`] drops answers. If all sessions together exceed
 //! [`TOTAL_BYTES_MAX`], sessions are evicted.
 //!
-//! Once its answer or session is gone, a retried command is rejected, because it may already have
-//! been applied.
+//! A retried command is rejected once its answer or session is gone, because the command may
+//! already have been applied.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub const WINDOW: usize = ANSWERS_MAX;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sessions {
     pub(super) table: OrdMap<u64, Session>,
-    /// Sessions by the index of their last use. The first one is evicted next.
+    /// Sessions in LRU order, keyed by the index of their last use. The first is evicted next.
     pub(super) by_use: OrdMap<Index, u64>,
     pub(super) evicted: u64,
     /// The size of the values in all stored answers.
@@ -97,7 +97,7 @@ pub(super) enum Lookup {
 }
 
 impl Sessions {
-    /// Opens a session. The session gets the index of its log entry as its number.
+    /// Opens a session. The session ID is the index of its log entry.
     pub(super) fn open(&mut self, index: Index) {
         if self.table.len() >= SESSIONS_MAX {
             self.evict();

@@ -33,16 +33,16 @@ pub struct Transaction {
 pub struct Condition {
     /// The key.
     pub key: Bytes,
-    /// What must hold.
+    /// The predicate.
     pub test: Test,
 }
 
-/// What a condition demands of its key.
+/// The predicate that a condition applies to its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Test {
     /// The key has this value.
     Value(Bytes),
-    /// The key exists, or it does not.
+    /// The key exists (`true`) or is absent (`false`).
     Exists(bool),
     /// The key exists and was last written at this revision.
     Revision(Index),
@@ -124,7 +124,7 @@ impl TransactionResult {
 }
 
 impl Operation {
-    /// Checks whether the operation only reads.
+    /// Checks whether the operation is read-only.
     pub fn is_read(&self) -> bool {
         matches!(self, Operation::Read(_) | Operation::Range(_))
     }
@@ -207,7 +207,7 @@ impl Condition {
 }
 
 impl Transaction {
-    /// Checks whether all operations only read. The transaction then needs no log entry.
+    /// Checks whether the transaction is read-only, in which case it needs no log entry.
     pub fn is_read(&self) -> bool {
         self.then.iter().chain(&self.otherwise).all(Operation::is_read)
     }

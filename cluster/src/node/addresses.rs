@@ -13,8 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::raft::{Configuration, NodeId};
 
-/// The maximum number of addresses that other nodes have reported. No cluster has more nodes, so
-/// more addresses would be a mistake.
+/// The maximum number of self-reported peer addresses to keep. No cluster has more nodes than this.
 const REPORTED_MAX: usize = 64;
 
 /// The address book of a node, shared by everything that connects to other nodes.

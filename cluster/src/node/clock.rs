@@ -1,7 +1,7 @@
 //! The clocks for leases (`raft::lease`). Nothing else in a node uses these clocks.
 //!
 //! The steady clock is Linux's `CLOCK_BOOTTIME`. Unlike the monotonic clock that the timers use, it
-//! continues while the machine is suspended. A leader that wakes up therefore notices that its
+//! keeps running while the machine is suspended. A leader that wakes up therefore notices that its
 //! lease has expired. A follower's timers stop while it is suspended, which only delays its vote.
 //! If a hypervisor stops all clocks of a machine, the declared clock drift is exceeded and lease
 //! reads can be stale.

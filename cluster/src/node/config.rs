@@ -14,11 +14,11 @@ use crate::wal::SEGMENT_MIN;
 /// The maximum size of a request in bytes. Larger requests are rejected by the transport, without a
 /// typed error.
 pub const REQUEST_MAX: usize = 16 << 20;
-/// The maximum time that a request may wait in a node. It also applies to requests without a time
-/// limit.
+/// The maximum time that a request may wait in a node. Also the default for requests without a
+/// timeout.
 pub const DEADLINE_MAX: Duration = Duration::from_secs(10);
 
-/// The default and the upper limit of [`Config::message_size`].
+/// The default and maximum value of [`Config::message_size`].
 const MESSAGE_MAX: usize = 1 << 20;
 /// The default clock drift, in parts per million. Used if an enabled bug needs leases and the
 /// settings specify no drift.
@@ -28,14 +28,13 @@ const DRIFT_OF_BUGS: u32 = 50_000;
 /// them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The number of this node; not 0.
+    /// This node's ID; never 0.
     pub id: NodeId,
-    /// A number shared by all nodes of a cluster. Messages from other clusters are rejected.
+    /// The cluster ID, shared by all nodes. Messages from other clusters are rejected.
     pub cluster: u64,
     /// The data directory. It is created if it does not exist, and locked while the node runs.
     pub data: PathBuf,
-    /// The address to connect to for each other node. This can be a proxy for the messages from
-    /// this node to the other one.
+    /// The address of each peer. This may be a proxy for the link from this node to that peer.
     pub peers: BTreeMap<NodeId, SocketAddr>,
     /// Addresses for nodes that may be added later. An address does not make a node a member, but
     /// it overrides the address in the configuration.
@@ -48,8 +47,8 @@ pub struct Config {
     pub listen_peer: SocketAddr,
     /// The address to listen on for clients. Port 0 chooses a free port.
     pub listen_client: SocketAddr,
-    /// An open file descriptor. The node writes the line `{"peer":"address","client":"address"}` to
-    /// it once both listeners are ready, and closes it.
+    /// A file descriptor for signalling readiness. The node writes the line
+    /// `{"peer":"address","client":"address"}` to it once both listeners are ready, and closes it.
     pub ready_fd: Option<RawFd>,
     /// The interval between heartbeats.
     pub heartbeat: Duration,
@@ -60,8 +59,8 @@ pub struct Config {
     pub lease_drift_ppm: Option<u32>,
     /// The size of a log segment in bytes.
     pub segment_size: u64,
-    /// The maximum size of the entries in an append in bytes. A larger entry is sent alone. A
-    /// chunk of a snapshot is at most 16 times as large.
+    /// The maximum total size of the entries in one append, in bytes. A larger entry is sent alone.
+    /// A snapshot chunk is at most 16 times as large.
     pub message_size: usize,
     /// Take a snapshot after this many entries, and keep half as many in the log. 0 disables this
     /// limit.
@@ -74,12 +73,12 @@ pub struct Config {
     pub bugs: Bugs,
     /// The file in which the node counts how often its bugs took effect.
     pub marks: Option<PathBuf>,
-    /// Whether the process is killed when the thread that started it ends.
+    /// Whether to kill this process when its parent thread exits (`PR_SET_PDEATHSIG`).
     pub parent_death_signal: bool,
 }
 
 impl Config {
-    /// Returns the settings of a cluster with a single node, default timing, and free ports on the
+    /// Returns the settings for a single-node cluster with default timing and free ports on the
     /// loopback interface.
     pub fn new(id: NodeId, data: impl Into<PathBuf>) -> Config {
         let anywhere = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));

@@ -2,14 +2,13 @@
 //!
 //! A single task owns the core, the state machine, the timers and the waiting requests, so no locks
 //! are needed. The task waits for input, and passes all accumulated input to the core in as few
-//! steps as possible. This is how batches form. The task then carries out the effects in order. It
-//! never waits between an event and its effects, because a later effect could then overtake an
-//! earlier one.
+//! steps as possible. This is how batches form. The task then carries out the effects in order. The
+//! task never yields between an event and its effects, because effects could then be reordered.
 //!
-//! Effects that take time are queued elsewhere: messages in the queues of `transport`, records in
-//! the queue of the log. If the log falls behind, this loop rejects new requests (with an answer)
-//! and drops new entries (Raft sends them again), but elections and heartbeats continue. If the
-//! disk is full, a leader only rejects requests that have to be written.
+//! Slow effects are queued: messages in `transport`, records in the log. If the log falls behind,
+//! this loop rejects new requests (with an answer) and drops new entries (Raft sends them again),
+//! but elections and heartbeats continue. If the disk is full, a leader only rejects requests that
+//! have to be written.
 
 use std::future::Future;
 use std::pin::pin;
@@ -43,7 +42,7 @@ use crate::wal::{Progress, Wal};
 
 /// The maximum number of messages or requests processed at once.
 const INPUTS_AT_ONCE: usize = 1024;
-/// If more than this many batches wait for the disk, new requests are rejected.
+/// New requests are rejected while more than this many batches are waiting for the disk.
 const WAL_BACKLOG_MAX: usize = 256;
 /// The maximum time between two iterations of the event loop. Correctness does not depend on it.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
@@ -94,7 +93,7 @@ pub(super) struct Driver {
     /// The current term. The services read it when they answer a request without the driver.
     pub(super) term: Arc<AtomicU64>,
     pub(super) role: Role,
-    /// The number of the newest batch that was reported to the Raft core as durable.
+    /// The ticket of the newest batch reported to the Raft core as durable.
     pub(super) durable: u64,
     pub(super) hard_states: HardStates,
     /// Whether the log has run out of disk space.
@@ -140,7 +139,8 @@ impl Driver {
                 }
                 Some(notice) = inputs.notices.recv() => result = self.handle_notice(notice),
                 Some(request) = inputs.watches.recv() => self.handle_watch(request),
-                // Apply one slice of a long log. The next iteration checks the other inputs again.
+                // Apply the next slice of committed entries. The next iteration polls the other
+                // inputs again.
                 () = std::future::ready(()), if self.raft.more_to_apply() => {
                     result = self.step(Event::ApplyMore);
                 }
@@ -155,8 +155,8 @@ impl Driver {
         result
     }
 
-    /// Starts the shutdown. A leader continues until another node leads, but only for a limited
-    /// time.
+    /// Starts the shutdown. A leader keeps running until it has transferred leadership or the
+    /// transfer times out.
     fn start_shutdown(&mut self) -> Result<(), NodeError> {
         self.shutdown = Shutdown::Until(Instant::now() + self.transfer_timeout);
         self.step(Event::Transfer { tag: SHUTDOWN_TAG, to: None })
@@ -326,7 +326,7 @@ impl Driver {
         }
     }
 
-    /// Implements the bug `range-from-any-node`: ranges are read without asking Raft.
+    /// Implements the bug `range-from-any-node`: ranges are read locally, bypassing Raft.
     fn reads_range_locally(&mut self) -> bool {
         if !self.responder.bugs.has(Bug::RangeFromAnyNode) {
             return false;
@@ -415,8 +415,8 @@ impl Driver {
     }
 }
 
-/// Moves inputs that have already arrived to `into`, up to [`INPUTS_AT_ONCE`], so that one
-/// iteration of the event loop processes them together.
+/// Drains the inputs that are ready into `into`, up to [`INPUTS_AT_ONCE`], so that the event loop
+/// processes them as one batch.
 fn take_ready<T>(from: &mut mpsc::Receiver<T>, into: &mut Vec<T>) {
     while into.len() < INPUTS_AT_ONCE
         && let Ok(next) = from.try_recv()

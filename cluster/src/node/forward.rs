@@ -80,8 +80,8 @@ impl Forwarder {
         Some(Arc::clone(links.entry(to).or_insert_with(link)))
     }
 
-    /// Forwards the request to `leader` and returns its answer. If that fails, returns `local`,
-    /// this node's own answer, with an error that describes the failure.
+    /// Forwards the request to `leader` and returns its answer. If forwarding fails, returns this
+    /// node's own answer (`local`) with the error filled in.
     pub(super) async fn execute(
         &self,
         leader: NodeId,
@@ -171,8 +171,8 @@ impl Link {
     }
 }
 
-/// Returns the milliseconds until a deadline, but at least 1, because a request with 0 gets the
-/// default time limit.
+/// Returns the milliseconds until a deadline, but at least 1, because 0 selects the default
+/// timeout.
 fn remaining(deadline: Instant) -> u32 {
     let left = deadline.saturating_duration_since(Instant::now());
     u32::try_from(left.as_millis()).unwrap_or(u32::MAX).max(1)

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use crate::raft::{Batch, HardState};
 
-/// The durable term and vote, and the later ones that are being written.
+/// The durable hard state, and the newer ones that are still being written.
 pub(super) struct HardStates {
     pub(super) durable: HardState,
     /// The hard states being written, each with the ticket of its batch, oldest first.

@@ -1,11 +1,11 @@
-//! Detects nodes that return under their old id with a new data directory.
+//! Detects nodes that come back under their old ID with a new data directory.
 //!
 //! Such a node has forgotten its votes and acknowledgements, while the other nodes still rely on
 //! them. Two leaders could then be elected in one term. Therefore each data directory has an
 //! *identity*, a random number chosen when the directory was created, and every message between
 //! nodes carries it.
 //!
-//! Every new connection starts with a greeting. A member durably stores the first identity that it
+//! Every new connection starts with a `Hello`. A member durably stores the first identity that it
 //! sees for each other member. It drops messages with a different identity and notifies their
 //! sender. The sender stops if the notice comes from its own leader (`notices`).
 //!
@@ -88,8 +88,8 @@ impl Identities {
     }
 
     /// Forgets the identities of nodes that are not in the new configuration, and updates the file
-    /// in the background. Otherwise the old identity would return at the next restart, and a new
-    /// node with the same id would be rejected forever.
+    /// in the background. Otherwise the old identity would be reloaded at the next restart, and a
+    /// new node with the same id would be rejected forever.
     pub(super) fn set_configuration(&self, configuration: &Configuration) {
         let mut known = self.inner.known();
         known.members = configuration.members();
@@ -104,8 +104,8 @@ impl Identities {
         }
     }
 
-    /// Checks whether to accept a message with this id and identity. The first identity that a
-    /// member reports is stored on another thread before this returns.
+    /// Checks whether to accept a message with this id and identity. A member's first identity is
+    /// persisted, on another thread, before this returns.
     pub(super) async fn accepts(&self, id: NodeId, identity: u64) -> bool {
         if let Some(answer) = self.inner.known().accepts(id, identity) {
             return answer;
@@ -254,8 +254,8 @@ mod tests {
         assert!(!open(&disk).inner.known().accepts(2, 77).unwrap());
     }
 
-    /// Waits up to five seconds for a condition that another thread fulfills. If it does not hold
-    /// by then, the assertions that follow report it.
+    /// Waits up to five seconds for another thread to make `condition` true. On timeout, the
+    /// caller's assertions report the failure.
     async fn until(condition: impl Fn() -> bool) {
         for _ in 0..500 {
             if condition() {

@@ -1,4 +1,4 @@
-//! Ends leases that were not renewed in time.
+//! Expires leases that were not renewed in time.
 //!
 //! Only the leader does this. It proposes the end of a lease as a command, so that the lease ends
 //! at the same point of the log on all nodes.
@@ -12,8 +12,7 @@ use super::driver::Driver;
 use crate::kv::{Action, Command, LeaseTimers};
 use crate::raft::{Event, Proposal, Role};
 
-/// The tag of the proposals that end leases. No client request has this tag, so the results are
-/// ignored.
+/// The tag for lease expiry proposals. No client request has this tag, so the results are ignored.
 const TAG: u64 = u64::MAX;
 
 /// The deadlines of the leases, measured by the clock of this node.
@@ -27,7 +26,7 @@ impl LeaseClock {
         LeaseClock { start: Instant::now(), timers: LeaseTimers::default() }
     }
 
-    /// Forgets all deadlines, because this node no longer leads.
+    /// Clears all deadlines. Called when this node loses leadership.
     pub(super) fn stop(&mut self) {
         self.timers.stop();
     }
@@ -39,7 +38,7 @@ impl LeaseClock {
 }
 
 impl Driver {
-    /// If this node leads, proposes to end the leases that have expired.
+    /// On a leader, proposes the end of each expired lease.
     pub(super) fn end_leases(&mut self) -> Result<(), NodeError> {
         if self.role != Role::Leader {
             return Ok(());

@@ -1,8 +1,8 @@
 //! Runs a Raft node: its log, state machine, network connections and services.
 //!
-//! `harness node` calls [`run`]. Tests call [`serve`], which runs a node inside their own process,
-//! with their own disk, sockets and stop signal. A node has one thread with a tokio runtime
-//! (services, driver, connections to other nodes) and one thread for its log.
+//! `harness node` calls [`run`]. Tests call [`serve`], which runs a node in-process, with the
+//! test's own disk, sockets and stop signal. A node has one thread with a tokio runtime (services,
+//! driver, connections to other nodes) and one thread for its log.
 //!
 //! ```text
 //! clients ─▶ server::client ─┐                     ┌─▶ wal (its thread) ─┐
@@ -106,7 +106,7 @@ pub enum NodeError {
         /// The leader that reported the mismatch.
         leader: NodeId,
     },
-    /// This node was removed from the cluster while it was away.
+    /// This node was removed from the cluster while it was unreachable.
     #[error(
         "node {id} was removed from the cluster, as of entry {index} at the latest, says node {by}: it is not \
          needed any more, and can join again only with an empty data directory"
@@ -116,7 +116,7 @@ pub enum NodeError {
         id: NodeId,
         /// The node that reported the removal.
         by: NodeId,
-        /// The index of a committed configuration that does not contain this node.
+        /// The index of a committed configuration that excludes this node.
         index: Index,
     },
     /// A gRPC server stopped unexpectedly.
@@ -267,7 +267,7 @@ async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Returns the limits of the Raft core. With a snapshot every N entries, N/2 entries stay in the
-/// log. Even a follower that is only slightly behind then needs a snapshot, so a short test covers
+/// log. With a small N, even a slightly lagging follower needs a snapshot, so short tests cover
 /// snapshots too.
 fn limits(config: &Config) -> Limits {
     let append_bytes = config.message_size;

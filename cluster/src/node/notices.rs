@@ -1,4 +1,4 @@
-//! Notices between nodes that explain why messages are ignored.
+//! Notices that tell a node why its messages are ignored.
 //!
 //! Raft does not need notices: a node whose messages are ignored does no harm. But neither the node
 //! nor its operator would learn the reason. There are two cases:
@@ -30,7 +30,7 @@ pub(super) enum NoticeKind {
     NotMember { index: Index },
 }
 
-/// A notice that the driver has to handle: one that has arrived, or one that it has to send.
+/// A notice for the driver to handle or send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Notice {
     /// Another node has sent this notice.
@@ -66,7 +66,7 @@ impl Driver {
         }
     }
 
-    /// Notifies a node that requests votes although it is not a member.
+    /// Notifies the sender of a vote request if it is no longer a member.
     pub(super) fn notify_if_removed(&mut self, from: NodeId) {
         let applied = self.raft.snapshot_at_applied();
         let configuration = applied.configuration;

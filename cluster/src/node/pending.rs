@@ -1,4 +1,4 @@
-//! The requests that wait for their outcome.
+//! The table of pending requests.
 //!
 //! Each request has a tag, which identifies it in Raft's effects, and a deadline. A proposal that
 //! was appended also has a position in the log, and the entry applied at that index decides its
@@ -7,8 +7,8 @@
 //!
 //! Every client request passes through this table, so it has to be fast. The tag contains the slot
 //! of its request. Proposals are stored in log order, which is almost always the order in which
-//! they are added and removed. The deadlines of finished requests are only removed once they
-//! outnumber those of waiting requests.
+//! they are added and removed. The deadlines of finished requests are removed lazily, once they
+//! outnumber those of pending requests.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -22,7 +22,7 @@ use crate::raft::{Index, Position, Term};
 pub(super) const PENDING_MAX: usize = 4096;
 /// The number of low bits in a tag that contain the slot. The other bits make the tag unique.
 const SLOT_BITS: u32 = 16;
-/// Deadlines of finished requests are removed only if there are more than this many.
+/// How many deadlines of finished requests may always accumulate before a cleanup.
 const FINISHED_DEADLINES_MAX: usize = 1024;
 
 /// All waiting requests.
@@ -31,8 +31,7 @@ pub(super) struct PendingRequests {
     added: u64,
     slots: Vec<Option<WaitingRequest>>,
     free: Vec<usize>,
-    /// The proposals that were appended to the log, each with its index and tag, in ascending
-    /// order.
+    /// The index and tag of each appended proposal, in index order.
     appended: VecDeque<(Index, u64)>,
     /// The deadlines of all waiting requests, and of some finished ones.
     deadlines: BinaryHeap<Reverse<(Instant, u64)>>,
@@ -148,8 +147,8 @@ impl PendingRequests {
         all.slots.into_iter().flatten().map(|waiting| waiting.request).collect()
     }
 
-    /// Returns the time at which to check for expired requests. It can be earlier than the first
-    /// deadline of a waiting request.
+    /// Returns when to next check for expired requests. This may be before the earliest pending
+    /// deadline.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         let next = self.deadlines.peek().map(|Reverse((deadline, _))| *deadline);
         next.filter(|_| self.count() > 0)

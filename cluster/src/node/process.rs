@@ -1,4 +1,4 @@
-//! Runs a node as an operating-system process: signals, the ready line, the runtime.
+//! Runs a node as an operating-system process: signals, the readiness notification, the runtime.
 
 use std::fs::File;
 use std::io::{self, Write};

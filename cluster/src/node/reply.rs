@@ -18,14 +18,14 @@ use crate::proto::{
 };
 use crate::raft::{Change, NodeId, Rejection};
 
-/// What a client reads.
+/// A read-only query.
 #[derive(Debug)]
 pub(super) enum Query {
     /// The value of a key.
     Key(Bytes),
     /// The keys and values in a range.
     Range(Box<RangeRead>),
-    /// The results of a transaction that only reads.
+    /// The results of a read-only transaction.
     Transaction(Box<Transaction>),
 }
 
@@ -41,7 +41,7 @@ pub(super) enum RequestKind {
     StaleRead(Query),
     /// Appends a command to the log.
     Command(Command),
-    /// Transfers leadership to the given node, or to the follower with the most complete log.
+    /// Transfers leadership to the given node, or to the most up-to-date follower.
     Transfer(Option<NodeId>),
     /// Changes the membership.
     Change(Change),
@@ -64,7 +64,7 @@ pub(super) struct PendingRequest {
     pub(super) reply: ReplyTo,
 }
 
-/// The channel to which a reply is sent.
+/// Where to send a reply.
 #[derive(Debug)]
 pub(super) enum ReplyTo {
     /// A unary call.
@@ -109,12 +109,11 @@ pub(super) struct Reply {
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Outcome {
-    /// The value of a key. For a stale read, also the index of the last entry applied before the
-    /// read.
+    /// The value of a key. For a stale read, also the applied index at the time of the read.
     Value(Option<Bytes>, ReadKind, u64),
-    /// The content of a range, and the index of the last entry applied before the read.
+    /// The content of a range, and the applied index at the time of the read.
     Range(RangeResult, ReadKind, u64),
-    /// The result of a transaction that only reads.
+    /// The result of a read-only transaction.
     Transaction(TransactionResult, ReadKind),
     Answer(Answer),
     /// Leadership was transferred to the given node.
@@ -301,8 +300,8 @@ impl Reply {
     }
 }
 
-/// Creates the error for a reply that does not fit the request. This would be a bug in the node, so
-/// the outcome is reported as unknown.
+/// Creates the error for a reply that does not match the request. This would be a bug in the node,
+/// so the outcome is reported as unknown.
 fn unexpected_reply() -> Error {
     unknown_outcome(Reason::Unspecified, "the answer does not fit the question")
 }

@@ -22,7 +22,7 @@ use crate::kv::{Action, Answer, Applied, Store};
 use crate::proto::{Error, ReadKind, Reason};
 use crate::raft::{Effect, Entry, NodeId, Payload, Position, Term};
 
-/// The state machine and the requests that wait for it.
+/// The state machine and the pending client requests.
 pub(super) struct Responder {
     pub(super) store: Store,
     pub(super) bugs: Bugs,
@@ -59,7 +59,7 @@ impl Responder {
         self.pending.count()
     }
 
-    /// Returns the earliest deadline of a waiting request.
+    /// Returns when to next check for expired requests.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.pending.next_deadline()
     }
@@ -214,8 +214,7 @@ impl Responder {
     }
 }
 
-/// Answers a request whose result is not known. A read has definitely failed; anything else may
-/// still take effect.
+/// Gives up on a pending request. A read definitely fails; any other request may still take effect.
 fn give_up(request: PendingRequest, term: Term, reason: Reason, message: &str) {
     let error = match request.kind {
         RequestKind::Read(_) | RequestKind::LeaseRead(_) | RequestKind::StaleRead(_) => {

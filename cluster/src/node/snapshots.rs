@@ -31,15 +31,15 @@ use crate::snapshot::{Offer, RateLimiter, SnapshotError, SnapshotFiles};
 
 /// The maximum size of a chunk in bytes.
 const CHUNK_SIZE: usize = 256 << 10;
-/// The maximum number of chunks that are read from the file before they are sent.
+/// How many chunks to read ahead of the network.
 const CHUNKS_AHEAD: usize = 4;
-/// The number of log entries that are freed at a time.
+/// How many log entries to free at a time.
 const ENTRIES_FREED_AT_ONCE: usize = 1024;
-/// The minimum pause after a snapshot could not be written. If the attempt took longer, the pause
-/// is as long as the attempt.
+/// The minimum backoff after a failed snapshot write. If the attempt took longer, the backoff is as
+/// long as the attempt.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The fixed part of a transfer's time limit. The full limit adds four times the transfer's
-/// duration at the configured rate.
+/// The base timeout of a transfer. Four times the expected duration at the configured rate is added
+/// to it.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of writing, receiving or sending a snapshot.
@@ -72,11 +72,11 @@ pub(super) struct Snapshots {
     addresses: AddressBook,
     limiter: RateLimiter,
     chunk_size: usize,
-    /// The numbers of entries and bytes after which a snapshot is taken.
+    /// The snapshot thresholds, in entries and in bytes.
     every: (u64, u64),
-    /// The numbers of entries and bytes applied since the last snapshot.
+    /// The entries and bytes applied since the last snapshot.
     since: (u64, u64),
-    /// When to try again after a snapshot could not be written.
+    /// When to retry a failed snapshot write.
     retry: Option<Instant>,
     /// The decoded state of a received snapshot, while the core processes it.
     arrived: Option<Box<Store>>,
@@ -137,7 +137,7 @@ impl Snapshots {
         (due || !self.new_requests.is_empty()) && !self.status.writing
     }
 
-    /// Returns when to retry a snapshot that could not be written.
+    /// Returns when to retry a failed snapshot write.
     pub(super) fn next_try(&self) -> Option<tokio::time::Instant> {
         self.retry.map(tokio::time::Instant::from_std)
     }
@@ -190,8 +190,8 @@ impl Snapshots {
         });
     }
 
-    /// Frees log entries on another thread. It frees a few at a time, because the driver's loop
-    /// needs the allocator too.
+    /// Frees log entries on another thread. The thread frees a few at a time, because the driver's
+    /// loop needs the allocator too.
     pub(super) fn free(&mut self, mut entries: Vec<Entry>) {
         self.forget_ended();
         let stop = Arc::clone(&self.limiter.stop);
@@ -208,7 +208,7 @@ impl Snapshots {
         while self.tasks.try_join_next().is_some() {}
     }
 
-    /// Returns the snapshot figures for `Status`. The caller adds the last index, which only the
+    /// Returns the snapshot statistics for `Status`. The caller adds the last index, which only the
     /// core knows.
     pub(super) fn status(&self) -> SnapshotStatus {
         self.status
@@ -294,7 +294,7 @@ impl Driver {
         }
     }
 
-    /// Replaces the state machine by the received snapshot that the core has just accepted.
+    /// Replaces the state machine with the received snapshot that the core has just accepted.
     pub(super) fn restore(&mut self, snapshot: &Snapshot) {
         let Some(store) = self.snapshots.arrived.take() else { return };
         info!("restored a snapshot up to {}", snapshot.last);
@@ -304,14 +304,14 @@ impl Driver {
     }
 }
 
-/// Drops a state on another thread, because freeing a large one takes long.
+/// Drops a state machine on another thread, because freeing a large one is slow.
 fn discard(store: Option<impl Send + 'static>) {
     if let Some(store) = store {
         drop(tokio::task::spawn_blocking(move || drop(store)));
     }
 }
 
-/// Sends the newest snapshot to the node at `address`, without the bytes that the receiver already
+/// Sends the newest snapshot to the node at `address`, skipping the bytes that the receiver already
 /// has. Waits until the receiver has installed the snapshot, and returns the last log position that
 /// it covers.
 pub(super) async fn transfer(

@@ -3,9 +3,8 @@
 //! The driver only copies the state, which is cheap. The digests are computed on another thread, so
 //! that the node continues to work.
 //!
-//! Two running nodes have seldom applied the same number of entries. To compare them, a client
-//! picks an entry that neither node has applied yet, and asks both nodes for the state right after
-//! that entry.
+//! Two running nodes are rarely at the same applied index. To compare them, a client picks an entry
+//! that neither node has applied yet, and asks both nodes for the state right after that entry.
 
 use std::sync::Arc;
 
@@ -30,11 +29,11 @@ pub(super) struct ReplicatedState {
 pub(super) struct StateRequest {
     /// The index of the entry after which the state is read, or 0 for the current state.
     pub(super) at: Index,
-    /// Dropped without an answer if the node never has that state.
+    /// Dropped without an answer if the node has skipped or already passed that index.
     pub(super) reply: oneshot::Sender<ReplicatedState>,
 }
 
-/// The requests for the state after an entry that the node has not applied yet.
+/// Pending requests for the state at an index that is not applied yet.
 #[derive(Default)]
 pub(super) struct AwaitedStates(Vec<StateRequest>);
 
@@ -44,8 +43,8 @@ impl AwaitedStates {
         self.0.push(request);
     }
 
-    /// Answers the requests for the state after the last applied entry. Drops the requests for an
-    /// earlier state, which a restored snapshot has skipped.
+    /// Answers the requests for the current applied index. Drops requests for earlier indexes,
+    /// which were skipped by restoring a snapshot.
     pub(super) fn applied(&mut self, store: &Store) {
         for request in self.0.extract_if(.., |request| request.at <= store.applied()) {
             if request.at == store.applied() {
@@ -57,8 +56,8 @@ impl AwaitedStates {
 }
 
 impl Driver {
-    /// Answers a request for the current state, and keeps a request for a later state until its
-    /// entry is applied. Drops a request for an entry that was already applied.
+    /// Handles a state request. Answers it now if it asks for the current state, queues it if it
+    /// asks for a future index, and drops it if that index is already applied.
     pub(super) fn read_state(&mut self, request: StateRequest) {
         if request.at == 0 {
             drop(request.reply.send(self.replicated_state()));
@@ -103,8 +102,8 @@ impl ReplicatedState {
 }
 
 /// Computes the digest of the members and their roles. Addresses are left out, because they can
-/// differ between nodes: until the first membership change, each node uses those from its own
-/// command line.
+/// differ between nodes: until the first membership change, each node uses the addresses from its
+/// own command line.
 fn digest(configuration: &Configuration) -> u32 {
     let Configuration { voters, outgoing, learners, addresses: _ } = configuration;
     [voters, outgoing, learners].into_iter().fold(0, |digest, ids| {

@@ -91,7 +91,7 @@ async fn execute(client: &mut KvClient<Channel>, operation: request::Operation) 
     timeout(Duration::from_secs(5), call).await.unwrap().unwrap().into_inner()
 }
 
-/// Repeats the operation until this node leads and executes it.
+/// Retries the operation until this node is the leader and executes it.
 async fn retry_until_leader(
     client: &mut KvClient<Channel>,
     operation: request::Operation,
@@ -227,7 +227,7 @@ async fn a_log_whose_snapshot_is_gone_or_damaged_is_not_started() {
         runtime.block_on(async {
             let config = Config::new(1, "unused");
             let listeners = Listeners::bind(config.listen_peer, config.listen_client).await?;
-            // If the node starts in spite of the damage, stop it after a while. The test then
+            // If the node starts despite the corruption, stop it after a while. The test then
             // fails, because there is no error.
             let stop = sleep(Duration::from_secs(5));
             serve(config, disk, listeners, || Ok(()), stop).await
@@ -396,8 +396,7 @@ async fn a_snapshot_that_finds_no_space_is_taken_later() {
     node.stop().unwrap();
 }
 
-/// Starts a proxy to `target`, which breaks the connection once `most` bytes in total have been
-/// transferred.
+/// Starts a proxy to `target` that breaks the connection after a total of `most` bytes.
 async fn way(target: SocketAddr, most: Arc<AtomicU64>, passed: Arc<AtomicU64>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -50,8 +50,8 @@ impl Timers {
     }
 
     /// Returns a timer that has expired. The contact timer comes first, so that a node that was
-    /// suspended does not refuse a vote because of its outdated contact with the leader. The
-    /// heartbeat timer comes before the election timer, so that a leader sends heartbeats first.
+    /// suspended does not refuse a vote because of stale leader contact. The heartbeat timer comes
+    /// before the election timer, so that a leader sends heartbeats first.
     pub(super) fn take_due(&mut self, now: Instant) -> Option<Timer> {
         let timer = ALL.into_iter().find(|t| self.due[place(*t)].is_some_and(|due| due <= now))?;
         self.stop(timer);
@@ -61,7 +61,7 @@ impl Timers {
     /// Returns a random duration below `limit`.
     fn draw(&mut self, limit: Duration) -> Duration {
         let limit = (limit.as_micros() as u64).max(1);
-        // The bias of the remainder is far below the resolution of any clock.
+        // The modulo bias is far below the resolution of any clock.
         Duration::from_micros(self.random.next_u64() % limit)
     }
 }

@@ -4,9 +4,9 @@
 //!
 //! Raft tolerates lost messages, so sending never waits. Each queue is limited in messages and
 //! bytes. When it is full, the oldest message is dropped, because newer messages are more useful. A
-//! broken connection is re-established after a pause that doubles each time. Keep-alive pings
-//! detect a peer that no longer responds. Without them, messages could be delayed by many seconds
-//! after a long partition, because TCP waits longer before each retransmission.
+//! broken connection is re-established with exponential backoff. Keep-alive pings detect a peer
+//! that no longer responds. Without them, messages could be delayed by many seconds after a long
+//! partition, because TCP waits longer before each retransmission.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -30,27 +30,27 @@ use crate::proto::Envelope;
 use crate::proto::peer_client::PeerClient;
 use crate::raft::{Body, Configuration, Message, NodeId};
 
-/// The maximum number of messages that wait for a peer.
+/// The maximum number of messages queued for a peer.
 const QUEUE_MESSAGES: usize = 1024;
-/// The maximum size of the entries that wait for a peer, in bytes.
+/// The maximum size of the entries queued for a peer, in bytes.
 const QUEUE_BYTES: usize = 32 << 20;
-/// The time limit for establishing a connection.
+/// The connect timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const TOO_SLOW: &str = "the connection took too long";
-/// The first and the longest pause before reconnecting.
+/// The initial and maximum reconnect backoff.
 const RECONNECT_PAUSE: (Duration, Duration) =
     (Duration::from_millis(20), Duration::from_millis(500));
-/// How long a peer may be silent before it is pinged, and how long it then has to answer.
+/// The keep-alive ping interval and timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// How long to stay connected to a non-member after the last message to it.
 const LINGER: Duration = Duration::from_secs(5);
-/// The metadata key for the address on which a node listens for other nodes.
+/// The gRPC metadata key for the sender's peer listen address.
 pub(super) const PEER_ADDRESS: &str = "peer-address";
-/// The HTTP/2 flow control window in bytes. It is so large that it never limits the appends in
+/// The HTTP/2 flow control window in bytes. Large enough that it never limits the appends in
 /// flight.
 const FLOW_CONTROL_WINDOW: u32 = 8 << 20;
 
-/// Connects to a peer, with a time limit.
+/// Connects to a peer, with a timeout.
 pub(super) async fn connect(address: SocketAddr) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| error.to_string())?
@@ -67,7 +67,7 @@ pub(super) async fn connect(address: SocketAddr) -> Result<Channel, String> {
     }
 }
 
-/// Returns the innermost cause of an error, usually from the operating system.
+/// Returns the root cause of an error, usually from the operating system.
 fn innermost(error: &dyn std::error::Error) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
@@ -129,7 +129,7 @@ impl Transport {
         }
     }
 
-    /// Disconnects from non-members to which no message was sent recently.
+    /// Disconnects from non-members after [`LINGER`] without a message to them.
     pub(super) fn disconnect_idle(&mut self, now: Instant) {
         self.links.retain(|_, link| {
             let keep = link.until.is_none_or(|until| now < until);
@@ -235,7 +235,7 @@ async fn keep_connected(
     }
 }
 
-/// The messages that wait for a peer.
+/// A peer's send queue.
 #[derive(Clone, Default)]
 struct Queue {
     inner: Arc<Mutex<QueueState>>,
@@ -245,7 +245,7 @@ struct Queue {
 struct QueueState {
     messages: VecDeque<(usize, Envelope)>,
     bytes: usize,
-    /// The number of the newest stream. Only this stream takes messages from the queue.
+    /// The ID of the newest stream. Only this stream takes messages from the queue.
     stream: u64,
     waker: Option<Waker>,
 }

@@ -1,9 +1,8 @@
 //! The watches that wait for changes.
 //!
 //! The task that serves a watch asks for the next changes, sends them to its client, and asks
-//! again. The driver thus keeps no queue of changes for any client. A client that reads too slowly
-//! falls behind the recent changes that the state machine keeps, and its watch then ends with an
-//! error.
+//! again. The driver thus keeps no queue of changes for any client. If a slow client falls behind
+//! the changes that the state machine retains, its watch ends with an error.
 
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::raft::Index;
 /// The longest interval between two progress reports of a watch.
 pub(super) const PROGRESS_MAX: Duration = Duration::from_secs(5);
 
-/// A request for the next changes of a range of keys.
+/// A request for the next changes to a key range.
 pub(super) struct NextChanges {
     /// The first revision to report. 0 asks for the index of the last applied entry.
     pub(super) from: Index,
@@ -44,8 +43,7 @@ impl Watches {
         self.waiting.iter().map(|request| request.due).min()
     }
 
-    /// Answers a request. If nothing has changed yet and the request must keep waiting, returns the
-    /// request.
+    /// Tries to answer a request. Returns the request if it must keep waiting for changes.
     fn answer(mut request: NextChanges, store: &mut Store, now: Instant) -> Option<NextChanges> {
         let applied = store.applied();
         if request.reply.is_closed() {
@@ -71,7 +69,7 @@ impl Watches {
         None
     }
 
-    /// Answers the watches for which there are new changes, and those whose time limit has passed.
+    /// Answers the watches that have new changes or are due for a progress report.
     fn update(&mut self, store: &mut Store, now: Instant) {
         if self.waiting.is_empty() {
             return;

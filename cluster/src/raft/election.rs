@@ -6,17 +6,17 @@
 //!
 //! A node ignores vote requests and refuses pre-votes while it leads or hears from a leader. Only
 //! messages from the leader count as contact; an answer to a pre-vote does not
-//! (hashicorp/raft#609). A request from the node believed to be the leader is never ignored,
-//! because the request shows that its sender no longer leads (hashicorp/raft#606).
+//! (hashicorp/raft#609). A request from the presumed leader is never ignored, because it shows that
+//! the sender has stepped down (hashicorp/raft#606).
 //!
 //! On a leader, the election timer implements *check-quorum*: a leader that has received no answer
 //! from a quorum since the timer last fired steps down, so that clients look for another leader.
 //!
-//! A leader also steps down if new entries are not reaching the disks. At every heartbeat it counts
-//! for how long its own disk (etcd#13527) and its followers' disks have made no progress on
-//! outstanding writes. A disk is stalled if this lasts longer than the shortest election timeout.
-//! The leader would only block the cluster if its own disk is stalled, or if too few working disks
-//! remain for a quorum. A node with a stalled disk does not campaign either.
+//! A leader also steps down if new entries are not reaching the disks. A disk is *stalled* if it
+//! has made no progress on outstanding writes for longer than the shortest election timeout. At
+//! every heartbeat, the leader checks its own disk (etcd#13527) and its followers' disks. It steps
+//! down if its own disk is stalled or if the working disks no longer form a quorum, because it
+//! would otherwise block the cluster. A node with a stalled disk does not campaign either.
 
 use super::event::{Effect, HardState, Timer};
 use super::gate::DeferredAction;
@@ -155,8 +155,8 @@ impl Raft {
         }
     }
 
-    /// Checks whether this node ignores an election that `from` starts. This is the case while this
-    /// node leads or hears from another leader.
+    /// Checks whether to ignore a campaign by `from`: this node is the leader, or has recently
+    /// heard from a leader other than `from`.
     pub(super) fn ignores_election_by(&self, from: NodeId, effects: &mut Effects<'_>) -> bool {
         let hears_leader = match self.role_state {
             RoleState::Leader(_) => true,
@@ -203,9 +203,8 @@ impl Raft {
         leadership.followers.values_mut().for_each(|follower| follower.answered = false);
     }
 
-    /// Checks whether writes have stalled on this leader, or on so many followers that no quorum
-    /// remains. Writes have stalled if they make no progress for an election timeout. Called at
-    /// each heartbeat.
+    /// Checks whether writes have made no progress for an election timeout, on this leader or on so
+    /// many followers that no quorum remains. Called at each heartbeat.
     pub(super) fn has_stalled_writes(&mut self) -> bool {
         let (durable, beats) = (self.gate.durable_if_outstanding(), self.config.election_beats);
         let (before, idle) = self.durable_at_last_heartbeat;

@@ -38,8 +38,7 @@ pub struct ClockReading {
 /// One command to be replicated.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Proposal {
-    /// A number that the driver chooses to identify the proposal. Effects that concern the proposal
-    /// carry the same tag.
+    /// An ID chosen by the driver. Effects for this proposal carry the same tag.
     pub tag: u64,
     /// A command for the state machine.
     pub command: Arc<[u8]>,
@@ -65,23 +64,23 @@ pub enum Event {
     Propose(Vec<Proposal>),
     /// Clients request reads. Each read has a tag.
     Read(Vec<u64>),
-    /// Clients request reads that may be answered by a lease. Each read has a tag. Without a valid
-    /// lease, they are handled like [`Event::Read`].
+    /// Clients request lease reads. Each read has a tag. Without a valid lease, they are handled
+    /// like [`Event::Read`].
     ReadByLease(Vec<u64>),
     /// An operator requests a membership change.
     Change {
-        /// A number that the driver chooses to identify the request. [`Effect::ChangeDone`] or
-        /// [`Effect::Rejected`] carries the same tag.
+        /// A request ID chosen by the driver. [`Effect::ChangeDone`] or [`Effect::Rejected`]
+        /// carries the same tag.
         tag: u64,
         /// The requested change.
         change: Change,
     },
     /// An operator requests a transfer of leadership.
     Transfer {
-        /// A number that the driver chooses to identify the request. The tag is returned in
-        /// [`Effect::TransferEnded`], or in [`Effect::Rejected`] if no transfer was started.
+        /// A request ID chosen by the driver. The tag is returned in [`Effect::TransferEnded`], or
+        /// in [`Effect::Rejected`] if no transfer was started.
         tag: u64,
-        /// The next leader; `None` for the follower with the most complete log.
+        /// The transfer target; `None` for the most up-to-date follower.
         to: Option<NodeId>,
     },
     /// The batch with this ticket and all earlier ones are durable.
@@ -127,18 +126,18 @@ pub struct HardState {
 
 /// A change to the write-ahead log.
 ///
-/// Batches become durable in the order of their tickets. Within a batch, the order is: hard state,
-/// reset, truncation, entries, compaction. After a crash, a prefix of these changes is on the disk.
-/// The prefix may end inside a batch whose ticket was not reported yet.
+/// Batches become durable in ticket order. Within a batch, the order is: hard state, reset,
+/// truncation, entries, compaction. After a crash, a prefix of these changes is on the disk. The
+/// prefix may end inside a batch whose ticket was not reported yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Batch {
-    /// The number of this batch: 1, 2, 3 … since the node started. The driver returns it in
-    /// [`Event::Durable`]. The newest ticket covers all earlier ones.
+    /// The sequence number of this batch: 1, 2, 3 … since the node started. The driver returns it
+    /// in [`Event::Durable`]. The newest ticket covers all earlier ones.
     pub ticket: u64,
     /// The new hard state, if it changed.
     pub hard_state: Option<HardState>,
-    /// Discards the whole log and replaces it by this snapshot. The next entry follows the last one
-    /// that the snapshot covers.
+    /// Discards the whole log and replaces it with this snapshot. The next entry follows the
+    /// snapshot's last entry.
     pub reset: Option<Snapshot>,
     /// Deletes every entry from this index on.
     pub truncate_from: Option<Index>,
@@ -190,7 +189,7 @@ pub enum Rejection {
     /// An earlier membership change is not complete, or this leader has not committed an entry of
     /// its term yet.
     ChangePending,
-    /// The log of the node that should become a voter is too far behind.
+    /// The node to be promoted lags too far behind.
     NotCaughtUp,
     /// The request is invalid, for the given reason.
     Invalid(&'static str),
@@ -207,9 +206,8 @@ pub enum Effect {
     Persist(Batch),
     /// Sends a message immediately. Everything that the message depends on is already durable.
     Send(Message),
-    /// The proposal was appended to this leader's log. It is committed if the entry that is later
-    /// applied at `index` has `term`. If that entry has another term, the proposal will never be
-    /// committed.
+    /// The proposal was appended to this leader's log. If the entry later applied at `index` has
+    /// this `term`, the proposal is committed. Otherwise it never will be.
     Appended {
         /// The tag of the proposal.
         tag: u64,
@@ -244,9 +242,9 @@ pub enum Effect {
         snapshot: Snapshot,
     },
     /// Entries that were discarded from the log because a snapshot covers them. The driver frees
-    /// their memory, because that can take long and must not delay a step.
+    /// their memory, because that can be slow and must not delay a step.
     Forgotten(Vec<Entry>),
-    /// Replaces the state machine by the snapshot that arrived, before any later [`Effect::Apply`].
+    /// Replaces the state machine with the received snapshot, before any later [`Effect::Apply`].
     Restore(Snapshot),
     /// The read may be answered from the state at `index` or later. [`Effect::Apply`] has already
     /// delivered all entries up to `index`.
@@ -279,7 +277,7 @@ pub enum Effect {
         /// The tag of the request.
         tag: u64,
     },
-    /// A transfer of leadership has ended.
+    /// A leadership transfer has ended.
     TransferEnded {
         /// The tag of the request.
         tag: u64,
@@ -295,6 +293,6 @@ pub enum Effect {
         /// The leader of that term, if known.
         leader: Option<NodeId>,
     },
-    /// Reports that a replaced rule was used, or that it decided differently from the paper's rule.
+    /// Reports that a replaced rule ran, or that its decision differed from the paper's rule.
     Mark(Bug, Mark),
 }

@@ -3,9 +3,9 @@
 //! A vote says "I will vote for no other candidate in this term", and an acknowledgement says "I
 //! have these entries". Raft is unsafe if a node forgets either after a crash. Therefore all
 //! changes of a step go into one [`Batch`] with a numbered ticket. Every vote and acknowledgement
-//! of that step or a later one waits until this ticket is durable. Batches become durable in the
-//! order of their tickets, so it suffices to wait for the newest one. This also covers an empty
-//! append: it writes nothing itself, but may acknowledge entries that are still being written.
+//! of that step or a later one waits until this ticket is durable. Batches become durable in ticket
+//! order, so it suffices to wait for the newest one. This also covers an empty append: it writes
+//! nothing itself, but may acknowledge entries that are still being written.
 //!
 //! Vote requests are held back too. A request states how long the candidate's log is. If the
 //! candidate lost entries after the votes were cast, the voters would elect a leader with a shorter
@@ -27,7 +27,7 @@ pub(crate) enum DeferredAction {
     CountOwnVote,
 }
 
-/// The writes that are not durable yet, and the votes and acknowledgements that wait for them.
+/// Tracks outstanding writes, and the votes and acknowledgements that wait for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct DurabilityGate {
     /// The ticket of the last batch that was passed to the driver.
@@ -36,8 +36,7 @@ pub(super) struct DurabilityGate {
     durable_ticket: u64,
     /// The changes of the current step. They will get the ticket `last_ticket + 1`.
     current: Option<Batch>,
-    /// For each batch that is not durable yet, its ticket and the last log index that will be
-    /// durable once the batch is.
+    /// For each outstanding batch, its ticket and the last log index that it makes durable.
     pending: VecDeque<(u64, Index)>,
     /// The last durable index of the current log.
     durable: Index,
@@ -81,8 +80,8 @@ impl DurabilityGate {
         self.current.get_or_insert_default().entries.push(entry);
     }
 
-    /// Adds a truncation to the current batch: the log now ends before `from`. If earlier writes of
-    /// the deleted entries finish later, these entries do not count as durable.
+    /// Adds a truncation to the current batch: the log now ends before `from`. Deleted entries no
+    /// longer count as durable, even if their outstanding writes complete later.
     pub(super) fn write_truncation(&mut self, from: Index) {
         let end = from.saturating_sub(1);
         self.durable = self.durable.min(end);
@@ -92,9 +91,9 @@ impl DurabilityGate {
         batch.truncate_from = Some(batch.truncate_from.map_or(from, |earlier| earlier.min(from)));
     }
 
-    /// Adds the replacement of the log by a snapshot to the current batch. If earlier writes of
-    /// entries finish later, these entries do not count as durable. Until the replacement itself is
-    /// durable, no index counts as durable.
+    /// Adds a log reset to the current batch: the snapshot replaces the log. No index counts as
+    /// durable until the reset itself is durable, even if outstanding writes of old entries
+    /// complete.
     pub(super) fn write_reset(&mut self, snapshot: Snapshot) {
         self.durable = 0;
         self.pending.iter_mut().for_each(|(_, index)| *index = 0);
@@ -109,7 +108,7 @@ impl DurabilityGate {
         self.current.get_or_insert_default().compact = Some(base);
     }
 
-    /// Checks whether any write is not durable yet. A vote or acknowledgement then has to wait.
+    /// Checks whether any write is outstanding, in which case votes and acknowledgements must wait.
     pub(super) fn has_outstanding_writes(&self) -> bool {
         self.current.is_some() || self.durable_ticket < self.last_ticket
     }

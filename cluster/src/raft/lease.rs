@@ -1,7 +1,7 @@
 //! Lease reads: a recently confirmed leader answers reads without another heartbeat round (thesis
 //! §6.4.1).
 //!
-//! A node that hears from its leader votes for no other node for one election timeout. After a
+//! A node that hears from its leader votes for no other node for one election timeout. Once a
 //! quorum has answered a heartbeat round, no other node can become leader until one election
 //! timeout after that round was *sent*. Until then, this leader knows every committed entry and can
 //! answer a read immediately. This saves a round trip for each read.
@@ -23,9 +23,9 @@
 //! * For one election timeout after it has heard from its leader, a node does not vote. This holds
 //!   even if its term increases in the meantime, for example through an answer from a former
 //!   candidate. A lease is a promise about time, so it also binds the node in the new term.
-//! * A leadership transfer asks the followers to vote in spite of a lease. That request can be
-//!   delayed, so once it was sent, the leader has no lease for the rest of its term, even if the
-//!   transfer is abandoned.
+//! * A leadership transfer asks the followers to vote despite a lease. That request can be delayed,
+//!   so once it was sent, the leader has no lease for the rest of its term, even if the transfer is
+//!   abandoned.
 //! * A change of voters does not end a lease. A round is confirmed by the majorities in effect at
 //!   that time. Every leader elected under the same configuration needs a vote from one of the
 //!   nodes that confirmed the round. If this leader adds voters later, a candidate can win with
@@ -43,8 +43,8 @@
 //! a later one is confirmed, the lease runs from the recorded time, and the next round becomes the
 //! timed round. The leader therefore remembers a single time, however many rounds are lost.
 //!
-//! The driver provides the time ([`Raft::set_clock`]). The clock must not go back, and must not
-//! stop while the machine sleeps. Wall clocks can do both.
+//! The driver provides the time ([`Raft::set_clock`]). The clock must be monotonic and keep running
+//! while the machine is suspended. A wall clock guarantees neither.
 
 use super::event::{ClockReading, Effect};
 use super::node::{Raft, RoleState};
@@ -56,17 +56,16 @@ use crate::config::Lease;
 pub(super) struct LeaseState {
     /// The heartbeat round that is being timed, and when it was sent.
     timed: Option<(u64, ClockReading)>,
-    /// For the last timed round that a quorum has answered: when it was sent, and when it was
-    /// confirmed.
+    /// The send time and confirmation time of the last timed round that a quorum answered.
     confirmed: Option<(ClockReading, ClockReading)>,
     /// Whether a successor was told to campaign. From then on there is no lease in this term.
     ended: bool,
 }
 
 impl Lease {
-    /// Returns the length of a lease in microseconds of the leader's clock, counted from when its
-    /// round was sent. If every clock runs at 1 ± drift times the true rate, the lease ends before
-    /// the election timeout of any follower.
+    /// Returns the lease duration in microseconds on the leader's clock, counted from when the
+    /// heartbeat round was sent. If every clock runs at 1 ± drift times the true rate, the lease
+    /// ends before the election timeout of any follower.
     pub fn length(self) -> u64 {
         let million = 1_000_000;
         let drift = self.drift_ppm.min(million);

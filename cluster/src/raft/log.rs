@@ -97,9 +97,8 @@ impl Log {
         std::mem::replace(&mut self.entries, kept)
     }
 
-    /// Returns the index up to which the log can be discarded, so that a tail of entries up to
-    /// `last` remains. The tail has at most `entries` entries with at most `bytes` bytes of
-    /// commands.
+    /// Returns the compaction index that keeps a tail of entries ending at `last`. The tail has at
+    /// most `entries` entries and `bytes` bytes of commands.
     pub(super) fn last_before_tail(&self, last: Index, entries: u64, bytes: usize) -> Index {
         let mut sum = 0_usize;
         let tail = self.between(self.base.index, last).iter().rev();
@@ -113,8 +112,7 @@ impl Log {
         last.saturating_sub(kept as Index)
     }
 
-    /// Returns the entries with indexes greater than `after` and up to `to`, as far as the log
-    /// contains them.
+    /// Returns the entries in `(after, to]`, clamped to the bounds of the log.
     pub(crate) fn between(&self, after: Index, to: Index) -> &[Entry] {
         let place = |index: Index| {
             let offset = index.saturating_sub(self.base.index);
@@ -123,8 +121,8 @@ impl Log {
         self.entries.get(place(after)..place(to)).unwrap_or(&[])
     }
 
-    /// Returns the entries from `from` on that fit into one append. This is at least one entry,
-    /// unless the log ends before `from`.
+    /// Returns as many entries as fit into one append, starting at `from`. Returns at least one
+    /// entry, unless the log ends before `from`.
     pub(super) fn entries_for_append(&self, from: Index, limits: &Limits) -> Vec<Entry> {
         let rest = self.between(from.saturating_sub(1), self.last().index);
         let mut bytes = 0_usize;

@@ -24,8 +24,8 @@
 //! A leader continues to send to a removed node until the final configuration is committed, so a
 //! running node learns of its removal. A node that missed its removal keeps starting pre-votes.
 //! Other nodes refuse the pre-votes while they hear from a leader, so this does not disturb the
-//! cluster. The node must not stop campaigning by itself, because until the final configuration is
-//! committed, the cluster may need its log.
+//! cluster. The removed node must not stop campaigning on its own, because until the final
+//! configuration is committed, the cluster may need its log.
 
 use super::event::{Effect, Rejection, Snapshot};
 use super::message::{Body, Entry, Index, NodeId, Payload};
@@ -39,8 +39,8 @@ use std::sync::Arc;
 /// The configurations in the log, and the quorum of the current one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Membership {
-    /// Configurations with the indexes of their entries, in ascending order. The first one is
-    /// committed, or is the one that the node started with. The last one is in effect.
+    /// Configurations with their log indexes, in ascending order. The first one is committed, or is
+    /// the one that the node started with. The last one is in effect.
     configurations: Vec<(Index, Arc<Configuration>)>,
     pub(super) quorum: Quorum,
 }
@@ -184,8 +184,7 @@ impl Raft {
         position.index
     }
 
-    /// Records a configuration that was appended to the log, either by this leader or by a follower
-    /// that received it.
+    /// Records a configuration that was appended to the log, on a leader or a follower.
     pub(super) fn configuration_appended(
         &mut self,
         index: Index,
@@ -196,8 +195,8 @@ impl Raft {
         self.configuration_changed(effects);
     }
 
-    /// Reports the configuration in effect after it has changed. A leader also starts to replicate
-    /// to new members.
+    /// Reports a change of the active configuration. A leader also starts to replicate to new
+    /// members.
     pub(super) fn configuration_changed(&mut self, effects: &mut Effects<'_>) {
         let current = Arc::clone(self.membership.newest().1);
         let last = self.log.last().index;

@@ -14,12 +14,12 @@ pub type Term = u64;
 /// The index of a log entry. The first entry has index 1.
 pub type Index = u64;
 
-/// The index and term of a log entry. By the log matching property (§5.3), a position identifies
+/// The index and term of a log entry. By the Log Matching property (§5.3), a position identifies
 /// the whole log up to that entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// The term of the entry at `index`. It is the first field, so that positions compare like logs
-    /// in §5.4.1.
+    /// The term of the entry at `index`. It is the first field, so that positions are ordered by
+    /// the up-to-date rule of §5.4.1.
     pub term: Term,
     /// The index.
     pub index: Index,
@@ -141,8 +141,7 @@ pub enum Body {
     /// Tells a follower that the sender still leads. Heartbeats carry no entries, so their cost
     /// does not depend on the load.
     Heartbeat {
-        /// The leader's commit index, limited to the last index at which the receiver's log is
-        /// known to match.
+        /// The leader's commit index, capped at the receiver's match index.
         commit: Index,
         /// The newest heartbeat round that was started to confirm reads (see `reads`).
         round: u64,
@@ -162,7 +161,7 @@ pub enum Body {
 pub struct Hint {
     /// The term of the follower's entry at the rejected index; `None` if its log is too short.
     pub term: Option<Term>,
-    /// The first index of that term in the follower's log. If `term` is `None`, the index after the
-    /// follower's last entry.
+    /// The first index of the conflicting term in the follower's log. If `term` is `None`, the
+    /// index after the follower's last entry.
     pub first: Index,
 }

@@ -1,9 +1,9 @@
 //! The Raft consensus algorithm, as a state machine that does no I/O.
 //!
-//! Raft (Ongaro and Ousterhout, 2014) keeps a replicated log consistent on several nodes, although
-//! messages get lost, nodes crash and restart, and a crashed node looks like a slow one. Time is
-//! divided into *terms*. Each term has at most one leader, and only the leader adds entries to the
-//! log. Section numbers (§) refer to the paper; "thesis" is Ongaro's dissertation.
+//! Raft (Ongaro and Ousterhout, 2014) keeps a replicated log consistent on several nodes, even
+//! though messages get lost, nodes crash and restart, and a crashed node looks like a slow one.
+//! Time is divided into *terms*. Each term has at most one leader, and only the leader adds entries
+//! to the log. Section numbers (§) refer to the paper; "thesis" is Ongaro's dissertation.
 //!
 //! This module contains the whole algorithm. It has no I/O, no clock, no randomness and no threads:
 //! an [`Event`] goes in, and [`Effect`]s come out.

@@ -35,16 +35,16 @@ pub struct Raft {
     /// The leader of the current term, if known.
     pub(super) leader: Option<NodeId>,
     /// Whether this node has heard from the leader within a minimum election timeout. With leases,
-    /// the flag stays set when the term changes, and is set after a restart. In both cases, the
-    /// node may have confirmed a lease that is still valid.
+    /// the flag stays set when the term changes, and is set after a restart. In both cases the node
+    /// may have confirmed a lease that is still valid.
     pub(super) has_contact: bool,
     /// The current time, set by the driver. Stays 0 without leases.
     pub(super) now: ClockReading,
-    /// The ticket of the newest durable batch when the election timer last fired, or `None` if no
-    /// write was outstanding. If the ticket is the same at the next timeout, the disk is stalled.
+    /// The durable ticket when the election timer last fired, or `None` if no write was
+    /// outstanding. If the ticket is the same at the next timeout, the disk is stalled.
     pub(super) durable_at_last_timeout: Option<u64>,
-    /// For a leader: the ticket of the newest durable batch at the last heartbeat (`None` if no
-    /// write was outstanding), and the number of heartbeats since that ticket last changed.
+    /// On a leader, the durable ticket at the last heartbeat (`None` if no write was outstanding),
+    /// and for how many heartbeats it has not changed.
     pub(super) durable_at_last_heartbeat: (Option<u64>, u8),
     /// The tag of a leadership transfer whose target has started a new term. The transfer ends when
     /// this node hears from a leader.
@@ -68,8 +68,8 @@ impl Raft {
     /// [`Raft::start`].
     ///
     /// # Panics
-    /// Panics if the recovered entries have gaps, or if entries are missing that the snapshot does
-    /// not cover.
+    /// Panics if the recovered entries have gaps, or if there is a gap between the snapshot and the
+    /// log.
     pub fn new(config: Config, recovered: Recovered) -> Raft {
         let rules = &mut *config.rules();
         let Recovered { hard_state, snapshot, base, log } = recovered;
@@ -200,8 +200,7 @@ impl Raft {
         self.advance_commit(effects);
     }
 
-    /// Performs the action at once if all writes so far are durable, and otherwise as soon as they
-    /// are.
+    /// Performs the action once all writes so far are durable, which may be immediately.
     pub(super) fn when_durable(&mut self, action: DeferredAction, effects: &mut Effects<'_>) {
         if effects.rules.waits_for_disk(&action, self.gate.has_outstanding_writes()) {
             self.gate.hold(action);
@@ -267,8 +266,8 @@ impl Raft {
 
     /// Answers a request from an earlier term with the current term, so that the sender catches up
     /// (etcd#8243). Responses from an earlier term are dropped. The answer to an old heartbeat
-    /// contains round 0: each term counts its rounds from the start, so repeating the old round
-    /// could confirm a current read.
+    /// contains round 0: round numbers restart in each term, so echoing the old round could confirm
+    /// a current read.
     fn reject_stale_request(&mut self, from: NodeId, body: Body, effects: &mut Effects<'_>) {
         let answer = match body {
             Body::Vote { .. } => Body::VoteAnswer { granted: false },
@@ -337,13 +336,13 @@ impl Raft {
         self.apply_committed(effects);
     }
 
-    /// Whether committed entries remain to be applied. If so, the driver must send
+    /// Returns whether there are committed entries left to apply. If so, the driver must send
     /// [`Event::ApplyMore`].
     pub fn more_to_apply(&self) -> bool {
         self.applied < self.commit
     }
 
-    /// Applies the next committed entries, up to `Limits::apply_entries` at once.
+    /// Applies the next committed entries, at most `Limits::apply_entries` at a time.
     fn apply_committed(&mut self, effects: &mut Effects<'_>) {
         let most = self.config.limits.apply_entries.max(1) as Index;
         let to = self.commit.min(self.applied.saturating_add(most));
@@ -366,7 +365,7 @@ impl Raft {
         Effect::Send(self.message(to, body))
     }
 
-    /// For a leader, all nodes that it replicates to; otherwise all other voters.
+    /// Returns this node's peers: all replication targets on a leader, otherwise all other voters.
     pub(super) fn peers(&self) -> Vec<NodeId> {
         match &self.role_state {
             RoleState::Leader(leadership) => leadership.followers.keys().copied().collect(),

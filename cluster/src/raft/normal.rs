@@ -1,4 +1,4 @@
-//! Normalizes nodes that behave the same, so that a model checker can treat them as one state.
+//! Normalizes equivalent node states, so that a model checker can treat them as one.
 //!
 //! Two nodes can differ in values that do not affect what they can do next:
 //!

@@ -1,7 +1,7 @@
 //! What a leader knows about each follower, and the flow control of appends.
 //!
 //! A new leader does not know where a follower's log matches its own. It first *probes*: it sends
-//! one append at a time and goes back after each rejection. Once an append is accepted, it
+//! one append at a time and backtracks after each rejection. Once an append is accepted, it
 //! *replicates*: it sends further appends without waiting for answers, up to a limit. It returns to
 //! probing when an append is rejected or lost. While it sends a snapshot to a follower, it sends no
 //! appends.
@@ -13,19 +13,19 @@ use super::transfer::Transfer;
 use crate::config::Limits;
 use std::collections::{BTreeMap, VecDeque};
 
-/// How many heartbeat timeouts an append may stay unanswered before it counts as lost, provided
-/// that the follower answers heartbeats. One timeout is not enough, because the first timeout may
-/// follow immediately after the append was sent.
+/// After this many heartbeat timeouts, an unanswered append counts as lost, provided that the
+/// follower answers heartbeats. One is not enough, because the first timeout may fire right after
+/// the append was sent.
 const LOST_AFTER_HEARTBEATS: u8 = 2;
 
-/// The state that only a leader has.
+/// Leader-only state.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Leadership {
     /// All other members, and removed nodes that may not know of their removal yet.
     pub(super) followers: BTreeMap<NodeId, FollowerProgress>,
     /// The index of the no-op entry that started this leader's term.
     pub(super) first_of_term: Index,
-    /// The size of the commands that were appended and are not committed yet.
+    /// The total size of the uncommitted commands.
     pub(super) uncommitted_bytes: usize,
     /// The reads that wait for confirmation.
     pub(super) reads: Reads,
@@ -33,12 +33,11 @@ pub(super) struct Leadership {
     pub(super) lease: LeaseState,
     /// The leadership transfer in progress.
     pub(super) transfer: Option<Transfer>,
-    /// The tag of the membership change that this leader carries out, and the index of its first
-    /// entry.
+    /// The tag of the membership change in progress, and the index of its first entry.
     pub(super) change: Option<(u64, Index)>,
 }
 
-/// The state of one follower, as far as the leader knows it.
+/// The leader's view of one follower.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct FollowerProgress {
     /// The highest index up to which the follower's durable log is known to match (`matchIndex` in
@@ -51,11 +50,11 @@ pub(super) struct FollowerProgress {
     /// The newest heartbeat round that the follower has answered.
     pub(super) round: u64,
     mode: SendMode,
-    /// The number of heartbeat timeouts since the last answer to an append. They are counted only
-    /// while an append is unanswered.
+    /// Heartbeat timeouts since the last answer to an append, counted only while an append is
+    /// outstanding.
     unanswered_heartbeats: u8,
-    /// The number of heartbeat timeouts for which the follower has answered no append. Resending an
-    /// append does not reset this count. A high value means that the follower stores nothing.
+    /// Like `unanswered_heartbeats`, but not reset when an append is resent. A high value means
+    /// that the follower's writes have stalled.
     stalled_heartbeats: u8,
 }
 
@@ -63,8 +62,8 @@ pub(super) struct FollowerProgress {
 enum SendMode {
     /// The leader sends one append at a time. `waiting` is set until the append is answered.
     Probe { waiting: bool },
-    /// The leader sends several appends without waiting for answers. `in_flight` has the last index
-    /// of each unanswered append, oldest first.
+    /// The leader pipelines appends. `in_flight` holds the last index of each unanswered append,
+    /// oldest first.
     Replicate { in_flight: VecDeque<Index> },
     /// The leader is sending a snapshot that covers at least `index`. `failed` is set if the
     /// snapshot did not arrive.
@@ -152,9 +151,9 @@ impl FollowerProgress {
         }
     }
 
-    /// Checks whether a rejection of `base` responds to the latest append, and is not out of date.
-    /// Also returns false if the follower rejects an entry that it had acknowledged: such a
-    /// follower has lost data, and retrying at once would loop forever.
+    /// Checks whether a rejection of `base` is current rather than stale. Also returns false if the
+    /// follower rejects an entry that it had acknowledged: such a follower has lost data, and
+    /// retrying at once would loop forever.
     pub(super) fn is_current_rejection(&self, base: Index) -> bool {
         match self.mode {
             SendMode::Probe { .. } => base > self.matched && base + 1 == self.next,
@@ -163,8 +162,8 @@ impl FollowerProgress {
         }
     }
 
-    /// Returns to sending one append at a time. The next append starts after `base`, or after the
-    /// last matching index if that is higher.
+    /// Returns to probing. The next append starts after `base`, or after the match index if that is
+    /// higher.
     pub(super) fn probe_after(&mut self, base: Index) {
         self.unanswered_heartbeats = 0;
         self.next = base.max(self.matched) + 1;
@@ -194,8 +193,8 @@ impl FollowerProgress {
         self.stalled_heartbeats > beats
     }
 
-    /// Handles an answer to a heartbeat. The follower is alive, so an append that it has not
-    /// answered for [`LOST_AFTER_HEARTBEATS`] heartbeats was lost, and the leader sends it again.
+    /// Handles an answer to a heartbeat. The follower is alive, so an append still unanswered after
+    /// [`LOST_AFTER_HEARTBEATS`] heartbeats was lost and is resent.
     pub(super) fn heartbeat_answered(&mut self) {
         if let SendMode::Snapshot { failed: true, .. } = self.mode {
             self.mode = SendMode::Probe { waiting: false };

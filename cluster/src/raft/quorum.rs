@@ -1,15 +1,15 @@
 //! Cluster configurations and their majorities.
 //!
 //! A [`Configuration`] lists the voters and the learners. All votes and acknowledgements are
-//! counted by a [`Quorum`], which is created once for each configuration that takes effect. During
-//! a change of voters (§6, *joint consensus*), the configuration contains both the old and the new
-//! voters, and every decision needs a majority of each. The old and the new voters can therefore
-//! never decide independently. Learners receive the log but never count towards a majority.
+//! counted by a [`Quorum`], which is built whenever a configuration takes effect. During a change
+//! of voters (§6, *joint consensus*), the configuration contains both the old and the new voters,
+//! and every decision needs a majority of each. The old and the new voters can therefore never
+//! decide independently. Learners receive the log but never count towards a majority.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The number of a node; never 0.
+/// A node ID; never 0.
 pub type NodeId = u64;
 
 /// The members of a cluster.
@@ -25,7 +25,7 @@ pub struct Configuration {
     pub addresses: BTreeMap<NodeId, Arc<str>>,
 }
 
-/// A requested change of the membership.
+/// A requested membership change.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Change {
     /// Adds a new node, which receives the log but does not vote.
@@ -45,7 +45,7 @@ pub enum Change {
         /// The node to remove.
         id: NodeId,
     },
-    /// Makes these members the voters. All other voters are removed.
+    /// Replaces the voter set with these members. All other voters are removed.
     Voters(BTreeSet<NodeId>),
 }
 
@@ -143,8 +143,8 @@ impl Configuration {
     }
 }
 
-/// The sets of voters that take a decision. A decision needs a majority of the voters and, in a
-/// joint configuration, also a majority of the old voters.
+/// The voter sets that make up a quorum. A decision needs a majority of the voters and, in a joint
+/// configuration, also a majority of the old voters.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Quorum {
     voter_sets: Vec<Vec<NodeId>>,
@@ -167,8 +167,8 @@ impl Quorum {
         voters.len() / 2 + 1
     }
 
-    /// Returns the highest value that a majority of each voter set has reached. If `value` is the
-    /// last matching index of each voter, this is the highest index that a quorum holds.
+    /// Returns the highest value that a majority of each voter set has reached. If `value` is each
+    /// voter's match index, this is the highest index that a quorum holds.
     pub(crate) fn reached(&self, value: impl Fn(NodeId) -> u64) -> u64 {
         self.reached_by(Quorum::majority, value)
     }
@@ -237,12 +237,12 @@ mod tests {
         );
     }
 
-    /// Returns the set of nodes 1 to 5 whose bits are set.
+    /// Converts a bitmask into a set of the nodes 1 to 5.
     fn set(bits: u64) -> BTreeSet<NodeId> {
         (1..=5).filter(|id| bits >> (id - 1) & 1 == 1).collect()
     }
 
-    /// Returns all sets of nodes 1 to 5 that are a quorum.
+    /// Returns every quorum among the nodes 1 to 5, as a bitmask.
     fn quorums(quorum: &Quorum) -> Vec<u64> {
         (0..32).filter(|bits| quorum.has_majority(|id| set(*bits).contains(&id))).collect()
     }
@@ -252,9 +252,9 @@ mod tests {
         left.iter().all(|left| right.iter().all(|right| left & right != 0))
     }
 
-    /// Checks every pair of voter sets with up to five nodes: two quorums that can be in effect at
-    /// the same time, or one after the other, share a node. The test would fail if a joint
-    /// configuration ignored one of the voter sets.
+    /// Checks quorum intersection for every pair of voter sets of up to five nodes: quorums that
+    /// are in effect at the same time, or consecutively, must overlap. The test would fail if a
+    /// joint configuration ignored one of the voter sets.
     #[test]
     fn quorums_before_during_and_after_any_change_share_a_node() {
         let mut apart = 0;
@@ -275,8 +275,7 @@ mod tests {
                 joint.final_configuration(),
                 Configuration { outgoing: set(0), ..joint.clone() }
             );
-            // If only the new voters decided during the change, some quorums would not share a
-            // node.
+            // If only the new voters decided during the change, some quorums would not intersect.
             apart += usize::from(!intersect(&before, &quorum(&joint.final_configuration())));
         }
         assert!(apart > 100, "without the old half {apart} changes could part the cluster");

@@ -6,7 +6,7 @@
 //!
 //! Heartbeats carry the number of a *round*, and a round is confirmed once a quorum has answered
 //! it. At that point no leader of a later term can have committed anything before the read arrived.
-//! The read can thus use the state as of the commit index that the leader had when the read
+//! The read can thus be served at its *read index*: the leader's commit index when the read
 //! arrived.
 //!
 //! A read that arrives while round 7 is in progress waits for round 8, which starts when round 7 is
@@ -26,7 +26,7 @@ use super::node::{Raft, RoleState};
 use super::rules::Effects;
 use std::collections::VecDeque;
 
-/// The reads that a leader has not answered yet, and the heartbeat rounds that confirm them.
+/// A leader's pending reads, and the heartbeat rounds that confirm them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Reads {
     /// The newest heartbeat round that was started.
@@ -108,7 +108,7 @@ impl Raft {
     }
 
     /// Answers the reads that are confirmed, and starts the next round if a read needs it. Called
-    /// after every event that can allow an answer: an answered heartbeat, a commit or a new read.
+    /// after every event that can unblock a read: an answered heartbeat, a commit or a new read.
     pub(super) fn advance_reads(&mut self, effects: &mut Effects<'_>) {
         self.answer_confirmed_reads(effects);
         let RoleState::Leader(leadership) = &self.role_state else { return };

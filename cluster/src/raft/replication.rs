@@ -5,9 +5,9 @@
 //! An append names the position that precedes its entries. By induction, a follower that has this
 //! position has the same log up to it.
 //!
-//! Heartbeats are separate messages without entries. Their commit index is limited to the last
-//! index at which the follower's log is known to match. Without this limit, a follower could commit
-//! the wrong entries: a heartbeat does not tell it whether the end of its log matches the leader's.
+//! Heartbeats are separate messages without entries. Their commit index is capped at the follower's
+//! match index. Without this cap, a follower could commit the wrong entries: a heartbeat does not
+//! tell it whether the end of its log matches the leader's.
 
 use super::event::{Effect, Proposal, Rejection, Timer};
 use super::gate::DeferredAction;
@@ -235,10 +235,10 @@ impl Raft {
         self.when_durable(DeferredAction::Send(answer), effects);
     }
 
-    /// Cuts off the part of an append that precedes the first entry of this node's log, and returns
-    /// the rest. Everything up to the log's base is committed, so the leader's log has it too, and
-    /// no comparison is needed. Rejecting such an append would make the leader retry from ever
-    /// earlier positions.
+    /// Trims the entries that this node has already compacted from an append, and returns the rest.
+    /// Everything up to the log's base is committed, so the leader's log has it too, and no
+    /// comparison is needed. Rejecting such an append would make the leader backtrack further and
+    /// further.
     fn after_our_base(&self, base: Position, mut entries: Vec<Entry>) -> (Position, Vec<Entry>) {
         let ours = self.log.base();
         if base.index >= ours.index {

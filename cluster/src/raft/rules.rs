@@ -1,6 +1,6 @@
 //! The decisions that Raft's safety rests on.
 //!
-//! Each method of [`Rules`] is one decision that the algorithm takes at one place. Its default body
+//! Each method of [`Rules`] is one decision that the algorithm makes in one place. Its default body
 //! is the rule of the paper, and its comment names the section that justifies it. The other files
 //! of this folder keep the state that the decisions need.
 //!
@@ -70,7 +70,7 @@ pub(crate) trait Rules {
         candidate >= voter
     }
 
-    /// The vote in the current term that a restarted node reads from its disk (§5.1, Figure 2).
+    /// A restarted node recovers its vote in the current term from disk (§5.1, Figure 2).
     fn recovered_vote(&mut self, vote: Option<NodeId>) -> Option<NodeId> {
         vote
     }
@@ -131,8 +131,7 @@ pub(crate) trait Rules {
         log.changes_for(entries)
     }
 
-    /// After a rejection, a leader retries from an earlier position, unless the rejection is out of
-    /// date (§5.3).
+    /// After a rejection, a leader backtracks, unless the rejection is stale (§5.3).
     fn retries_earlier(&mut self, is_current: bool) -> bool {
         is_current
     }
@@ -156,21 +155,21 @@ pub(crate) trait Rules {
         found == Some(own)
     }
 
-    /// A heartbeat contains no entries to compare, so its commit index must not exceed the last
-    /// index at which the follower's log is known to match.
+    /// A heartbeat contains no entries to compare, so its commit index must not exceed the
+    /// follower's match index.
     fn heartbeat_commit(&mut self, commit: Index, matched: Index) -> Index {
         commit.min(matched)
     }
 
     /// A restarted node knows only that its snapshot is committed. A later leader can still replace
-    /// the entries in its log, so they are applied once that leader has committed them (Figure 2:
-    /// `commitIndex` is volatile).
+    /// the entries in its log, so they are applied only once a leader reports them as committed
+    /// (Figure 2: `commitIndex` is volatile).
     fn recovered_commit(&mut self, commit: Index, last: Index) -> Index {
         let _ = last;
         commit
     }
 
-    /// Every committed entry is applied, in the order of the log (§5.3).
+    /// Every committed entry is applied, in log order (§5.3).
     fn entries_to_apply(&mut self, committed: Vec<Entry>) -> Vec<Entry> {
         committed
     }
@@ -252,8 +251,8 @@ pub(crate) trait Rules {
         commit >= first_of_term
     }
 
-    /// A node that restores a snapshot also takes the configuration in it, because it does not
-    /// receive the membership changes that the snapshot covers (§7).
+    /// A node that restores a snapshot also adopts the snapshot's configuration, because it does
+    /// not receive the membership changes that the snapshot covers (§7).
     fn takes_configuration(&mut self, own: &Configuration, snapshot: &Configuration) -> bool {
         let _ = (own, snapshot);
         true
@@ -279,7 +278,7 @@ pub(crate) trait Rules {
 
     // Steps and snapshots
 
-    /// A snapshot covers the entries that are applied (§7).
+    /// A snapshot covers exactly the applied entries (§7).
     fn snapshot_index(&mut self, applied: Index) -> Index {
         applied
     }

@@ -55,8 +55,7 @@ impl Raft {
         self.snapshot.as_ref()
     }
 
-    /// Records that this node's own snapshot is durable, and discards the log entries that it makes
-    /// unnecessary.
+    /// Records that this node's own snapshot is durable, and compacts the log.
     pub(super) fn snapshot_taken(&mut self, snapshot: Snapshot, effects: &mut Effects<'_>) {
         if self.snapshot.as_ref().is_some_and(|known| known.last >= snapshot.last) {
             return;
@@ -83,7 +82,7 @@ impl Raft {
         under_way.min().unwrap_or(Index::MAX)
     }
 
-    /// Sends a snapshot to a follower that needs discarded entries.
+    /// Sends a snapshot to a follower that needs compacted entries.
     pub(super) fn send_snapshot(&mut self, to: NodeId, effects: &mut Effects<'_>) {
         let (RoleState::Leader(leadership), Some(snapshot)) =
             (&mut self.role_state, &self.snapshot)
@@ -152,7 +151,7 @@ impl Raft {
         self.when_durable(DeferredAction::Send(answer), effects);
     }
 
-    /// Replaces the log, the commit index and the state machine by the snapshot.
+    /// Replaces the log, the commit index and the state machine with the snapshot.
     fn restore(&mut self, snapshot: Snapshot, effects: &mut Effects<'_>) {
         self.log = super::log::Log::after(snapshot.last);
         self.commit = snapshot.last.index;

@@ -7,7 +7,7 @@ use super::quorum::Configuration;
 use std::collections::BTreeMap;
 
 impl Raft {
-    /// Returns the number of this node.
+    /// Returns this node's ID.
     pub fn id(&self) -> NodeId {
         self.config.id
     }
@@ -47,8 +47,7 @@ impl Raft {
         self.applied
     }
 
-    /// Returns the index of the entry with the configuration in effect; 0 for the initial
-    /// configuration.
+    /// Returns the log index of the active configuration; 0 for the initial configuration.
     pub fn configured_at(&self) -> Index {
         self.membership.newest().0
     }
@@ -78,8 +77,7 @@ impl Raft {
         self.membership.newest().1
     }
 
-    /// For a leader, the last index at which each follower is known to match. Empty for other
-    /// roles.
+    /// Returns each follower's match index. Empty unless this node is the leader.
     pub fn matched(&self) -> BTreeMap<NodeId, Index> {
         match &self.role_state {
             RoleState::Leader(leadership) => {

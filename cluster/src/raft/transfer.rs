@@ -30,7 +30,7 @@ pub(super) struct Transfer {
 
 /// The leader's side of a leadership transfer.
 impl Raft {
-    /// Starts a leadership transfer to `to`, or to the follower with the most complete log.
+    /// Starts a leadership transfer to `to`, or to the most up-to-date follower.
     pub(super) fn transfer(&mut self, tag: u64, to: Option<NodeId>, effects: &mut Effects<'_>) {
         match self.transfer_target(to) {
             Ok(to) => {
@@ -122,8 +122,8 @@ impl Raft {
 
 /// The target's side of a leadership transfer.
 impl Raft {
-    /// Starts an election at the leader's request. Non-voters do not campaign, and a candidate
-    /// already campaigns.
+    /// Starts an election at the leader's request. Ignored by non-voters and by nodes that are
+    /// already candidates.
     pub(super) fn timeout_now(&mut self, effects: &mut Effects<'_>) {
         let waits = matches!(self.role_state, RoleState::Follower | RoleState::PreCandidate(_));
         if waits && self.membership.may_campaign(self.config.id) {

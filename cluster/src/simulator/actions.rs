@@ -2,8 +2,8 @@
 //!
 //! All actions are chosen before the episode starts, so that it can be repeated with some of them
 //! removed. Most actions happen at a fixed time. Some wait for a certain event in the cluster
-//! (`event_faults`). A sequence of related actions is chosen as separate actions, so that each can
-//! be removed.
+//! (`event_faults`). Related actions are scheduled separately, so that each can be removed on its
+//! own.
 
 use super::random::{Purpose, Random};
 use super::random_settings::RandomSettings;
@@ -23,16 +23,16 @@ pub enum Target {
     Former,
 }
 
-/// A membership change that the operator requests once from the current leader.
+/// A membership change that the operator submits to the current leader, without retries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipRequest {
     /// Promotes a learner to voter. If there is no learner, adds another node as a learner.
     Enroll,
     /// Removes this node, unless fewer than two other voters would remain.
     Expel(Target),
-    /// Makes the members whose bits are set the voters. Bit 0 stands for n1.
+    /// Replaces the voter set with this bitmask of members. Bit 0 stands for n1.
     Voters(u64),
-    /// Replaces this voter by a learner. If there is no learner, adds another node as a learner.
+    /// Replaces this voter with a learner. If there is no learner, adds another node as a learner.
     Replace(Target),
 }
 
@@ -72,7 +72,7 @@ pub enum Action {
         /// How long the first of the crashed nodes is down.
         down: Time,
     },
-    /// The next leader crashes when it commits an entry for the first time.
+    /// The next leader crashes at its first commit.
     CrashCommitter {
         /// How long the node is down.
         down: Time,
@@ -93,7 +93,7 @@ pub enum Action {
     },
     /// The leader and one follower are cut off from the other nodes.
     Fork {
-        /// The follower, given as its distance from the leader in the list of nodes.
+        /// The follower, as an offset from the leader in the list of nodes.
         follower: u64,
         /// How long the two nodes are cut off.
         time: Time,
@@ -120,13 +120,13 @@ pub enum Action {
         /// How long the node is down.
         down: Time,
     },
-    /// The syncs of a disk take longer.
+    /// A disk's syncs slow down.
     Slow {
         /// The node.
         victim: Target,
         /// The additional time for each sync.
         by: Time,
-        /// How long the syncs take longer.
+        /// How long the slowdown lasts.
         time: Time,
     },
     /// A node is paused. Its messages wait until it resumes.
@@ -145,16 +145,16 @@ pub enum Action {
         /// How long the links are cut.
         time: Time,
     },
-    /// The nodes whose bits are set are cut off from the other nodes.
+    /// A set of nodes is partitioned from the rest.
     Split {
-        /// The set of nodes. Bit 0 stands for n1.
+        /// The set of nodes, as a bitmask. Bit 0 stands for n1.
         side: u64,
         /// The direction in which the links are cut.
         way: Direction,
         /// How long the links are cut.
         time: Time,
     },
-    /// All links work again.
+    /// All partitions heal.
     Heal,
     /// A disk stalls. Syncs that start during the stall finish only after it.
     Stall {
@@ -167,7 +167,7 @@ pub enum Action {
     SetWall {
         /// The node.
         victim: Target,
-        /// By how much the clock is set forward, or back if negative.
+        /// The size of the jump: forward if positive, back if negative.
         by: i64,
     },
 }
@@ -203,9 +203,9 @@ pub(super) fn draw(plan: &Plan, settings: &RandomSettings, end: Time) -> Vec<Tim
 /// Adds periods in which the leader is deposed, to test leases. Each period has a single fault: the
 /// leader is paused or cut off until the other nodes have elected a new one.
 ///
-/// Such a change of leader rarely happens by chance. A busy leader that is cut off steps down at
-/// its fourth heartbeat with unanswered appends, and a paused leader is deposed only if no other
-/// fault prevents an election.
+/// Such a leader change rarely happens by chance. A busy leader that is cut off steps down at its
+/// fourth heartbeat with unanswered appends, and a paused leader is deposed only if no other fault
+/// prevents an election.
 ///
 /// The leader's wall clock may be stepped when a period begins. A random node's wall clock is
 /// stepped when the period ends.
@@ -382,7 +382,7 @@ impl fmt::Display for Direction {
     }
 }
 
-/// Formats the set of nodes whose bits are set.
+/// Formats a bitmask of nodes.
 fn format_nodes(bits: u64) -> String {
     let nodes = (0..64).filter(|bit| bits >> bit & 1 == 1);
     let nodes: Vec<String> = nodes.map(|bit| format!("n{}", bit + 1)).collect();

@@ -14,18 +14,18 @@ use super::random::{Purpose, Random};
 use super::{MS, Plan, SECOND, Time};
 use crate::raft::NodeId;
 
-/// The time limit of one attempt.
+/// The timeout of one attempt.
 const ATTEMPT_TIMEOUT: Time = 500 * MS;
-/// The time limit of an operation, which may take several attempts.
+/// The timeout of an operation, which may take several attempts.
 const OPERATION_TIMEOUT: Time = 2 * SECOND;
-/// The total number of operations that all clients would start per second if answers took no time.
-/// With faults, the actual rate is a little over 100.
+/// The target rate of all clients together, assuming instant answers. With faults, the actual rate
+/// is a little over 100 per second.
 const OPERATIONS_PER_SECOND: u64 = 420;
 /// The number of keys in use at a time.
 const KEYS: u64 = 8;
-/// A key is replaced by a new one after this many operations.
+/// A key is retired after this many operations.
 const KEY_OPERATIONS_MAX: u64 = 300;
-/// A key is replaced by a new one after this many operations with an unknown outcome.
+/// A key is retired after this many operations with an unknown outcome.
 const KEY_UNKNOWN_MAX: u64 = 10;
 
 /// An operation. Keys are numbers, and each value is written only once.
@@ -89,7 +89,7 @@ pub enum Kind {
 pub struct ClientEvent {
     /// The simulated time.
     pub time: Time,
-    /// The number of the process. It is not reused after [`Kind::Info`].
+    /// The process ID. It is not reused after [`Kind::Info`].
     pub process: u64,
     /// The node that received the last attempt.
     pub node: NodeId,
@@ -121,7 +121,7 @@ pub(super) struct Request {
     pub(super) kind: RequestKind,
     /// Whether a follower should forward the request to the leader.
     pub(super) forward: bool,
-    /// Whether a lease is sufficient for this read.
+    /// Whether this read may be served from a lease.
     pub(super) by_lease: bool,
 }
 
@@ -172,7 +172,7 @@ struct KeyState {
 /// The simulated clients of a cluster.
 pub(super) struct Clients {
     nodes: u64,
-    /// Whether the clients that only read use lease reads.
+    /// Whether the read-only clients use lease reads.
     leases: bool,
     random: Random,
     clients: Vec<Client>,
@@ -181,7 +181,7 @@ pub(super) struct Clients {
     next_value: i64,
     next_process: u64,
     pub(super) history: Vec<ClientEvent>,
-    /// Whether clients start no new operations.
+    /// Whether the clients have stopped starting new operations.
     pub(super) stopped: bool,
     /// When a write was last acknowledged.
     pub(super) last_change: Time,
@@ -225,7 +225,7 @@ impl Clients {
         }
     }
 
-    /// Lets the clients that have no current operation start again, after they were stopped.
+    /// Restarts the idle clients after a stop.
     pub(super) fn resume(&mut self, now: Time, queue: &mut EventQueue) {
         self.stopped = false;
         for number in 0..self.clients.len() {
@@ -340,7 +340,7 @@ impl Clients {
         }
     }
 
-    /// Handles an attempt without a result: retries if there is time, and completes the operation
+    /// Handles an inconclusive attempt: retries if time remains, and completes the operation
     /// otherwise.
     fn attempt_failed(
         &mut self,

@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 pub(super) struct SnapshotFile {
     pub(super) snapshot: Snapshot,
     pub(super) store: Store,
-    /// A hash of the state, with which the oracle compares the nodes.
+    /// A hash of the state, which the oracle uses to compare nodes.
     pub(super) state_hash: u64,
 }
 
@@ -28,7 +28,7 @@ pub(super) struct Disk {
     pub(super) log: Vec<Entry>,
     pub(super) file: Option<SnapshotFile>,
     pending: VecDeque<Batch>,
-    /// The number of the last batch that the running sync covers; `None` if no sync is running.
+    /// The ticket of the last batch that the running sync covers; `None` if no sync is running.
     pub(super) syncing: Option<u64>,
 }
 
@@ -42,14 +42,14 @@ impl Disk {
         self.pending.len()
     }
 
-    /// Returns the number of the newest batch that is not durable.
+    /// Returns the ticket of the newest unsynced batch.
     pub(super) fn newest_ticket(&self) -> Option<u64> {
         self.pending.back().map(|batch| batch.ticket)
     }
 
     /// Makes the oldest pending batch durable. Returns `None` if no batch up to `ticket` is
-    /// pending. Otherwise, returns `Some` with the index at which the batch truncated the log, or
-    /// `Some(None)` if there was no truncation.
+    /// pending. Otherwise the inner value is the index at which the batch truncated the log, if it
+    /// did.
     pub(super) fn sync_one(&mut self, ticket: u64) -> Option<Option<Index>> {
         if self.pending.front()?.ticket > ticket {
             return None;

@@ -2,7 +2,7 @@
 //!
 //! Some bugs only show after a rare sequence of events. For example, a voter crashes between the
 //! requests of two candidates in one term, or a leader is elected again while an answer from its
-//! first term is still on its way. Random faults alone do not produce these sequences. An event
+//! first term is still in flight. Random faults alone do not produce these sequences. An event
 //! fault completes the sequence whenever its first part occurs. It only uses faults that occur in
 //! real systems: crashes, losses and delays.
 
@@ -14,8 +14,8 @@ use crate::raft::{Body, Message, NodeId, Timer};
 /// How long a fault keeps delaying answers after it is armed. Answers sent later are delivered
 /// normally.
 const DELAY_MAX: Time = 5 * SECOND;
-/// The time after a leader's last message at which the contact timers of all nodes have expired,
-/// even with the slowest clock. From then on, the nodes vote for other candidates.
+/// How long after a leader's last message every node's contact timer has expired, even on the
+/// slowest clock. The nodes then vote for other candidates.
 const CAMPAIGN_AFTER: Time = 330 * MS;
 
 /// The armed event faults. Each fault is removed when it takes effect.
@@ -93,8 +93,8 @@ impl World {
         Some(message)
     }
 
-    /// Delivers the delayed messages. Called when the receiver campaigns or leads again, and before
-    /// other messages are delayed or all event faults are removed.
+    /// Delivers the delayed messages. Called when the receiver campaigns or leads again, before a
+    /// new delay starts, and when all event faults are cleared.
     fn deliver_delayed(&mut self) {
         let Some(delayed) = self.event_faults.delayed.take() else { return };
         for message in delayed.messages {
@@ -117,7 +117,7 @@ impl World {
         self.deliver_delayed();
     }
 
-    /// Handles a new leader. Returns how long it is down if an event fault makes it crash.
+    /// Handles a new leader. Returns its downtime if an event fault crashes it.
     pub(super) fn crash_after_election(&mut self, id: NodeId, term: u64) -> Option<Time> {
         if let Some(down) = self.event_faults.electors.take() {
             for voter in 1..=self.nodes.len() as NodeId {
@@ -131,16 +131,16 @@ impl World {
         self.event_faults.winner.take()
     }
 
-    /// Handles the first commit of a leader in its term. Returns how long the leader is down if an
-    /// event fault makes it crash.
+    /// Handles a leader's first commit in its term. Returns its downtime if an event fault crashes
+    /// it.
     pub(super) fn crash_after_first_commit(&mut self, id: NodeId) -> Option<Time> {
         let node = &mut self.nodes[place(id)];
         let first = std::mem::take(&mut node.is_new_leader);
         if first { self.event_faults.committer.take() } else { None }
     }
 
-    /// Handles a message before it is sent. Returns how long the sender is down if an event fault
-    /// makes it crash.
+    /// Handles a message before it is sent. Returns the sender's downtime if an event fault crashes
+    /// it.
     pub(super) fn crash_after_vote(&mut self, body: &Body) -> Option<Time> {
         let (_, candidates) = self.event_faults.voter?;
         let votes = match body {

@@ -1,5 +1,4 @@
-//! The queue of future events, ordered by time. Events at the same time keep the order in which
-//! they were added.
+//! The queue of future events, ordered by time. Ties are broken by insertion order.
 
 use super::Time;
 use super::clients::{Reply, Request};
@@ -34,13 +33,13 @@ pub(super) enum SimulationEvent {
     Start(NodeId),
     /// A paused node resumes.
     Resume { node: NodeId, pause: u64 },
-    /// The action with this number takes place.
+    /// The action with this index runs.
     Action(usize),
     /// A client request arrives at a node.
     Request { node: NodeId, request: Request },
     /// An answer arrives at a client.
     Reply { client: usize, attempt: u64, reply: Reply },
-    /// The time limit of an attempt has expired.
+    /// An attempt times out.
     AttemptTimeout { client: usize, attempt: u64 },
     /// A client starts its next operation, or retries the current one.
     ClientStep { client: usize, attempt: u64 },
@@ -89,7 +88,8 @@ impl EventQueue {
         self.heap.push(Entry { time, sequence: self.sequence, event });
     }
 
-    /// Removes and returns the next event with its time and number, if it happens by `end`.
+    /// Removes and returns the next event with its time and sequence number, if it happens by
+    /// `end`.
     pub(super) fn next(&mut self, end: Time) -> Option<(Time, u64, SimulationEvent)> {
         if self.heap.peek()?.time > end {
             return None;

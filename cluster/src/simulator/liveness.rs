@@ -5,11 +5,11 @@
 //! leader, complete a pending membership change, and have all committed entries in the end. Removed
 //! nodes keep running and must not disturb the others.
 //!
-//! A slow cluster is not a stuck one. Two other events therefore count as progress too: healthy
-//! nodes learn of committed entries, or they receive the entries that the leader had when it was
-//! elected. (None of these inherited entries can be committed before a majority has the first entry
-//! of the leader's term.) Neither kind of progress can continue forever, because entries appended
-//! later do not count. Once no node learns anything new, writes must be acknowledged.
+//! A slow cluster is not a stuck one. Catching up therefore counts as progress too: a healthy node
+//! advances its commit index, or receives entries that the leader already had when it was elected.
+//! (None of these inherited entries can be committed before a majority has the first entry of the
+//! leader's term.) Neither kind of progress can continue forever, because entries appended later do
+//! not count. Once no node learns anything new, writes must be acknowledged.
 
 use super::event_queue::SimulationEvent;
 use super::quorums::quorum;
@@ -21,13 +21,13 @@ use crate::raft::{Configuration, Index, NodeId, Raft, Term};
 /// The maximum time without progress while nodes catch up, a membership change completes, or
 /// clients look for the leader.
 const STALL_MAX: Time = 10 * SECOND;
-/// The time limit until all healthy nodes have caught up and a pending membership change is
-/// complete. It is long because entries may go one at a time to a slow disk.
+/// The timeout for all healthy nodes to catch up and for a pending membership change to complete.
+/// It is long because a slow disk may receive entries one at a time.
 const DRAIN_MAX: Time = 600 * SECOND;
 /// The maximum time between two acknowledged writes.
 const WRITE_GAP_MAX: Time = 2 * SECOND;
 
-/// The newest leader's term, and the last index in its log when it was first seen to lead.
+/// The newest leader's term, and its last log index when it was first seen as leader.
 #[derive(Clone, Copy, Default)]
 struct InheritedLog {
     term: Term,
@@ -64,8 +64,8 @@ impl World {
         }
     }
 
-    /// Checks whether the nodes that are not `broken` are a quorum of every configuration in effect
-    /// on any node.
+    /// Checks whether the nodes that are not `broken` form a quorum in every node's active
+    /// configuration.
     fn tolerates_failure_of(&self, broken: &[NodeId]) -> bool {
         let cores = self.nodes.iter().filter_map(|node| node.raft.as_ref());
         let everywhere = cores.map(Raft::configuration).chain([&*self.oracle.configuration]);
@@ -192,9 +192,8 @@ impl World {
         self.healthy_commit_sum() + logs.map(|last| last.min(inherited.last)).sum::<u64>()
     }
 
-    /// Returns a description of what is unfinished: there is no leader, the configuration is joint,
-    /// or a healthy member does not know all committed entries. Returns `None` if nothing is
-    /// unfinished.
+    /// Describes why the cluster has not converged: there is no leader, the configuration is joint,
+    /// or a healthy member lags behind the commit index. Returns `None` if it has converged.
     fn unfinished(&self) -> Option<String> {
         let Some(configuration) = self.leader_configuration() else {
             return Some("no node leads".to_owned());

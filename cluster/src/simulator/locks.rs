@@ -26,7 +26,7 @@ const LEASES: usize = 4;
 /// The number of locks.
 const LOCKS: u64 = 3;
 
-/// The leases and locks after the last entry that any node has applied.
+/// The leases and locks as of the highest index applied on any node.
 pub(super) struct Locks {
     random: Random,
     /// The index of that entry.
@@ -41,7 +41,7 @@ pub(super) struct Locks {
 /// The last renewal of a lease.
 struct Renewal {
     index: Index,
-    /// When the first node applied it.
+    /// When the renewal was first applied on any node.
     time: Time,
     ttl: Time,
 }
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// Checks the effect of an entry on leases and locks, when the first node applies it.
+    /// Checks the effect of an entry on leases and locks, the first time any node applies it.
     pub(super) fn observe_locks(&mut self, entry: &Entry, answer: Option<&Answer>) {
         let (Payload::Command(command), Some(answer)) = (&entry.payload, answer) else { return };
         if !self.plan.has_locks() || entry.index <= self.locks.applied {

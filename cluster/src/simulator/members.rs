@@ -10,7 +10,7 @@ use super::world::World;
 use crate::raft::{Change, Configuration, Event, NodeId};
 use std::collections::BTreeSet;
 
-/// No voter is removed if there are fewer voters than this.
+/// Voters are removed only while there are at least this many.
 const VOTERS_MIN: usize = 3;
 
 impl World {

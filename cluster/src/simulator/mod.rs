@@ -16,8 +16,8 @@
 //! enabled ([`Plan::leases`]), some clients use lease reads. The clocks then stay within the
 //! declared drift, and the wall clocks jump at arbitrary times.
 //!
-//! A run consists of *episodes*. Each episode starts a new cluster and chooses anew which kinds of
-//! faults occur, how often, and how large appends may be (swarm testing). A long run thus covers
+//! A run consists of *episodes*. Each episode starts a new cluster and randomly chooses which kinds
+//! of faults occur, how often, and how large appends may be (swarm testing). A long run thus covers
 //! many different configurations, and a failing episode is short. An episode has two phases:
 //!
 //! * In the *safety phase*, all chosen faults occur.
@@ -104,7 +104,7 @@ pub struct Plan {
     pub episode: u64,
     /// The initial number of nodes, from 1 to [`NODES_MAX`]. Up to [`SPARES`] more nodes may join.
     pub nodes: u64,
-    /// How long clients send operations.
+    /// How long the clients run.
     pub length: Time,
     /// The bugs enabled on all nodes.
     pub bugs: Bugs,
@@ -116,7 +116,8 @@ pub struct Plan {
     pub locks: bool,
     /// The faults and other actions in order of time, or `None` to choose them at random.
     pub actions: Option<Vec<Timed>>,
-    /// How many of the last steps [`Outcome::trace`] contains. Recording them takes time.
+    /// How many of the final steps to keep in [`Outcome::trace`]. Tracing slows the simulation
+    /// down.
     pub trace: usize,
 }
 
@@ -163,17 +164,17 @@ pub struct Outcome {
     pub violation: Option<Violation>,
     /// Counts of what happened.
     pub facts: Facts,
-    /// How often the code changed by a bug ran.
+    /// How often a bug's code was reached.
     pub reached: u64,
     /// How often a correct node would have acted differently.
     pub triggered: u64,
     /// A hash of all events of the episode.
     pub digest: u64,
-    /// The simulated time.
+    /// The simulated duration of the episode.
     pub simulated: Time,
-    /// The operations of the clients, in order of time.
+    /// The client history, in time order.
     pub history: Vec<ClientEvent>,
-    /// The actions with their times. With the same list in [`Plan::actions`], the episode repeats.
+    /// The actions with their times. Pass the list in [`Plan::actions`] to replay the episode.
     pub actions: Vec<Timed>,
     /// Descriptions of the nodes that stayed broken in the liveness phase.
     pub broken: Vec<String>,

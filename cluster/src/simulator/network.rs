@@ -13,7 +13,7 @@ pub(super) struct Network {
     repeat: u64,
     late: u64,
     late_by: Time,
-    /// Whether messages are no longer lost, duplicated or delayed.
+    /// If set, messages are no longer lost, duplicated or delayed.
     pub(super) is_reliable: bool,
 }
 
@@ -55,7 +55,7 @@ impl Network {
             (self.is_reliable, self.loss, self.repeat, self.late, self.late_by);
         let Link { random, cut_until } = self.link(from, to);
         // Always draw the same number of random values, so that the fate of a message depends only
-        // on its number.
+        // on its position in the link's sequence.
         let [luck, first, second] = [random.next(), random.next(), random.next()];
         if *cut_until > now {
             return (None, None);

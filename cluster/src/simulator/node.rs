@@ -33,7 +33,7 @@ pub(super) struct Node {
     pub(super) is_new_leader: bool,
     pub(super) server: Server,
     pub(super) timers: [SimulatedTimer; 3],
-    /// How often the node was started.
+    /// How many times the node was started.
     pub(super) incarnation: u64,
     /// The number of pauses since the start of the episode.
     pub(super) pause: u64,
@@ -43,7 +43,7 @@ pub(super) struct Node {
     pub(super) stalled_until: Time,
     /// The offset of the node's wall clock.
     pub(super) wall_offset: i64,
-    /// The additional duration of each sync, and the time until which it applies.
+    /// The extra latency of each sync, and when the slowdown ends.
     pub(super) slowed: (Time, Time),
     /// If set, the next sync fails, and the node is down for this long.
     pub(super) failing: Option<Time>,
@@ -134,7 +134,7 @@ impl Node {
         ClockReading { steady, wall: steady.saturating_add_signed(self.wall_offset) }
     }
 
-    /// Returns the term that the node leads, if it is a leader.
+    /// Returns the node's term if it is a leader.
     pub(super) fn term_led(&self) -> Option<u64> {
         self.raft.as_ref().filter(|raft| raft.role() == Role::Leader).map(Raft::term)
     }

@@ -55,8 +55,8 @@ pub enum Promise {
     AcknowledgedWriteKept,
     /// A read sees every write that was acknowledged before the read began.
     LinearizableRead,
-    /// A lock has one holder at a time, with a growing token, and a lease lasts for its time to
-    /// live after each renewal.
+    /// A lock has one holder at a time, its fencing tokens increase, and a lease lasts at least its
+    /// time to live after each renewal.
     LocksKept,
     /// A healthy majority makes progress under one leader, completes membership changes, and ends
     /// up with equal logs.
@@ -93,7 +93,7 @@ pub struct Facts {
     pub committed_after_crash: u64,
     /// Reads that were answered.
     pub reads_answered: u64,
-    /// Reads that were answered by a lease.
+    /// Reads that were served from a lease.
     pub lease_reads: u64,
     /// Reads that were rejected.
     pub reads_failed: u64,
@@ -195,7 +195,8 @@ pub(super) struct Oracle {
     early: BTreeMap<Index, Term>,
     acknowledged: Index,
     pub(super) votes: BTreeMap<(NodeId, Term), NodeId>,
-    /// For each unfinished read, the node that received it and the minimum index for its answer.
+    /// For each pending read, the node that received it and the lowest index at which it may be
+    /// served.
     reads: BTreeMap<u64, (NodeId, Index)>,
     pub(super) violation: Option<Violation>,
     pub(super) facts: Facts,

@@ -1,9 +1,9 @@
 //! The oracle's checks of quorums and snapshots.
 //!
-//! These checks count votes and replicas independently of the core. The configuration that counts
-//! for a leader is the newest one in its log (§6). While it is joint, a majority of the old voters
-//! and a majority of the new voters are needed. The configuration itself comes from the core; its
-//! quorums are computed here.
+//! These checks count votes and replicas independently of the core. A leader's active configuration
+//! is the newest one in its log (§6). While it is joint, a majority of the old voters and a
+//! majority of the new voters are needed. The configuration itself comes from the core; its quorums
+//! are computed here.
 
 use super::node::Node;
 use super::oracle::{Oracle, Promise};
@@ -46,8 +46,8 @@ impl Oracle {
         });
     }
 
-    /// Checks that an entry is durable on a quorum when a node with this configuration first
-    /// commits it.
+    /// Checks that an entry is durable on a quorum of the node's configuration when the entry is
+    /// first committed.
     pub(super) fn check_durable(&mut self, id: NodeId, nodes: &[Node], entry: &Entry) {
         let Some(core) = &nodes[place(id)].raft else { return };
         let holds = |voter: NodeId| nodes[place(voter)].disk.holds(entry.position());
@@ -73,7 +73,7 @@ impl Oracle {
         });
     }
 
-    /// Checks a snapshot that a node installs and that claims to end at `last`.
+    /// Checks an installed snapshot that claims to end at `last`.
     pub(super) fn check_snapshot(&mut self, id: NodeId, last: Position, state_hash: u64) {
         let before = std::mem::replace(&mut self.applied[place(id)], last.index);
         self.check(last.index >= before, Promise::StateMachineSafety, || {

@@ -61,7 +61,7 @@ impl Random {
         low + self.below(high.saturating_sub(low))
     }
 
-    /// Returns true with a probability of `per_thousand` in a thousand.
+    /// Returns true with probability `per_thousand` / 1000.
     pub(super) fn chance(&mut self, per_thousand: u64) -> bool {
         self.below(1000) < per_thousand
     }

@@ -12,17 +12,17 @@ use crate::raft::Limits;
 /// The random settings of an episode.
 #[derive(Clone, Debug)]
 pub(super) struct RandomSettings {
-    /// The number of messages per thousand that are lost.
+    /// The message loss rate, per thousand.
     pub(super) loss: u64,
-    /// The number of messages per thousand that are duplicated.
+    /// The message duplication rate, per thousand.
     pub(super) repeat: u64,
-    /// The number of messages per thousand that are delayed.
+    /// The rate of delayed messages, per thousand.
     pub(super) late: u64,
     /// The maximum delay of a delayed message.
     pub(super) late_by: Time,
     /// For each disk, the maximum duration of a normal sync. Slow syncs take longer.
     pub(super) sync: [Time; ALL_NODES_MAX],
-    /// The number of syncs per thousand that take much longer.
+    /// The rate of very slow syncs, per thousand.
     pub(super) slow_syncs: u64,
     pub(super) crashes: bool,
     pub(super) power_cuts: bool,
@@ -47,10 +47,9 @@ pub(super) struct RandomSettings {
     pub(super) snapshot_time: Time,
     /// The maximum time to send a snapshot.
     pub(super) transfer_time: Time,
-    /// The number of snapshot transfers per thousand that fail.
+    /// The failure rate of snapshot transfers, per thousand.
     pub(super) broken_transfers: u64,
-    /// The number of snapshot transfers per thousand that arrive although the sender has abandoned
-    /// them.
+    /// The rate of snapshot transfers that arrive after the sender has given up, per thousand.
     pub(super) late_transfers: u64,
     /// The maximum delay of a transfer that the sender has abandoned.
     pub(super) transfers_late_by: Time,
@@ -60,7 +59,7 @@ pub(super) struct RandomSettings {
     pub(super) broken: u64,
     /// The rate of each node's clock, in thousandths of the true rate.
     pub(super) rates: [u64; ALL_NODES_MAX],
-    /// The range of the random election timeouts. A small range leads to split votes.
+    /// The jitter of the election timeouts. Little jitter leads to split votes.
     pub(super) spread: Time,
     pub(super) limits: Limits,
 }

@@ -1,4 +1,4 @@
-//! The requests that wait in a simulated node. They are answered by the same rules as in the real
+//! The pending requests of a simulated node. They are answered by the same rules as in the real
 //! server.
 //!
 //! A proposal succeeds once its own entry is applied. It fails if it never entered the log or
@@ -85,7 +85,7 @@ pub(super) fn is_read(kind: RequestKind) -> bool {
     matches!(kind, RequestKind::Call(Call::Read { .. }))
 }
 
-/// Checks whether a request succeeds in every state, as writes and deletes do.
+/// Checks whether a request succeeds unconditionally, as writes and deletes do.
 pub(super) fn always_succeeds(kind: RequestKind) -> bool {
     matches!(kind, RequestKind::Call(Call::Write { .. } | Call::Delete { .. }))
 }

@@ -1,4 +1,4 @@
-//! Reduces the actions of a failing episode to those that are needed for the failure.
+//! Shrinks a failing episode to the actions needed to reproduce the failure.
 //!
 //! Actions are removed in smaller and smaller groups (delta debugging, Zeller 1999). Each attempt
 //! simulates the whole episode, and the caller decides whether it still fails. Because every link

@@ -20,8 +20,8 @@ pub(super) struct SnapshotTransfer {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     term: Term,
-    /// How often the sender and the receiver had been started when the transfer began. The transfer
-    /// fails if either has restarted since.
+    /// The incarnations of the sender and the receiver when the transfer began. The transfer fails
+    /// if either has restarted since.
     incarnations: (u64, u64),
     /// Whether the sender has abandoned the transfer.
     abandoned: bool,
@@ -168,7 +168,7 @@ impl World {
         }
     }
 
-    /// Replaces the state machine by the one from the received snapshot.
+    /// Replaces the state machine with the one from the received snapshot.
     pub(super) fn restore(&mut self, id: NodeId, snapshot: &Snapshot) {
         let Some(file) = self.arrived_snapshot.take() else { return };
         let node = &mut self.nodes[place(id)];

@@ -160,7 +160,7 @@ impl World {
         }
     }
 
-    /// Keeps an event for a paused node until the node resumes. Returns the event if the node is
+    /// Holds an event for a paused node until the node resumes. Returns the event if the node is
     /// not paused.
     fn hold_if_paused(&mut self, event: SimulationEvent) -> Option<SimulationEvent> {
         let node = match &event {

@@ -42,8 +42,7 @@ pub(super) fn name(last: Position) -> String {
     format!("snapshot-{:020}-{:020}", last.index, last.term)
 }
 
-/// Returns the last position that a snapshot covers, as given in its file name. Returns `None` for
-/// other files.
+/// Parses a snapshot's last position from its file name. Returns `None` for other files.
 pub(super) fn position(name: &str) -> Option<Position> {
     let (index, term) = name.strip_prefix("snapshot-")?.split_once('-')?;
     Some(Position { index: index.parse().ok()?, term: term.parse().ok()? })
@@ -100,14 +99,13 @@ impl SnapshotHeader {
     }
 }
 
-/// Returns the file name for the received part of an offered snapshot.
+/// Returns the file name for a partially received snapshot.
 pub(super) fn incoming_name(offer: &Offer) -> String {
     let Offer { last, size, crc } = offer;
     format!("incoming-{:020}-{:020}-{size:020}-{crc:08x}", last.index, last.term)
 }
 
-/// Returns the last position that a partially received snapshot covers, as given in its file name.
-/// Returns `None` for other files.
+/// Parses a partial snapshot's last position from its file name. Returns `None` for other files.
 pub(super) fn incoming_position(name: &str) -> Option<Position> {
     let mut fields = name.strip_prefix("incoming-")?.split('-');
     Some(Position { index: fields.next()?.parse().ok()?, term: fields.next()?.parse().ok()? })
@@ -153,7 +151,8 @@ impl Checksum {
     }
 }
 
-/// Reads the header and returns the blocks. Damage leads to `InvalidData` or `UnexpectedEof`.
+/// Reads the header and returns the blocks. Corruption is reported as `InvalidData` or
+/// `UnexpectedEof`.
 pub(super) fn open(reader: Box<dyn Read + Send>) -> io::Result<(SnapshotHeader, BlockReader)> {
     let mut reader: Box<dyn Read + Send> = Box::new(io::BufReader::with_capacity(1 << 18, reader));
     let head = SnapshotHeader::read(&mut reader)?;

@@ -1,7 +1,7 @@
 //! Snapshot files: the state of a node, so that earlier log entries can be discarded.
 //!
 //! A separate thread writes a snapshot from a cheap copy of the state machine, at a limited rate,
-//! so that the node can continue (`writer`). A snapshot from a leader has the same format, and may
+//! so that the node keeps serving (`writer`). A snapshot from a leader has the same format, and may
 //! arrive in several attempts (`receive`). When a node starts, [`SnapshotFiles::load`] reads its
 //! newest snapshot. `file` describes the format.
 //!
@@ -72,7 +72,7 @@ pub struct SnapshotFiles {
     disk: Arc<dyn Disk>,
     cluster: u64,
     bugs: Bugs,
-    /// Locked while a file gets its final name.
+    /// Held while a file is renamed into place.
     install: Arc<Mutex<()>>,
 }
 
@@ -104,7 +104,7 @@ impl SnapshotFiles {
         }
         self.remove_before(newest).map_err(|e| self.failed("remove", "an old snapshot", e))?;
         self.renew_parts()?;
-        // If the process was killed, the file's final name may exist only in the kernel's cache.
+        // If the process was killed, the file's final name may exist only in the page cache.
         self.disk.sync().map_err(|e| self.failed("sync", "the data directory", e))?;
         Ok(Some(loaded))
     }
@@ -144,7 +144,7 @@ impl SnapshotFiles {
         self.disk.reader(&name, from).map_err(|e| self.failed("read", &name, e))
     }
 
-    /// Durably gives a synced file its final name and removes older snapshots. If there is a newer
+    /// Durably renames a synced file into place and removes older snapshots. If there is a newer
     /// snapshot, removes the file instead.
     fn install(&self, temporary: &str, last: Position) -> io::Result<()> {
         let _installing = self.installing();

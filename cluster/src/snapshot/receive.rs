@@ -1,16 +1,16 @@
-//! Receives a snapshot: stores the bytes, verifies the whole file, and gives it its final name.
+//! Receives a snapshot: stores the bytes, verifies the whole file, and renames it into place.
 //!
 //! The received bytes are those of the sender's file. They are read back and decoded on a separate
 //! thread before the file gets its final name. The driver only has to replace the state machine.
 //!
-//! If a transfer is interrupted, the received part remains in a file whose name identifies the
-//! snapshot, including its checksum. When the same snapshot is offered again, the transfer
-//! continues from there, even after a restart. If a power failure has damaged the part, the
-//! verification at the end detects it, and the transfer starts over.
+//! If a transfer is interrupted, the partial file remains, and its name identifies the snapshot and
+//! its checksum. When the same snapshot is offered again, the transfer resumes from there, even
+//! after a restart. If a power failure has corrupted the partial file, the final verification
+//! fails, and the transfer starts over.
 //!
 //! After a disk error, the partial file is removed, because its space may be needed. If the process
-//! ends before the removal, the file may exist only in the kernel's cache, and a later sync would
-//! not write it to disk. Partial files are therefore rewritten after a restart. Only one partial
+//! ends before the removal, the file may exist only in the page cache, and a later sync would not
+//! write it to disk. Partial files are therefore rewritten after a restart. Only one partial
 //! snapshot is kept at a time.
 
 use std::io;
@@ -23,7 +23,7 @@ use super::{SnapshotError, SnapshotFiles, file};
 use crate::kv::Store;
 use crate::raft::{Position, Snapshot};
 
-/// How many bytes of a partially received snapshot are rewritten at a time.
+/// How many bytes of a partially received snapshot to rewrite at a time.
 const RENEW_BYTES: usize = 1 << 18;
 
 /// The description of a snapshot that a sender offers.
@@ -38,8 +38,8 @@ pub(crate) struct Offer {
 }
 
 impl SnapshotFiles {
-    /// Returns how many bytes of this snapshot have already arrived. Removes the parts of other
-    /// snapshots.
+    /// Returns how many bytes of this snapshot have already arrived. Removes the partial files of
+    /// other snapshots.
     ///
     /// # Errors
     /// Returns an error if the disk fails.
@@ -78,8 +78,8 @@ impl SnapshotFiles {
         }
     }
 
-    /// Creates the error for chunks that start at byte `begins` although only `arrived` bytes have
-    /// been received. The received part is kept.
+    /// Creates the error for a transfer that resumes at byte `begins` when only `arrived` bytes
+    /// were received. The partial file is kept.
     pub(crate) fn gap_error(&self, offer: &Offer, begins: u64, arrived: u64) -> SnapshotError {
         let message = format!("received {arrived} bytes, but the next chunk starts at {begins}");
         self.failed("resume", &file::incoming_name(offer), io::Error::other(message))

@@ -72,7 +72,7 @@ fn what_was_written_is_read_back_and_older_ones_are_gone() {
     assert_eq!(loaded(&files).unwrap(), Some(70), "a newer one is never replaced by an older");
 }
 
-/// Stops the writer after each possible number of disk changes, once by a power failure and once by
+/// Crashes the writer after 0, 1, 2, … disk operations, each time once by power failure and once by
 /// killing the process.
 fn crash_everywhere(bugs: Bugs) -> Result<u32, SnapshotError> {
     for (deaths, changes) in (0..).zip(0..) {
@@ -212,7 +212,7 @@ fn a_snapshot_that_breaks_off_goes_on_after_a_restart_and_a_power_cut_and_is_dur
     assert_eq!(loaded(&receiver).unwrap(), Some(40));
 }
 
-/// The process dies between a failed sync and the removal of the received part. The part can still
+/// The process dies between a failed sync and the removal of the partial file. The file can still
 /// be read, but it is not on the disk, and later syncs do not write it.
 #[test]
 fn a_part_that_was_never_written_is_written_before_the_snapshot_counts() {
@@ -269,7 +269,7 @@ fn a_power_cut_at_any_change_while_receiving_leaves_the_old_snapshot_or_the_new_
     }
 }
 
-/// A received part is removed when another snapshot is offered, or when this node takes a newer one
+/// A partial file is removed when another snapshot is offered, or when this node takes a newer one
 /// itself.
 #[test]
 fn what_has_arrived_of_another_snapshot_is_removed() {
@@ -289,8 +289,8 @@ fn what_has_arrived_of_another_snapshot_is_removed() {
     assert_eq!(two.names().unwrap(), [file::name(snapshot(46, 2).last)]);
 }
 
-/// A power failure can damage the middle of a received part. The verification at the end detects
-/// this, and the transfer starts over.
+/// A power failure can corrupt the middle of a partial file. The final verification detects this,
+/// and the transfer starts over.
 #[test]
 fn a_part_that_is_damaged_is_found_at_the_end_and_sent_again() {
     let (one, two) = (MemoryDisk::new(), MemoryDisk::new());

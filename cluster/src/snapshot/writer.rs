@@ -1,8 +1,8 @@
 //! Writes snapshots at a limited rate. A snapshot becomes visible only when it is complete.
 //!
 //! If the disk received a gigabyte at once, the next sync of the log would have to wait for all of
-//! it. The file is therefore passed to the disk one megabyte at a time and synced once at the end,
-//! and the writer sleeps in between, as the [`RateLimiter`] demands. After an error the file is
+//! it. The file is therefore written back one megabyte at a time and synced once at the end, and
+//! the writer sleeps in between, as the [`RateLimiter`] requires. After an error the file is
 //! abandoned, because a successful sync after a failed one proves nothing.
 
 use std::io;
@@ -18,7 +18,7 @@ use crate::kv::Store;
 use crate::raft::Snapshot;
 use crate::wal::{Disk, DiskFile};
 
-/// The number of bytes after which data is passed to the disk.
+/// How many bytes to write before starting writeback.
 const HAND_OVER_SIZE: u64 = 1 << 20;
 
 /// The maximum rate of an operation, and a flag to cancel it.
@@ -50,7 +50,7 @@ impl RateLimiter {
     }
 }
 
-/// A growing file that is passed to the disk in steps.
+/// An append-only file with incremental writeback.
 pub(super) struct FileWriter {
     file: Box<dyn DiskFile>,
     written: u64,
@@ -62,7 +62,7 @@ impl FileWriter {
         Ok(FileWriter { file: disk.create_empty(name)?, written: 0, handed_over: 0 })
     }
 
-    /// Continues a file that already has `written` bytes.
+    /// Reopens a file that already has `written` bytes.
     pub(super) fn resume(disk: &dyn Disk, name: &str, written: u64) -> io::Result<FileWriter> {
         Ok(FileWriter { file: disk.open(name)?, written, handed_over: written })
     }

@@ -22,7 +22,7 @@ use super::segments::Segments;
 use crate::bug::{Bug, Bugs, Mark};
 use crate::raft::Batch;
 
-/// The maximum number of batches that wait for the log's thread.
+/// The maximum number of batches queued for the log's thread.
 pub const QUEUE_BATCHES: usize = 4096;
 
 /// The progress of the log.
@@ -50,7 +50,7 @@ pub enum AppendError {
     Full,
 }
 
-/// Figures for `Status`. The counters start when the log is opened.
+/// Metrics for `Status`. The counters start when the log is opened.
 #[derive(Debug, Default)]
 pub struct WalMetrics {
     /// The number of segment files.
@@ -76,7 +76,7 @@ pub struct Wal {
 
 #[derive(Default)]
 struct Shared {
-    /// The number of batches that the thread has taken but cannot write yet.
+    /// The number of batches that the thread has dequeued but cannot write yet.
     held: AtomicUsize,
     queue: Mutex<Queue>,
     changed: Condvar,
@@ -146,7 +146,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Returns the number of batches that wait for the thread or for disk space. Batches that are
+    /// Returns the number of batches waiting for the thread or for disk space. Batches that are
     /// being written are not included.
     pub fn waiting(&self) -> usize {
         self.shared.queue().batches.len() + self.shared.held.load(Ordering::Relaxed)
@@ -179,7 +179,7 @@ impl Drop for Wal {
         self.shared.queue().closed = true;
         self.shared.changed.notify_one();
         if let Some(thread) = self.thread.take() {
-            // A panic of the thread was already printed, and there is no result to handle.
+            // If the thread panicked, the panic was already printed. There is no result to handle.
             drop(thread.join());
         }
     }
@@ -221,8 +221,8 @@ impl Writer {
     }
 
     /// Waits for batches and takes all of them. Returns `None` once the log is closed and the queue
-    /// is empty. While the disk is full, this also returns without batches after a while, so that
-    /// the thread checks for space.
+    /// is empty. While the disk is full, the wait times out with no batches, so that the thread can
+    /// check for space.
     fn next(&self) -> Option<Vec<Batch>> {
         let is_idle = |queue: &mut Queue| queue.batches.is_empty() && !queue.closed;
         let (queue, changed) = (self.shared.queue(), &self.shared.changed);

@@ -50,7 +50,7 @@ pub(super) fn batches() -> Vec<Batch> {
     batches
 }
 
-/// Returns the expected content of the log after 0, 1, 2 and so on batches.
+/// Returns the expected content of the log after 0, 1, 2, … batches.
 pub(super) fn states(batches: &[Batch]) -> Vec<RecoveredLog> {
     let mut contents = RecoveredLog::default();
     let mut states = vec![contents.clone()];
@@ -140,7 +140,7 @@ fn a_log_that_is_compacted_after_every_entry_is_read_back_wherever_its_segments_
     }
 }
 
-/// Stops the writer after each possible number of disk changes, once by a power failure and once by
+/// Crashes the writer after 0, 1, 2, … disk operations, each time once by power failure and once by
 /// killing the process.
 #[test]
 fn a_crash_at_any_change_of_the_disk_leaves_a_state_that_was_written() {
@@ -188,7 +188,7 @@ fn reaches(wal: &Wal, ticket: u64) -> bool {
     }
 }
 
-/// Checks every subset of segments that a crash during their deletion can leave.
+/// Checks every subset of segments that a crash during deletion can leave behind.
 #[test]
 fn whatever_is_left_of_deleted_segments_is_deleted_again() {
     let batches = batches();
@@ -234,7 +234,8 @@ fn a_segment_that_is_still_needed_is_missed() {
     }
 }
 
-/// Flips one bit at a time, two in each byte of every segment of a compacted log.
+/// Tests single bit flips in a compacted log: two bits of each byte in every segment, one at a
+/// time.
 #[test]
 fn a_compacted_log_with_any_bit_flipped_is_a_state_that_was_written_or_refused() {
     let disk = MemoryDisk::new();

@@ -1,10 +1,9 @@
 //! The interface between the log and the disk, and its implementation for a real directory.
 //!
-//! A [`Disk`] contains named files without subdirectories: log segments of fixed size, and
-//! snapshots that grow. Written data may be lost until `sync` of that file has returned. Created or
-//! renamed files may be lost until [`Disk::sync`] has returned. The log relies on nothing else, and
-//! the simulated disk in the tests gives no further guarantees. This interface does not know about
-//! records.
+//! A [`Disk`] is a flat directory of fixed-size log segments and growing snapshot files. Written
+//! data may be lost until `sync` of that file has returned. Created or renamed files may be lost
+//! until [`Disk::sync`] has returned. The log relies on nothing else, and the simulated disk in the
+//! tests gives no further guarantees. This interface does not know about records.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -17,7 +16,7 @@ use nix::fcntl::{FallocateFlags, Flock, FlockArg, fallocate};
 
 use super::reaper::Reaper;
 
-/// A set of named files without subdirectories.
+/// A flat directory of named files.
 pub trait Disk: Send + Sync {
     /// Returns the location of the disk, for error messages.
     fn place(&self) -> String;
@@ -27,8 +26,9 @@ pub trait Disk: Send + Sync {
     fn read(&self, name: &str) -> io::Result<Vec<u8>>;
     /// Creates a file with `size` zero bytes that are on stable storage. Replaces an existing file.
     ///
-    /// The zeros are really written. If the space were only reserved, every later sync would also
-    /// commit the file system's journal. If there is not enough space, no partial file remains.
+    /// The zeros are actually written. If the space were only preallocated, every later sync would
+    /// also commit the file system's journal. If there is not enough space, no partial file
+    /// remains.
     fn create(&self, name: &str, size: u64) -> io::Result<Box<dyn DiskFile>>;
     /// Creates an empty file that can grow. Replaces an existing file.
     fn create_empty(&self, name: &str) -> io::Result<Box<dyn DiskFile>>;
@@ -51,9 +51,9 @@ pub trait Disk: Send + Sync {
 pub trait DiskFile: Send {
     /// Writes all bytes at `offset`. They may be lost until [`DiskFile::sync`] has returned.
     fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Starts to write the given range to the disk and waits for it, so that the next sync has less
-    /// to do and does not delay other files. The data is not durable yet. An error means the same
-    /// as an error of [`DiskFile::sync`].
+    /// Starts writeback of the given range and waits for it, so that the next sync has less to do
+    /// and does not delay other files. The data is not durable yet. An error means the same as an
+    /// error of [`DiskFile::sync`].
     fn hand_over(&mut self, _offset: u64, _length: u64) -> io::Result<()> {
         Ok(())
     }
@@ -135,7 +135,7 @@ impl Disk for Directory {
         match fill(&file, size) {
             Ok(()) => Ok(Box::new(RealFile(file))),
             Err(error) => {
-                // Without the removal, the partial file would use up the remaining space.
+                // Remove the partial file, which would otherwise use up the remaining space.
                 drop(fs::remove_file(&path));
                 Err(error)
             }
@@ -167,8 +167,8 @@ impl Disk for Directory {
 
     fn remove(&self, name: &str) -> io::Result<()> {
         let path = self.path.join(name);
-        // If the file is open, its content remains after the removal, and the reaper can free the
-        // space gradually. If it cannot be opened, the removal frees the space at once.
+        // An open file keeps its blocks after it is unlinked, so the reaper can free them
+        // gradually. If the file cannot be opened, unlinking frees them all at once.
         let file = OpenOptions::new().write(true).open(&path);
         fs::remove_file(&path)?;
         if let Ok(file) = file {
@@ -182,13 +182,13 @@ impl Disk for Directory {
     }
 }
 
-/// Fills a file with zeros. They are written to the disk in pieces, so that concurrent syncs of log
-/// records wait for one piece and not for the whole file. The space is reserved first, so that a
-/// full disk is detected before anything is written.
+/// Fills a file with zeros. The zeros are written back in chunks, so that a concurrent log sync
+/// waits for one chunk rather than the whole file. The space is preallocated first, so that a full
+/// disk is detected before anything is written.
 fn fill(file: &File, size: u64) -> io::Result<()> {
     const PIECE: usize = 1 << 20;
     match fallocate(file, FallocateFlags::empty(), 0, size as i64) {
-        // Not all file systems can reserve space. The zeros are written in any case.
+        // Not all file systems support `fallocate`. The zeros are written in any case.
         Ok(()) | Err(Errno::EOPNOTSUPP | Errno::ENOSYS) => {}
         Err(error) => return Err(error.into()),
     }
@@ -203,17 +203,16 @@ fn fill(file: &File, size: u64) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Writes a range of the file to the disk with `sync_file_range`. A sync of the file would also
-/// work, but each call would commit the file system's journal, and other files on the disk would
-/// have to wait for it.
+/// Writes back a range of the file with `sync_file_range`. A sync of the file would also work, but
+/// each call would commit the file system's journal, and other files on the disk would have to wait
+/// for it.
 fn hand_over(file: &File, offset: u64, length: u64) -> io::Result<()> {
     use nix::libc::{
         SYNC_FILE_RANGE_WAIT_AFTER, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE,
         sync_file_range,
     };
     let flags = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    // SAFETY: the call only takes numbers, and the descriptor is open as long as `file` is
-    // borrowed.
+    // SAFETY: the call takes no pointers, and the descriptor is open as long as `file` is borrowed.
     let result = unsafe {
         sync_file_range(file.as_raw_fd(), offset.cast_signed(), length.cast_signed(), flags)
     };

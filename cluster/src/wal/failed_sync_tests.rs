@@ -15,13 +15,13 @@ use super::*;
 use crate::bug::Bugs;
 use crate::raft::Entry;
 
-/// How many failed syncs and how many power failures occur for each log.
+/// The number of failed syncs, and of power failures, to inject per log.
 const EACH: u32 = 200;
 
 struct Trial {
     disk: MemoryDisk,
     random: ChaCha8Rng,
-    /// The entries written so far, without those that were missing after a restart.
+    /// The entries written so far, except those lost in a restart.
     written: Vec<Entry>,
     /// The number of entries that the log has reported as durable, after a write or when it was
     /// opened.
@@ -86,8 +86,8 @@ fn nothing_durable_is_lost_by_failed_syncs_restarts_and_power_failures() {
         let mut power_failures = 0;
         while trial.failed_syncs < EACH || power_failures < EACH {
             if trial.below(4) > 0 {
-                // Opening the log takes up to two syncs of files, so some of the injected failures
-                // hit the recovery.
+                // Opening the log takes up to two file syncs, so some of the injected failures hit
+                // recovery.
                 let others = trial.below(5);
                 trial.disk.fail_sync(others);
             }

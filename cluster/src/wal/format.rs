@@ -31,8 +31,8 @@ use std::sync::Arc;
 use crate::members;
 use crate::raft::{Batch, Entry, HardState, Payload, Position};
 
-/// The version of this format. The items are those of version 2, but the entries may contain
-/// commands that earlier versions of the node would skip.
+/// The version of this format. It has the same items as version 2, but entries may contain commands
+/// that earlier versions of the node would skip.
 pub const FORMAT: u32 = 3;
 /// The oldest version that can still be read. It lacks item kinds 6 to 8.
 const OLDEST_FORMAT: u32 = 1;
@@ -122,8 +122,8 @@ pub(super) fn decode_record(segment: &[u8], at: usize, salt: u64) -> Option<(u64
     (checksum(salt, sequence, payload) == u32_at(head, 4)).then_some((sequence, payload))
 }
 
-/// Searches `segment` from `from` on for a record whose sequence number is `sequence` or higher,
-/// and returns its position.
+/// Searches `segment`, starting at `from`, for a record numbered `sequence` or higher. Returns its
+/// offset.
 pub(super) fn later_record(segment: &[u8], from: usize, salt: u64, sequence: u64) -> Option<usize> {
     let end = segment.len().saturating_sub(RECORD_HEADER_SIZE);
     let plausible = sequence..sequence.saturating_add((segment.len() / RECORD_HEADER_SIZE) as u64);
@@ -270,8 +270,8 @@ impl Item {
     }
 }
 
-/// Splits a batch into log items, in the order in which they take effect. A compaction only gets
-/// its base here. Its other fields are filled in when it is written.
+/// Splits a batch into log items, in the order in which they take effect. Only the base of a
+/// compaction is set here. Its other fields are filled in when it is written.
 pub(super) fn items(batch: Batch) -> impl Iterator<Item = Item> {
     let state = batch.hard_state.map(Item::HardState);
     let truncate = batch.truncate_from.map(Item::TruncateFrom);

@@ -155,8 +155,8 @@ fn a_compaction_does_not_go_ahead_of_a_truncation_below_its_base() {
     }
 }
 
-/// Returns the expected content of the log after each item, with the number of batches that are
-/// complete by then. A batch can be split at the end of a segment.
+/// Returns the expected content of the log after each item, with the number of complete batches at
+/// that point. A batch can span segments.
 fn states_within(batches: &[Batch]) -> Vec<(u64, RecoveredLog)> {
     let parts = |batch: &Batch| {
         let Batch { ticket, hard_state, reset, truncate_from, entries, compact } = batch.clone();
@@ -175,8 +175,7 @@ fn states_within(batches: &[Batch]) -> Vec<(u64, RecoveredLog)> {
     whole.zip(states(&parts)).collect()
 }
 
-/// Stops the writer after each possible number of disk changes, on a disk that is full most of the
-/// time.
+/// Crashes the writer after 0, 1, 2, … disk operations, on a disk that is usually full.
 #[test]
 fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
     let batches = batches();
@@ -186,7 +185,7 @@ fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
         for power_cut in [true, false] {
             let disk = MemoryDisk::new();
             let (wal, ..) = open(&disk, SIZE).unwrap();
-            // Four segments have no space for all entries before the first compaction.
+            // The entries written before the first compaction do not fit in four segments.
             disk.limit(Some(4 * SIZE));
             disk.fail_after(changes);
             let taken = batches.iter().all(|batch| wal.append(batch.clone()).is_ok());
@@ -222,8 +221,8 @@ fn a_crash_at_any_change_of_a_full_disk_leaves_a_state_that_was_written() {
     }
 }
 
-/// Returns how many entries were reported as durable but lost in a power failure, if the second of
-/// three syncs fails.
+/// Fails the second of three syncs and cuts the power. Returns how many entries were reported as
+/// durable but lost.
 fn lost_after_a_failed_sync(bugs: Bugs) -> (u64, Vec<(Bug, Mark)>) {
     let disk = MemoryDisk::new();
     let (wal, ..) = open_with(&disk, 4096, bugs).unwrap();
@@ -249,8 +248,7 @@ fn with_the_bug_fsync_retry_an_acknowledged_entry_is_lost_at_a_power_cut() {
     assert_eq!((lost, marks), (1, expected.to_vec()));
 }
 
-/// Returns how many entries were reported as durable but missing after a restart, if the disk was
-/// full.
+/// Writes to a full disk and restarts. Returns how many entries were reported as durable but lost.
 fn lost_on_a_full_disk(bugs: Bugs) -> (u64, Vec<(Bug, Mark)>) {
     let disk = MemoryDisk::new();
     let (wal, ..) = open_with(&disk, SIZE, bugs).unwrap();

@@ -33,14 +33,14 @@ struct Inner {
     durable_names: BTreeMap<String, usize>,
     ignore_syncs: bool,
     fail_syncs: bool,
-    /// How many syncs succeed before one fails; `None` if all succeed.
+    /// How many more syncs succeed before one fails; `None` if all succeed.
     fail_sync: Option<u64>,
     /// The maximum total size of all files, if limited.
     capacity: Option<u64>,
     stalled: bool,
     syncs: u64,
-    /// The number of changes that still succeed before [`MemoryDisk::fail_after`] takes effect, if
-    /// it was called.
+    /// How many more operations succeed before [`MemoryDisk::fail_after`] takes effect, if it was
+    /// called.
     left: Option<u64>,
 }
 
@@ -64,8 +64,8 @@ impl MemoryDisk {
         self.crash_torn(|_| 0);
     }
 
-    /// Simulates a power failure in the middle of writes. `kept` chooses how many bytes of each
-    /// unsynced write are on the disk, given its length.
+    /// Simulates a power failure in the middle of writes. `kept` maps the length of each unsynced
+    /// write to the number of bytes that survive.
     pub(crate) fn crash_torn(&self, mut kept: impl FnMut(usize) -> usize) {
         let mut inner = self.inner();
         inner.names = inner.durable_names.clone();
@@ -91,13 +91,13 @@ impl MemoryDisk {
         }
     }
 
-    /// After this many further changes (writes, syncs, renames and so on), all changes fail until
-    /// [`MemoryDisk::crash`] or [`MemoryDisk::revive`].
+    /// Makes all mutating operations (writes, syncs, renames and so on) fail after this many more,
+    /// until [`MemoryDisk::crash`] or [`MemoryDisk::revive`].
     pub(crate) fn fail_after(&self, changes: u64) {
         self.inner().left = Some(changes);
     }
 
-    /// Lets changes succeed again, as after a restart of the process. Written data is still there.
+    /// Makes operations succeed again, as after a process restart. Written data is still there.
     pub(crate) fn revive(&self) {
         self.inner().left = None;
     }
@@ -107,8 +107,8 @@ impl MemoryDisk {
         self.inner().left == Some(0)
     }
 
-    /// Restarts the disk after a power failure, or after only the process was killed. Returns
-    /// whether the limit of [`MemoryDisk::fail_after`] had been reached.
+    /// Restarts the disk after a power failure or a process kill. Returns whether the limit of
+    /// [`MemoryDisk::fail_after`] had been reached.
     pub(crate) fn restart(&self, power_cut: bool) -> bool {
         let died = self.has_failed();
         if power_cut {
@@ -124,13 +124,13 @@ impl MemoryDisk {
         self.inner().ignore_syncs = lying;
     }
 
-    /// Lets all further syncs of files fail.
+    /// Makes all further file syncs fail.
     pub(crate) fn fail_syncs(&self) {
         self.inner().fail_syncs = true;
     }
 
-    /// Lets one sync of a file fail, after `others` successful ones. The data can still be read,
-    /// but later syncs succeed without writing it.
+    /// Makes one file sync fail, after `others` successful ones. The data can still be read, but
+    /// later syncs succeed without writing it.
     pub(crate) fn fail_sync(&self, others: u64) {
         self.inner().fail_sync = Some(others);
     }
@@ -146,17 +146,17 @@ impl MemoryDisk {
         inner.capacity = Some(inner.used());
     }
 
-    /// While `stalled` is true, syncs of files do not return.
+    /// While `stalled` is true, file syncs block.
     pub(crate) fn stall(&self, stalled: bool) {
         self.inner().stalled = stalled;
     }
 
-    /// Returns the number of syncs of files.
+    /// Returns the number of file syncs.
     pub(crate) fn syncs(&self) -> u64 {
         self.inner().syncs
     }
 
-    /// Durably replaces the content of a file, to simulate damage.
+    /// Durably replaces the content of a file, to simulate corruption.
     pub(crate) fn put(&self, name: &str, bytes: Vec<u8>) {
         self.set(name, bytes, false);
     }
@@ -181,7 +181,7 @@ impl MemoryDisk {
         named.map(|(name, id)| (name.clone(), inner.files[*id].durable.clone())).collect()
     }
 
-    /// Replaces the whole content by an earlier copy.
+    /// Replaces the whole content with an earlier copy.
     pub(crate) fn restore(&self, image: Vec<(String, Vec<u8>)>) {
         let mut inner = self.inner();
         inner.names.clear();

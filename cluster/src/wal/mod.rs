@@ -1,7 +1,7 @@
 //! The write-ahead log: makes votes and entries durable before a node acknowledges them.
 //!
 //! A node may vote, acknowledge entries or count its own copy towards a quorum only after the log
-//! is on stable storage, so the log limits the speed of the cluster. Three design choices make it
+//! is on stable storage, so the log bounds the cluster's performance. Three design choices make it
 //! fast:
 //!
 //! * Segments are filled with zeros in advance, so that a sync writes data but no metadata.

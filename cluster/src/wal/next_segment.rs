@@ -1,7 +1,7 @@
 //! Prepares the next log segment in advance, on its own thread.
 //!
-//! Changing to the next segment then only takes a few syncs. A full disk is also noticed early,
-//! while half of the current segment is still free: new work is then rejected, and pending batches
+//! Rolling over to the next segment then only takes a few syncs. A full disk is also noticed early,
+//! while half of the current segment is still free. New work is then rejected, and pending batches
 //! still fit. The log checks for space again every [`FULL_DISK_RETRY`].
 
 use std::io;
@@ -19,7 +19,7 @@ pub(super) const SPARE_NAME: &str = "spare";
 pub(super) const FULL_DISK_RETRY: Duration =
     Duration::from_millis(if cfg!(test) { 1 } else { 100 });
 
-/// The next segment, while it is being prepared or when it is ready.
+/// The next segment, either in preparation or ready.
 pub(super) struct NextSegment {
     disk: Arc<dyn Disk>,
     /// The size of a segment in bytes.
@@ -35,7 +35,7 @@ pub(super) struct NextSegment {
 pub(super) enum TakenSegment {
     /// A file of zeros, still named [`SPARE_NAME`], with its size.
     Segment(Box<dyn DiskFile>, u64),
-    /// The disk is full. The value says how to react.
+    /// The disk is full. Carries the reaction that `policy` chose.
     DiskFull(Reaction),
 }
 
@@ -49,8 +49,8 @@ impl NextSegment {
         self.full.is_some()
     }
 
-    /// Checks whether the thread has prepared a segment. If no segment is ready and `wanted` is
-    /// true, starts to prepare one.
+    /// Polls the thread for a prepared segment. If none is ready and `wanted` is true, starts
+    /// preparing one.
     ///
     /// # Errors
     /// Returns an error if the disk is broken.
@@ -117,8 +117,7 @@ impl NextSegment {
 }
 
 impl Drop for NextSegment {
-    /// Waits for the thread, so that it cannot replace a file that the next owner of the directory
-    /// has prepared.
+    /// Joins the thread, so that it cannot overwrite a file prepared by the directory's next owner.
     fn drop(&mut self) {
         if let Some(thread) = self.preparing.take() {
             drop(thread.join());

@@ -12,8 +12,8 @@
 //! (PostgreSQL's "fsyncgate", 2018).
 //!
 //! A node therefore stops after an error instead of syncing again. After a restart, the data that
-//! the node reads may exist only in the kernel's cache. The node therefore first rewrites the end
-//! of the log (`open_last_segment` in `segments`).
+//! the node reads may exist only in the page cache. The node therefore first rewrites the end of
+//! the log (`open_last_segment` in `segments`).
 //!
 //! `commit`, `segments` and `next_segment` carry out the decisions.
 

@@ -1,9 +1,9 @@
 //! Frees the disk space of removed files gradually.
 //!
-//! Removing a large file can take the file system some hundred milliseconds, and syncs of all other
-//! files wait in the meantime. The name of a file is therefore removed immediately, but the last
-//! open descriptor of a large file is sent to a separate thread. That thread truncates the file in
-//! steps before it closes it.
+//! Removing a large file can take the file system several hundred milliseconds, and syncs of all
+//! other files wait in the meantime. A large file is therefore unlinked immediately, but its last
+//! open descriptor goes to a separate thread. That thread truncates the file in steps before it
+//! closes it.
 //!
 //! This is only an optimization. After a crash, or if the queue is full, the kernel frees the
 //! remaining space at once.
@@ -14,7 +14,7 @@ use std::thread::{self, JoinHandle};
 
 /// The number of bytes freed at a time. Smaller files are closed directly.
 const PIECE: u64 = 16 << 20;
-/// The maximum number of files that wait to be freed. Each one needs a file descriptor.
+/// The maximum number of files waiting to be freed. Each one needs a file descriptor.
 const QUEUE: usize = 64;
 
 /// The thread that frees space. Dropping this value waits until the thread has finished.
@@ -33,7 +33,7 @@ impl Reaper {
         Ok(Reaper { files: Some(files), thread: Some(thread) })
     }
 
-    /// Closes a file that was already removed from the directory, and frees its space.
+    /// Closes an unlinked file, and frees its space.
     pub(super) fn close(&self, file: File) {
         let is_large = file.metadata().is_ok_and(|metadata| metadata.len() > PIECE);
         if let (true, Some(files)) = (is_large, &self.files) {

@@ -2,7 +2,7 @@
 //!
 //! A crash can leave an unfinished record at the end of the last segment. That record was never
 //! acknowledged, so it is removed. Any other inconsistency is damage: a bad record before a valid
-//! one, a file with the wrong size, a missing segment, or contradicting records. In that case,
+//! one, a file with the wrong size, a missing segment, or contradictory records. In that case,
 //! records that were on stable storage are lost, and the node could break its promises if it
 //! continued. [`scan`] therefore returns an error that says where the damage is and what to do.
 //!
@@ -17,7 +17,7 @@ use super::disk::Disk;
 use super::format::{self, Header, Item, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
 use super::replay::{RecoveredLog, Replay};
 
-/// Figures about the recovery, for the node's log messages.
+/// Recovery statistics, for the node's log messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// The number of segment files.
@@ -40,8 +40,7 @@ pub(super) struct LastSegment {
     /// Whether there are nonzero bytes after `offset`. They must be overwritten with zeros before
     /// the next record is written.
     pub(super) dirty: bool,
-    /// An empty new segment that must be removed. A crash left it before the previous segment was
-    /// sealed.
+    /// An empty segment to remove, left by a crash before the previous segment was sealed.
     pub(super) leftover: Option<String>,
 }
 
@@ -66,14 +65,13 @@ pub(super) struct Scan {
     pub(super) stale: Vec<u64>,
 }
 
-/// A complete segment, which is no longer written.
+/// A sealed segment, which is no longer written to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SealedSegment {
     pub(super) number: u64,
     /// The size of the segment up to its seal.
     pub(super) bytes: u64,
-    /// The highest index for which the segment is needed. Once the log is compacted up to this
-    /// index, the segment can be deleted.
+    /// The index up to which the log must be compacted before this segment can be deleted.
     pub(super) highest: u64,
 }
 
@@ -155,8 +153,7 @@ pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
     Ok(scan)
 }
 
-/// Returns the numbers of the segments in the directory, in ascending order: first those before the
-/// last gap, then those after it.
+/// Returns the segment numbers in the directory in ascending order, split at the last gap.
 fn segment_numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), WalError> {
     let names = disk.names().map_err(|e| WalError::io(disk, "list", "the data directory", e))?;
     let parse = |name: String| name.strip_prefix("wal-")?.parse::<u64>().ok();

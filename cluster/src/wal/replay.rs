@@ -28,7 +28,7 @@ pub(super) struct Replay {
     known_base: KnownBase,
     /// The last compaction record.
     compact: Option<Compaction>,
-    /// The highest index for which the current segment is needed.
+    /// The index up to which the log must be compacted before the current segment can be deleted.
     pub(super) highest: u64,
     /// The index of a reset in the current segment. Earlier segments are only needed up to this
     /// index.

@@ -1,12 +1,12 @@
-//! Writes records to segment files, and starts a new segment when the current one is full.
+//! Writes records to segment files, and rolls over to a new segment when the current one is full.
 //!
 //! The next segment is prepared before the current one is full (`next_segment`). First the new
 //! segment with its header becomes durable, then the seal in the old one. A crash between these
 //! steps leaves an empty new segment, which recovery removes.
 //!
 //! If the disk is full, items that do not fit stay in the queue until there is space. Every segment
-//! keeps a few bytes free for one compaction record. This record may be written before the waiting
-//! items, because it allows old segments to be deleted, which frees space.
+//! reserves space for one compaction record. This record may be written ahead of the queued items,
+//! because it allows old segments to be deleted, which frees space.
 //!
 //! Old segments are deleted only after the compaction record that makes them obsolete is durable,
 //! because recovery needs them until then. Their files are not reused, because leftover records
@@ -50,8 +50,7 @@ pub(super) struct Segments {
     queue: VecDeque<Queued>,
     /// The ticket of the newest durable batch.
     durable: u64,
-    /// The numbers of the segments that can be deleted once the compaction record being written is
-    /// durable.
+    /// The segments to delete once the pending compaction record is durable.
     obsolete: Vec<u64>,
     /// The segments before the current one, oldest first.
     sealed: Vec<SealedSegment>,
@@ -62,7 +61,7 @@ pub(super) struct Segments {
     /// The last hard state that was written.
     hard_state: HardState,
     bugs: Bugs,
-    /// Which deliberate bugs were reached or triggered, until the caller takes this list.
+    /// The deliberate bugs that were reached or triggered. The caller drains this list.
     pub(super) marks: Vec<(Bug, Mark)>,
     /// The number of records written since the log was opened. Each one needed a sync.
     pub(super) syncs: u64,
@@ -208,10 +207,10 @@ impl Segments {
         Ok(())
     }
 
-    /// Writes a waiting compaction before the items that do not fit, because it frees disk space.
-    /// Three conditions must hold: its base is already written, no earlier item in the queue
-    /// truncates the log below that base, and at least one segment can be deleted. Earlier
-    /// compactions in the queue are then dropped.
+    /// Writes a queued compaction ahead of the items that do not fit, to free disk space. Three
+    /// conditions must hold: its base is already written, no earlier item in the queue truncates
+    /// the log below that base, and at least one segment can be deleted. Earlier compactions in the
+    /// queue are then dropped.
     fn compact_ahead(&mut self) -> io::Result<()> {
         self.remove_obsolete()?;
         let (mut reach, mut found) = (self.last, None);
@@ -313,9 +312,9 @@ impl Segments {
         RECORD_HEADER_SIZE + payload + COMPACTION_SIZE + SEAL_SIZE <= self.free_bytes()
     }
 
-    /// Returns whether the item needs a segment in the present format. Node versions that expect an
-    /// earlier format would skip commands that they do not know. Votes are the same in all formats,
-    /// so a node whose disk is full can still take part in elections after an upgrade.
+    /// Returns whether the item needs a segment in the current format. Node versions that expect an
+    /// earlier format would skip unknown commands. Votes are the same in all formats, so a node
+    /// whose disk is full can still take part in elections after an upgrade.
     fn refuses(&self, item: &Item) -> bool {
         self.header.format != FORMAT && !matches!(item, Item::HardState(_))
     }
@@ -344,7 +343,7 @@ impl Segments {
     }
 
     /// Starts a new segment with space for an item of `size` bytes. If the disk is full, returns
-    /// how to react to that.
+    /// the policy's reaction.
     fn start_segment(&mut self, size: usize) -> io::Result<Option<Reaction>> {
         let needed =
             (SEGMENT_HEADER_SIZE + RECORD_HEADER_SIZE + size + COMPACTION_SIZE + SEAL_SIZE) as u64;
@@ -380,10 +379,10 @@ impl Segments {
 /// Opens the last segment for writing. Also makes the recovered data durable, because Raft relies
 /// on that data from now on.
 ///
-/// If the process was killed, records and seals may be only in the kernel's cache. A sync writes
-/// them. After a failed sync, that is not enough: the kernel counts the pages as clean although the
-/// disk does not have them, and the sync succeeds without writing anything. Writing the same bytes
-/// again makes the pages dirty again. This is needed in two places:
+/// If the process was killed, records and seals may be only in the page cache. A sync writes them.
+/// After a failed sync, that is not enough: the kernel counts the pages as clean although the disk
+/// does not have them, and the sync succeeds without writing anything. Writing the same bytes again
+/// marks the pages dirty. This is needed in two places:
 ///
 /// * The last record of the log. All earlier records were synced before the next one was written.
 /// * The zeros after that record. An earlier recovery may have failed to write zeros over a torn
@@ -412,7 +411,7 @@ fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn 
     Ok(file)
 }
 
-/// Durably turns the prepared file into the segment that `header` describes.
+/// Durably installs the prepared file as the segment that `header` describes.
 fn install(
     disk: &dyn Disk,
     mut file: Box<dyn DiskFile>,
@@ -425,8 +424,8 @@ fn install(
     Ok(file)
 }
 
-/// Returns a random number, which is almost certainly different from those of earlier segments. The
-/// operating system provides the seed.
+/// Returns a random salt, seeded by the operating system. It almost certainly differs from the
+/// salts of earlier segments.
 fn new_salt() -> u64 {
     RandomState::new().hash_one("salt")
 }

@@ -182,8 +182,8 @@ fn lost_at_power_cut(ignore_syncs: bool) -> usize {
             }
         }
         acknowledged = found + wal.progress().borrow().durable as usize;
-        // The copy is what a power failure would leave now. The log's thread may continue to write
-        // to the disk, but not to the copy.
+        // The image is what a power failure would leave behind now. The log's thread may continue
+        // to write to the disk, but not to the image.
         let image = disk.image();
         drop(wal);
         disk.restore(image);

@@ -1,6 +1,6 @@
 //! Members and leaders change under load, and nodes are killed. No acknowledged write may be lost,
-//! and the cluster must continue to make progress. The test makes 12 changes, or as many as the
-//! environment variable `CHANGES` says.
+//! and the cluster must continue to make progress. The test makes 12 changes, or the number in the
+//! environment variable `CHANGES`.
 //!
 //! Each round makes four changes: it adds a new node, makes it a voter, transfers leadership, and
 //! removes an old node, which is sometimes the leader. After the first two changes, a member is
@@ -24,7 +24,7 @@ use crate::nodes::{Answer, Client, read, write};
 
 /// The maximum time without an acknowledged write.
 const WRITE_GAP_MAX: Duration = Duration::from_secs(10);
-/// The time limit for a membership change.
+/// The timeout for a membership change.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 const WRITERS: u64 = 2;
 
@@ -39,8 +39,8 @@ struct Load {
     longest: AtomicU64,
 }
 
-/// Writes 1, 2, 3 … to its own key until it is aborted. Each value is written once, on any node
-/// that leads.
+/// Writes 1, 2, 3 … to its own key until it is aborted. Each value is written once, through
+/// whichever node is the leader.
 async fn keep_writing(number: usize, session: u64, load: Arc<Load>) {
     let (mut sequence, mut last, mut at) = (1, Instant::now(), 0);
     loop {
@@ -77,7 +77,7 @@ async fn status(
     Some((admin, status.into_inner()))
 }
 
-/// Returns the member that leads the latest term, and its status.
+/// Returns the leader of the highest term, and its status.
 async fn leader(
     nodes: &Processes,
     members: &[u64],

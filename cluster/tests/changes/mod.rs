@@ -38,8 +38,8 @@ async fn leadership_moves_on_request_and_writes_go_on() {
     assert_eq!(client.execute(write("k", "2")).await, Answer::Done);
 }
 
-/// A leader that is shut down does not cost the cluster an election timeout: when it has stopped,
-/// another node already leads. Without the transfer, there would be no leader for 150 to 300 ms.
+/// Shutting a leader down does not cost the cluster an election timeout: another node leads by the
+/// time it has stopped. Without the transfer, there would be no leader for 150 to 300 ms.
 #[tokio::test]
 async fn a_leader_that_is_stopped_hands_its_leadership_over() {
     let mut nodes = Nodes::start(3, Bugs::NONE);
@@ -85,8 +85,8 @@ async fn a_dead_node_is_replaced_by_one_that_joins() {
     let status = nodes.status(leader).await.unwrap();
     assert_eq!((status.voters, status.outgoing, status.learners), (vec![1, 2, 4], vec![], vec![]));
 
-    // The new node counts: after another old node has stopped, the two remaining ones still answer
-    // writes and reads.
+    // The new node counts towards the quorum: after another old node has stopped, the two remaining
+    // ones still answer writes and reads.
     let other = 3 - leader;
     nodes.stop(other);
     assert_eq!(client.execute(write("k", "x")).await, Answer::Done);
@@ -187,7 +187,8 @@ async fn a_wiped_node_elects_nobody() {
     assert_eq!(client.execute(write("k", "1")).await, Answer::Done);
     let others: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     let (behind, wiped) = (others[0], others[1]);
-    // `behind` and `wiped` are followers, so they have only exchanged greetings with each other.
+    // `behind` and `wiped` are followers, so they have only exchanged `Hello` notices with each
+    // other.
     nodes.stop(wiped);
     nodes.wipe(wiped);
     nodes.stop(leader);

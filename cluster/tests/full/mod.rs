@@ -1,5 +1,5 @@
-//! Tests a node on a real disk that accepts no more data. Other users of the machine are not
-//! affected, because the test limits the file size of the running process.
+//! Tests a node on a real disk that appears full. Other users of the machine are not affected,
+//! because the test limits the file size of the running process.
 
 use std::process::Command;
 use std::time::Duration;
@@ -39,7 +39,7 @@ async fn connect(nodes: &Processes) -> Client {
     panic!("the node did not come up")
 }
 
-/// Repeats a write until the node gives the answer `wanted`. Any other error fails the test.
+/// Retries a write until the node answers with `wanted`. Any other error fails the test.
 async fn write_until(client: &mut Client, wanted: &Answer, value: &str) -> u64 {
     let no_leader = |answer: &Answer| matches!(answer, Answer::Error(ErrorCode::NotLeader, ..));
     for number in 0..3000 {

@@ -3,8 +3,8 @@
 //!
 //! The page cache survives a killed process, so this test does not check `fdatasync`; the unit
 //! tests with the simulated disk do. It checks that everything needed is written before an
-//! acknowledgement, and that recovery finds it. The test runs 20 rounds, or as many as the
-//! environment variable `ROUNDS` says.
+//! acknowledgement, and that recovery finds it. The test runs 20 rounds, or the number in the
+//! environment variable `ROUNDS`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -27,7 +27,7 @@ struct Writer {
     acknowledged: AtomicU64,
 }
 
-/// Sends a request to one node after the other, until a node answers without an error.
+/// Sends a request to each node in turn, until one answers without an error.
 async fn retry_until_answered(nodes: &Processes, request: Request) -> Answer {
     let start = Instant::now();
     while start.elapsed() < TIMEOUT {

@@ -1,8 +1,8 @@
 //! The clients of the model: one register, one write and several reads, checked by stateright's
 //! linearizability tester.
 //!
-//! The tester treats each operation as a thread of its own. An operation without an answer may or
-//! may not have happened.
+//! The tester treats each operation as a separate thread. An operation without an answer may or may
+//! not have happened.
 
 use cluster::raft::{Entry, Index, NodeId, Payload, Position, Term};
 use stateright::semantics::register::{Register, RegisterOp, RegisterRet};

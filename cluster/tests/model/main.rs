@@ -1,5 +1,5 @@
-//! Checks every possible order of events in a small cluster with stateright, using the same core as
-//! a real process.
+//! Model-checks every interleaving of events in a small cluster with stateright, using the same
+//! core as a real process.
 //!
 //! The model has three nodes, at most two terms, one command and one crash. The network delays and
 //! reorders messages arbitrarily, but only a few can be in flight at once: a step that would exceed
@@ -9,13 +9,13 @@
 //! any time, and no node has contact with a leader that would keep it from voting.
 //!
 //! The timers of a leader never fire. Heartbeats are therefore only sent for reads, and a leader
-//! does not step down because of a silent majority. Since a leader ignores normal vote requests, it
+//! does not step down when it loses its quorum. Since a leader ignores normal vote requests, it
 //! leads until it crashes or learns of a new term in another way. The results hold for all timings,
 //! except for those in which a leader steps down by itself or sends periodic heartbeats.
 //!
-//! An exhaustive search proves nothing if the limits leave nothing to check. Therefore certain
-//! states must be reachable (`sometimes`), every deliberate bug that fits into the limits must be
-//! found, and a search that is cut short fails.
+//! An exhaustive search proves nothing if its bounds are so tight that the properties hold
+//! vacuously. Therefore certain states must be reachable (`sometimes`), every deliberate bug that
+//! fits within the bounds must be found, and a search that is cut short fails.
 
 mod clients;
 #[allow(dead_code, reason = "shared with the tests of the core, which use more of it")]
@@ -31,7 +31,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 use world::ClusterModel;
 
-/// The maximum number of states in a search. A higher number would indicate a mistake in the limits
+/// The maximum number of states in a search. A higher number would indicate a mistake in the bounds
 /// of the model.
 const STATES_MAX: usize = 60_000_000;
 

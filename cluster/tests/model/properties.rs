@@ -1,5 +1,5 @@
-//! The properties that must always hold, and the states that a search must reach to show that its
-//! limits are wide enough.
+//! The safety properties, and the reachability properties that show that the model's bounds are
+//! wide enough.
 
 use crate::world::{ClusterModel, World};
 use cluster::raft::{Body, Message};
@@ -18,7 +18,7 @@ pub(crate) const PROMISES: [&str; 8] = [
     "linearizability",
 ];
 
-/// Returns the properties for a model with these limits.
+/// Returns the properties for a model with these bounds.
 pub(crate) fn of(model: &ClusterModel) -> Vec<Property<ClusterModel>> {
     let mut all = promises();
     all.push(Property::sometimes("a leader in term 1", |_, world: &World| {

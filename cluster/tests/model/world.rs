@@ -1,8 +1,7 @@
-//! The states of the model: the nodes with their disks, the messages in flight, and facts that only
-//! an observer knows.
+//! The states of the model: the nodes with their disks, the messages in flight, and history
+//! variables.
 //!
-//! Five techniques keep the number of states small. None of them excludes a relevant order of
-//! events:
+//! Five reductions keep the state space small. None of them excludes a relevant interleaving:
 //!
 //! * *Normal form.* Nodes with the same possible behaviour are identical
 //!   ([`Raft::normal_form`](cluster::raft::Raft::normal_form)).
@@ -31,7 +30,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The limits of the model.
+/// The bounds of the model.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterModel {
     pub(crate) nodes: u64,
@@ -49,8 +48,8 @@ pub(crate) struct ClusterModel {
     /// Whether messages can be lost. A lost message makes room for a new one.
     pub(crate) loss: bool,
     pub(crate) bugs: Bugs,
-    /// How many steps have truncated a log. They are counted outside the states, because a state
-    /// does not show whether its logs were truncated earlier.
+    /// How many steps have truncated a log. The count is kept outside the model state, because a
+    /// state does not record whether its logs were truncated earlier.
     pub(crate) truncations: Arc<AtomicU64>,
 }
 
@@ -221,7 +220,7 @@ impl World {
         }
     }
 
-    /// Checks whether the writes of a node become durable later, because it may still crash.
+    /// Checks whether a node's syncs are deferred, which is the case while it may still crash.
     fn syncs_later(&self, model: &ClusterModel, id: NodeId) -> bool {
         self.crashes > 0 && id == model.crasher
     }
@@ -265,9 +264,9 @@ impl World {
         }
     }
 
-    /// Checks whether an answer to a request can no longer have an effect. This is the case if the
-    /// receiver has a later term on its disk, or if the receiver is not the candidate or leader
-    /// that waits for the answer. A node takes on each of these roles at most once in a term.
+    /// Checks whether a response can no longer have an effect: the receiver has persisted a later
+    /// term, or is no longer the candidate or leader that sent the request. A node takes on each of
+    /// these roles at most once in a term.
     fn is_obsolete(&self, message: &Message) -> bool {
         let receiver = self.at(message.to);
         let (core, durable) = (receiver.core(), receiver.disk.hard_state.term);
@@ -334,7 +333,7 @@ impl Model for ClusterModel {
     }
 
     fn next_state(&self, last: &World, step: Step) -> Option<World> {
-        // After a violation, further states are not of interest.
+        // Do not explore beyond a violation.
         if last.broken.is_some() {
             return None;
         }

@@ -1,6 +1,6 @@
-//! Runs nodes as child processes, by starting the current program again.
+//! Runs nodes as child processes, by re-executing the current program.
 //!
-//! `benches/state.rs` uses this file too. It has other settings for its nodes, but starts and stops
+//! `benches/state.rs` uses this file too. It configures its nodes differently, but starts and stops
 //! them in the same way.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 
 use cluster::raft::NodeId;
 
-/// The addresses of each node, for other nodes and for clients.
+/// Each node's peer address and client address.
 pub(crate) type Addresses = BTreeMap<NodeId, (SocketAddr, SocketAddr)>;
 
 /// Finds free addresses for the nodes 1 to `count`.
@@ -21,7 +21,7 @@ pub(crate) fn addresses(count: NodeId) -> Addresses {
     ports.iter().map(|(id, p, c)| (*id, (address(p), address(c)))).collect()
 }
 
-/// Starts this program again, with the child's settings in an environment variable.
+/// Re-executes this program, with the child's settings in an environment variable.
 pub(crate) fn start(arguments: &[&str], variable: &str, settings: &str) -> Child {
     let child = Command::new(std::env::current_exe().unwrap())
         .args(arguments)

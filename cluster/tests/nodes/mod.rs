@@ -89,7 +89,7 @@ impl Nodes {
         timeout(TIMEOUT, client.change(request)).await.unwrap().unwrap().into_inner().error
     }
 
-    /// Repeats a membership change until the leader accepts it.
+    /// Retries a membership change until the leader accepts it.
     pub(crate) async fn change_when_ready(&self, id: NodeId, change: change_request::Change) {
         for _ in 0..200 {
             let Some(error) = self.change(id, change.clone()).await else { return };
@@ -129,7 +129,7 @@ impl Nodes {
         thread.join().unwrap().unwrap();
     }
 
-    /// Replaces the data of a stopped node by a copy of the files in `source`.
+    /// Replaces the data of a stopped node with a copy of the files in `source`.
     pub(crate) fn replace_data(&self, id: NodeId, source: &Path) {
         self.wipe(id);
         let data = self.directory.path().join(format!("data-{id}"));
@@ -144,7 +144,7 @@ impl Nodes {
         std::fs::remove_dir_all(self.directory.path().join(format!("data-{id}"))).unwrap();
     }
 
-    /// Waits until a node has stopped by itself, and returns the reason.
+    /// Waits until a node has stopped on its own, and returns the reason.
     pub(crate) async fn ended(&mut self, id: NodeId) -> NodeError {
         let RunningNode { stop, thread } = self.running.remove(&id).unwrap();
         let search = async {
@@ -206,7 +206,7 @@ impl Nodes {
         self.running.insert(id, RunningNode { stop, thread });
     }
 
-    /// Waits until most nodes agree on a leader, and returns it.
+    /// Waits until all running nodes agree on a leader, and returns it.
     pub(crate) async fn leader(&self) -> NodeId {
         let search = async {
             loop {
@@ -254,7 +254,7 @@ impl Nodes {
         timeout(TIMEOUT, search).await.expect("a node did not catch up")
     }
 
-    /// Waits until the status of a node fulfills a condition.
+    /// Waits until the status of a node satisfies a condition.
     pub(crate) async fn until(
         &self,
         id: NodeId,

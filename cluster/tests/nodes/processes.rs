@@ -1,5 +1,4 @@
-//! Runs nodes as real processes, for tests that kill them. A node is this test binary, started
-//! again.
+//! Runs nodes as real processes, for tests that kill them. Each node re-executes this test binary.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -68,7 +68,7 @@ fn acquire(lease: u64) -> request::Operation {
     request::Operation::AcquireLock(AcquireLock { name, lease, value })
 }
 
-/// Watches all keys from `start` on.
+/// Watches all keys from `start` upwards.
 async fn watch(client: &mut Client, start: &str, from: u64) -> Streaming<WatchResponse> {
     let (start, end) = (bytes(start), Some(Bytes::new()));
     let request = WatchRequest { start, end, from, progress_ms: 50 };
@@ -79,7 +79,7 @@ async fn next(watch: &mut Streaming<WatchResponse>) -> WatchResponse {
     timeout(TIMEOUT, watch.message()).await.unwrap().unwrap().unwrap()
 }
 
-/// Returns the next changes, at least `count`, and the revision up to which all were reported.
+/// Returns at least `count` further changes, and the revision up to which they are complete.
 async fn changes(watch: &mut Streaming<WatchResponse>, count: usize) -> (Vec<KeyChange>, u64) {
     let mut all = Vec::new();
     loop {

@@ -1,7 +1,7 @@
 //! Every deliberate bug, and the guarantee whose violation reveals it in the simulator.
 //!
 //! The same simulator that finds no violation in a correct cluster must find each bug, and a node
-//! with a bug must not crash. No episode is made for a particular bug: the test simulates the
+//! with a bug must not crash. No episode is tailored to a particular bug: the test simulates the
 //! normal episodes one after the other until one fails or the budget of simulated seconds is used
 //! up. The failing episode must also show that the bug was triggered.
 //!
@@ -15,8 +15,8 @@ use cluster::simulator::Promise::{
 use cluster::simulator::{Plan, Promise, SECOND, Violation, episodes, simulate};
 use std::collections::BTreeSet;
 
-/// A bug, the size of the cluster, the simulated seconds within which the bug must be found, and
-/// the guarantees that it may violate.
+/// A bug, the cluster size, the budget in simulated seconds, and the guarantees that the bug may
+/// violate.
 struct Row(Bug, u64, u64, &'static [Promise]);
 
 const READS: &[Row] = &[
@@ -214,8 +214,8 @@ fn every_bug_is_hunted_here_or_has_its_test_named() {
     assert_eq!((named.len(), once), (Bug::ALL.len(), Bug::ALL.into_iter().collect()));
 }
 
-/// A bug that must be found often: the bug, the size of the cluster, how many of the first
-/// [`SEEDS`] seeds must find it, and the guarantees that it may violate.
+/// A minimum detection rate: the bug, the cluster size, how many of the first [`SEEDS`] seeds must
+/// find it, and the guarantees that it may violate.
 struct Rate(Bug, u64, usize, &'static [Promise]);
 
 const SEEDS: u64 = 12;

@@ -110,7 +110,7 @@ impl Churn {
         }
     }
 
-    /// Requests a random change from the leader, which may be invalid.
+    /// Asks the leader for a random, possibly invalid, membership change.
     fn request_change(&mut self) {
         let (Some(leader), id) = (self.leader(), self.node()) else { return };
         let change = match self.below(8) {
@@ -171,8 +171,7 @@ impl Churn {
         cores.map(one).collect::<Vec<_>>().join("; ")
     }
 
-    /// Ends all faults. Returns what still prevents the cluster from making progress, or `None` if
-    /// it makes progress.
+    /// Heals all faults. Returns why the cluster is still stuck, or `None` if it makes progress.
     fn end_faults(&mut self) -> Option<String> {
         for id in 1..=NODES {
             if self.network.machine(id).raft.is_none() {

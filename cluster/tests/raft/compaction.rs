@@ -183,7 +183,7 @@ impl CompactionRun {
         Ok(())
     }
 
-    /// Ends all faults, and checks that every node gets all entries.
+    /// Heals all faults, and checks that every node gets all entries.
     fn end_faults(&mut self) -> Result<(), String> {
         for id in 1..=NODES {
             self.restart(id);

@@ -18,7 +18,7 @@ pub(crate) struct Machine {
     pub(crate) applied: Vec<Entry>,
     /// The newest snapshot file: its metadata, and the applied entries.
     pub(crate) file: Option<(Snapshot, Vec<Entry>)>,
-    /// How often the node was started.
+    /// How many times the node was started.
     pub(crate) incarnation: u64,
 }
 
@@ -51,7 +51,7 @@ impl Machine {
         effects
     }
 
-    /// Crashes the node. The first `survivors` unsynced batches have reached the disk by chance.
+    /// Crashes the node. The first `survivors` unsynced batches happen to reach the disk.
     pub(crate) fn crash(&mut self, survivors: usize) {
         for _ in 0..survivors {
             self.sync_one();

@@ -2,7 +2,7 @@
 //! and §4 of the thesis.
 //!
 //! This file also contains the shortest scenario for each deliberate bug of membership changes.
-//! Each scenario runs with and without the bug, and must end well without it.
+//! Each scenario runs with and without the bug, and must be safe without it.
 
 use crate::network::Network;
 use cluster::bug::{Bug, Bugs, Mark};
@@ -22,7 +22,7 @@ fn cluster(voters: u64, learners: &[NodeId], bugs: Bugs) -> Network {
     network
 }
 
-/// Lets a leader send a few heartbeats, and delivers everything that results from them.
+/// Makes a leader send a few heartbeats, and delivers all resulting messages.
 fn settle_with_heartbeats(network: &mut Network, leader: NodeId) {
     network.settle();
     for _ in 0..4 {
@@ -52,7 +52,7 @@ fn partition(network: &mut Network, left: &[NodeId], right: &[NodeId]) {
     network.cut.extend(pairs);
 }
 
-/// Checks whether two nodes have applied the same entries, as far as both have applied them.
+/// Checks whether two nodes agree on their common prefix of applied entries.
 fn agree(network: &Network, left: NodeId, right: NodeId) -> bool {
     let [left, right] = [left, right].map(|id| &network.machines[&id].applied);
     left.iter().zip(right).all(|(left, right)| left == right)

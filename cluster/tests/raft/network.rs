@@ -1,8 +1,8 @@
-//! A cluster that is driven by hand: messages, syncs and timeouts happen only when the test
-//! requests them.
+//! A manually stepped cluster: messages, syncs and timeouts happen only when the test asks for
+//! them.
 //!
-//! The golden scripts and most tests in this folder use it. It records everything that happens as
-//! lines of text.
+//! The golden scripts and most tests in this folder use this cluster. It keeps a text trace of
+//! everything that happens.
 
 use crate::machine::Machine;
 use cluster::bug::Mark;
@@ -31,7 +31,7 @@ pub(crate) struct Network {
     pub(crate) transfers: VecDeque<SnapshotTransfer>,
     /// The directed links on which messages are lost.
     pub(crate) cut: BTreeSet<(NodeId, NodeId)>,
-    /// A description of what has happened.
+    /// The trace of everything that has happened.
     pub(crate) lines: Vec<String>,
     /// The effects of all cores, newest last.
     pub(crate) effects: Vec<(NodeId, Effect)>,
@@ -121,7 +121,7 @@ impl Network {
         self.carry_out(id, effects);
     }
 
-    /// Lets a node take a snapshot.
+    /// Makes a node take a snapshot.
     pub(crate) fn snapshot(&mut self, id: NodeId) {
         let effects = self.machine(id).take_snapshot();
         self.carry_out(id, effects);
@@ -167,7 +167,7 @@ impl Network {
         self.cut.extend(others.iter().flat_map(|other| [(id, *other), (*other, id)]));
     }
 
-    /// Delivers the messages in flight that match, but not the messages that result from them.
+    /// Delivers the matching in-flight messages, but not the messages that they trigger.
     pub(crate) fn deliver_if(&mut self, wanted: impl Fn(&Message) -> bool) -> bool {
         let (now, later): (VecDeque<_>, VecDeque<_>) =
             std::mem::take(&mut self.in_flight).into_iter().partition(|message| wanted(message));
@@ -184,7 +184,7 @@ impl Network {
         while self.deliver_if(|_| true) {}
     }
 
-    /// Delivers messages and syncs disks until nothing happens any more.
+    /// Delivers messages and syncs disks until the cluster is quiescent.
     pub(crate) fn settle(&mut self) {
         for _ in 0..1000 {
             self.deliver();
@@ -202,7 +202,7 @@ impl Network {
         panic!("the cluster does not come to rest");
     }
 
-    /// Lets a node win an election, even if the other nodes have heard from a leader recently.
+    /// Makes a node win an election, even if the other nodes have heard from a leader recently.
     pub(crate) fn elect(&mut self, id: NodeId) {
         let running: Vec<NodeId> = self.running();
         running.into_iter().for_each(|other| self.timeout(other, Timer::Contact));

@@ -319,8 +319,8 @@ fn section_8_a_deposed_leader_answers_no_read_and_its_successor_sees_all() {
     assert_eq!(network.effects_of(1, failed), [(1, Rejection::NotLeader { leader: Some(2) })]);
 }
 
-/// Each term counts its heartbeat rounds from the start. If a node in the new term answered an old
-/// heartbeat with its old round, this would confirm all future reads.
+/// Heartbeat round numbers restart in each term. If a node in the new term echoed the round of an
+/// old heartbeat, its answer would confirm future reads.
 #[test]
 fn section_8_a_heartbeat_of_an_earlier_term_confirms_no_read_of_a_later_one() {
     let mut network = Network::new(3, |_| {});

@@ -5,8 +5,8 @@
 //!
 //! Some issues have no test because they are not about the behaviour of a node: raft-rs #335 and
 //! #449 (conflicting versions of a dependency), qdrant #385 (raft-rs is hard to set up without
-//! examples) and openraft #1494 (the way to a stable interface). toydb's list of missing features
-//! is not about bugs either; this cluster has those features.
+//! examples) and openraft #1494 (the roadmap to a stable API). toydb's list of missing features is
+//! not about bugs either; this cluster has those features.
 
 use crate::network::Network;
 use crate::scenarios::{cluster_with, receive};
@@ -16,8 +16,8 @@ use cluster::raft::{
     Position, Raft, Recovered, Role, Timer,
 };
 
-/// Lets the election timers of these nodes fire one after the other, up to four times each, until
-/// one of them leads.
+/// Fires these nodes' election timers in turn, up to four times each, until one node becomes
+/// leader.
 fn eventual_leader(network: &mut Network, order: &[NodeId]) -> Option<NodeId> {
     for id in order.iter().cycle().take(4 * order.len()) {
         campaign(network, *id);
@@ -138,7 +138,7 @@ fn etcd_10355_two_that_ask_at_once_elect_one() {
 }
 
 /// In etcd, a leader with a stalled disk continued to lead, because the check that would have
-/// stopped it waited for the disk.
+/// stopped it itself blocked on the disk.
 #[test]
 fn etcd_13527_a_leader_with_a_stalled_disk_beats_on_and_then_steps_down() {
     let mut network = Network::new(3, |config| config.election_beats = 3);
@@ -234,8 +234,8 @@ fn raft_rs_392_what_is_committed_while_applying_is_applied_once_and_in_order() {
             Body::Append { base, entries: (first..=last).map(entry).collect(), commit: last };
         Event::Receive(Message { from: 1, to: 2, term: 1, body })
     };
-    // Entries are applied two at a time, while appends commit more, an old append arrives again,
-    // and the disk reports late.
+    // Entries are applied two at a time. Meanwhile, appends advance the commit index, an old append
+    // is redelivered, and a sync completes late.
     for event in [append(1, 5), append(6, 6), append(1, 3), Event::ApplyMore, append(7, 9)] {
         raft.step(event, &mut effects);
     }

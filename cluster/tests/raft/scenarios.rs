@@ -1,5 +1,5 @@
 //! The shortest scenario for each bug that random faults do not always find. Timers, clocks and
-//! messages are driven by hand.
+//! messages are stepped manually.
 //!
 //! Each scenario runs twice: the violation must occur with the bug, and must not occur without it.
 
@@ -42,8 +42,7 @@ fn cluster_with_lease(bugs: Bugs, answered_at: u64) -> Network {
     network
 }
 
-/// Lets another node lead and commit an entry. Returns whether n1 still answers a read by its
-/// lease.
+/// Elects another leader and commits an entry. Returns whether n1 still serves a lease read.
 fn replaced_leader_answers_by_lease(network: &mut Network, now: (u64, u64)) -> bool {
     network.elect(2);
     network.propose(2, &["a"]);
@@ -51,7 +50,7 @@ fn replaced_leader_answers_by_lease(network: &mut Network, now: (u64, u64)) -> b
     answers_by_lease(network, now)
 }
 
-/// Returns whether n1 answers a read by its lease, although n2 has committed an entry.
+/// Returns whether n1 serves a lease read, although n2 has committed an entry.
 fn answers_by_lease(network: &mut Network, now: (u64, u64)) -> bool {
     assert_eq!((network.role(1), network.commit(2)), (Role::Leader, 3));
     network.clock(1, now.0, now.1);
@@ -129,7 +128,7 @@ fn transfer_stuck_rejects_writes_although_the_successor_never_came() {
 }
 
 /// Three voters become five while n3 is cut off. n3 learns of the change only from a snapshot. With
-/// the bug, n3 then needs votes from only one other node instead of two.
+/// the bug, n3 then needs only one other vote instead of two.
 #[test]
 fn snapshot_keeps_config_leads_with_two_votes_of_five() {
     assert_only_with(Bug::SnapshotKeepsConfig, |bugs| {
@@ -389,8 +388,8 @@ fn follower_commit_max_applies_what_nobody_agreed_on() {
     });
 }
 
-/// The shortest scenario of a bug that reverts committed entries. The nodes continue to run, apply
-/// nothing twice, and keep what they have applied.
+/// The shortest scenario for a bug that rolls back committed entries. The nodes continue to run,
+/// apply nothing twice, and keep what they have applied.
 #[test]
 fn a_node_survives_losing_what_it_had_committed() {
     let mut network = Network::new(3, |config| {

@@ -1,4 +1,4 @@
-//! Simulates many seeds. No guarantee may be violated, and the counted events must show that the
+//! Simulates many seeds. No guarantee may be violated, and the event counters must show that the
 //! faults occurred.
 
 use cluster::bug::{Bug, Bugs};
@@ -181,7 +181,7 @@ fn a_failing_seed_shrinks_to_the_actions_it_needs() {
 
 /// In these two episodes, a healthy follower with a slow disk receives one entry at a time, long
 /// after everything else is done. A membership change cannot complete until the follower has caught
-/// up. The follower that lags most is not always the one that makes progress.
+/// up. The follower that is making progress is not always the one furthest behind.
 #[test]
 fn who_is_slow_is_not_stuck() {
     for (seed, seconds, episode) in [(1, 60_000, 218), (2, 500_000, 199)] {

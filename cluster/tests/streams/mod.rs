@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// More calls than can be outstanding on a stream, so that the node must pause reading.
 const CALLS: u64 = 3000;
 
-/// Opens a stream and returns both of its directions.
+/// Opens a stream and returns its sender and receiver.
 async fn open(client: &mut Client) -> (mpsc::Sender<SessionRequest>, Streaming<SessionResponse>) {
     let (sender, calls) = mpsc::channel(CALLS as usize);
     let answers = client.kv.session(ReceiverStream::new(calls));
@@ -120,7 +120,7 @@ async fn one_stream_too_many_is_refused_and_a_place_is_free_again() {
     timeout(TIMEOUT, again).await.unwrap();
 }
 
-/// If a client does not take its answers, the node stops reading its calls, and other clients are
+/// If a client does not read its answers, the node stops reading its calls, and other clients are
 /// not delayed. The stream ends when the client disconnects.
 #[tokio::test]
 async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
@@ -141,8 +141,8 @@ async fn a_stream_whose_answers_nobody_takes_is_not_read_without_end() {
         sender.try_send(request(id)).unwrap();
     }
     // Without flow control, the 3,000 calls would write 1,500 keys. With flow control, the node
-    // writes at most half as many keys as there can be outstanding calls. It writes a few more
-    // because some answers fit into the connection's flow control windows.
+    // writes half as many keys as the limit on outstanding calls, plus a few more because some
+    // answers fit into the connection's flow control windows.
     let comes_to_rest = async {
         let (mut keys, mut unchanged) = (0, 0);
         while keys < 500 || unchanged < 20 {

@@ -61,7 +61,7 @@ fn what_no_export_writes_is_refused() {
     assert!(import(vec![whole[..17].to_vec(), vec![9]]).is_err(), "an unknown record");
 }
 
-/// Versions without revisions wrote only records of the kinds 1 to 3.
+/// Versions without revisions wrote only records of kinds 1 to 3.
 #[test]
 fn a_snapshot_of_an_earlier_version_is_read() {
     let number = |number: u64| number.to_le_bytes().to_vec();

@@ -52,7 +52,8 @@ fn a_lease_takes_its_keys_with_it() {
     assert_eq!(execute(&mut store, Action::RenewLease { lease: 1 }), Answer::LeaseNotFound);
 }
 
-/// A client counts the time to live from sending its retry, so the retry must renew the lease again.
+/// A client counts the time to live from when it sent its retry, so the retry must renew the lease
+/// again.
 #[test]
 fn a_retried_renewal_renews_the_lease_again() {
     let (mut store, mut timers) = (with_leases(Bugs::NONE), LeaseTimers::default());

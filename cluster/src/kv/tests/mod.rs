@@ -48,7 +48,7 @@ fn set(key: &'static str, text: &'static str) -> Operation {
     Operation::Write { key: value(key), value: value(text), lease: 0 }
 }
 
-/// Returns all changes of a range from the revision `from` on.
+/// Returns all changes to a range, starting at revision `from`.
 fn watch(store: &mut Store, from: Index, range: &KeyRange) -> Vec<Change> {
     let (mut next, mut all) = (from, Vec::new());
     while next <= store.applied() {
@@ -81,8 +81,7 @@ fn writes_deletes_and_compare_and_sets_do_as_they_say() {
     assert_eq!(store.read(b"k"), None);
 }
 
-/// Applies a write of one client, a write of another client, and a late copy of the first
-/// write.
+/// Applies one client's write, another client's write, and a delayed duplicate of the first write.
 fn late_copy(bugs: Bugs) -> (Store, Applied) {
     let mut store = Store::new(bugs);
     assert_eq!(apply(&mut store, 0, 0, Action::OpenSession).answer, Answer::Opened(1));

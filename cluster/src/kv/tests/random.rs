@@ -12,7 +12,7 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 use super::super::*;
 use super::watch;
 
-/// Draws random commands.
+/// Generates random commands.
 pub(super) struct Generator(ChaCha8Rng);
 
 impl Generator {
@@ -247,7 +247,7 @@ impl Model {
     }
 }
 
-/// Returns the keys that are different after a command.
+/// Returns the changes that a command made to the keys.
 fn differences(revision: u64, before: &Model, after: &Model) -> Vec<Change> {
     let deleted = before.keys.keys().filter(|key| !after.keys.contains_key(*key));
     let written = after.keys.iter().filter(|(key, stored)| before.keys.get(*key) != Some(stored));

@@ -101,7 +101,7 @@ fn a_range_is_read_in_order_up_to_its_limit() {
     assert_eq!(read("c", "b", 0), (vec![], false));
 }
 
-/// A snapshot of an earlier version contains no revisions. A node that has applied the same
+/// A snapshot written by an earlier version contains no revisions. A node that has applied the same
 /// commands from its log must have the same state.
 #[test]
 fn commands_of_earlier_versions_leave_no_revisions() {

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Writes `count` values in turn to three keys.
+/// Writes `count` values to three keys, round-robin.
 fn written(bugs: Bugs, count: u64) -> Store {
     let mut store = Store::new(bugs);
     for number in 0..count {

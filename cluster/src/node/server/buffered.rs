@@ -1,10 +1,10 @@
-//! Connections that combine small writes until they are flushed.
+//! Connections that coalesce small writes until the next flush.
 //!
 //! The HTTP/2 implementation (`h2`) writes messages of 256 bytes or more directly from their
 //! buffers, before it looks at the next frame. A single answer of this size then takes two system
 //! calls and two packets. If a connection reports that it does not support vectored writes, `h2`
-//! instead copies frames of up to 1 KiB together. `h2` then splits larger frames into several
-//! writes, which this module buffers until the next flush.
+//! instead coalesces frames of up to 1 KiB. `h2` then splits larger frames into several writes,
+//! which this module buffers until the next flush.
 //!
 //! The buffer is emptied at every flush and never exceeds [`BUFFER_SIZE`].
 
@@ -16,11 +16,10 @@ use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
 
-/// The size of the buffer in bytes. It has space for a full HTTP/2 frame and smaller frames before
-/// it.
+/// The size of the buffer in bytes. It holds a full HTTP/2 frame plus the smaller frames before it.
 const BUFFER_SIZE: usize = 32 << 10;
 
-/// A connection that collects written data until it is flushed.
+/// A connection that buffers writes until it is flushed.
 pub(super) struct BufferedConnection<C> {
     connection: C,
     buffer: BytesMut,
@@ -103,7 +102,7 @@ mod tests {
 
     use super::*;
 
-    /// A connection that records each write, and accepts at most `most` bytes of it.
+    /// A connection that records each write, and accepts at most `most` bytes per write.
     struct RecordingConnection {
         most: usize,
         writes: Vec<Vec<u8>>,

@@ -24,7 +24,7 @@ use crate::proto::{
 };
 use crate::raft::{Change, NodeId};
 
-/// Answers clients, either itself or by forwarding the request to the leader.
+/// Serves client requests, locally or by forwarding them to the leader.
 #[derive(Clone)]
 pub(super) struct ClientService {
     driver: DriverHandle,
@@ -37,8 +37,7 @@ impl ClientService {
     }
 }
 
-/// If the error says that another node leads, returns that node, so that the request can be
-/// forwarded.
+/// Returns the leader named in a "not leader" error, so that the request can be forwarded to it.
 pub(super) fn other_leader(error: &Error) -> Option<NodeId> {
     (error.code() == ErrorCode::NotLeader && error.leader != 0).then_some(error.leader)
 }

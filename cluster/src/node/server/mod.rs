@@ -2,7 +2,7 @@
 //!
 //! The services only validate and convert requests; the driver makes all decisions. They reach the
 //! driver through bounded channels. If the channel is full, a client request is answered with
-//! "overloaded" at once. A Raft message waits instead, which slows its sender down.
+//! "overloaded" at once. A Raft message waits instead, which applies backpressure to its sender.
 
 mod buffered;
 mod client;
@@ -46,21 +46,21 @@ use buffered::BufferedConnection;
 use routes::Routes;
 use validate::request_kind;
 
-/// The maximum number of requests that wait for the driver.
+/// The capacity of the driver's request queue.
 const REQUEST_QUEUE: usize = 1024;
-/// The maximum number of Raft messages that wait for the driver.
+/// The capacity of the driver's Raft message queue.
 const MESSAGE_QUEUE: usize = 1024;
-/// The maximum number of status requests that wait for the driver.
+/// The capacity of the driver's status request queue.
 const STATUS_QUEUE: usize = 16;
-/// The maximum number of requests that read the replicated state at the same time.
+/// The maximum number of concurrent `ReadState` requests.
 const STATE_READERS: usize = 4;
-/// The maximum number of notices from other nodes that wait for the driver.
+/// The capacity of the driver's notice queue.
 const NOTICE_QUEUE: usize = 16;
-/// The maximum number of snapshot requests that wait for the driver.
+/// The capacity of the driver's snapshot request queue.
 const SNAPSHOT_REQUEST_QUEUE: usize = 16;
-/// The maximum number of snapshot results that wait for the driver.
+/// The capacity of the driver's snapshot event queue.
 const SNAPSHOT_EVENT_QUEUE: usize = 16;
-/// The maximum number of requests for changes that wait for the driver.
+/// The capacity of the driver's watch request queue.
 const WATCH_QUEUE: usize = 64;
 /// The maximum number of concurrent requests on one connection.
 const CONNECTION_STREAMS_MAX: u32 = 2048;
@@ -68,14 +68,15 @@ const CONNECTION_STREAMS_MAX: u32 = 2048;
 /// partitioned client cancels all its requests, and the cancellations arrive together when the
 /// partition heals. The default of 20 would then close the connection.
 const RESETS_MAX: usize = 1 << 16;
-/// The maximum size of a message between nodes. It fits an append with the largest entries.
+/// The maximum size of a message between nodes. Large enough for an append with the largest
+/// entries.
 const PEER_MESSAGE_MAX: usize = 64 << 20;
 /// The HTTP/2 flow control window in bytes.
 const FLOW_CONTROL_WINDOW: u32 = 8 << 20;
-/// How long a connection may be silent before it is tested with a ping.
+/// How long a connection may be idle before a keep-alive ping is sent.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
-/// The services' access to the driver.
+/// The handle through which the services reach the driver.
 #[derive(Clone)]
 pub(super) struct DriverHandle {
     id: NodeId,
@@ -215,7 +216,7 @@ impl DriverHandle {
     }
 }
 
-/// Converts the time limit of a request into a deadline.
+/// Converts a request's timeout into a deadline.
 fn deadline(milliseconds: u32) -> Instant {
     let asked = match milliseconds {
         0 => DEADLINE_MAX,

@@ -1,8 +1,7 @@
 //! Routes requests on the client port to one of two services.
 //!
-//! Comparing the beginning of the path is sufficient for two services. tonic's own router supports
-//! any number of services and paths, but it boxes and clones the services several times for each
-//! request.
+//! A path prefix check is enough for two services. tonic's own router supports any number of
+//! services and paths, but it boxes and clones the services several times for each request.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};

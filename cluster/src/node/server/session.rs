@@ -1,4 +1,4 @@
-//! Session streams: many concurrent calls of a client on one stream.
+//! Session streams: a client's concurrent calls, multiplexed over one stream.
 //!
 //! A unary call needs headers, an HTTP/2 stream and a task of its own, which cost more than the
 //! operation itself. On a session stream, each call is a single message with an id, and its answer
@@ -59,7 +59,8 @@ struct Outbox {
 struct OutboxState {
     /// The answers, each with the weight of its call.
     answers: VecDeque<(usize, SessionResponse)>,
-    /// The number of calls that were read and whose answers the transport has not taken yet.
+    /// The total weight of the calls that were read but whose answers the transport has not yet
+    /// taken.
     outstanding: usize,
     /// Whether the client has sent its last call.
     finished: bool,
@@ -220,7 +221,7 @@ async fn start_call(
     }
 }
 
-/// A call that has to be answered. If this value is dropped first, the client gets an error.
+/// A call awaiting its answer. If it is dropped unanswered, the client gets an error.
 pub(in crate::node) struct UnansweredCall {
     outbox: Arc<Outbox>,
     id: u64,

@@ -1,8 +1,9 @@
 //! Receives snapshots from other nodes (`InstallSnapshot`).
 //!
 //! The chunks of a snapshot go to a thread that writes them to disk. If the disk is slow, the
-//! stream and its sender wait. Only one snapshot is received at a time. Another sender is rejected
-//! and tries again later. An interrupted transfer continues after the last byte that has arrived.
+//! stream applies backpressure to the sender. Only one snapshot is received at a time. Another
+//! sender is rejected and tries again later. An interrupted transfer resumes after the last byte
+//! received.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::proto::{SnapshotAnswer, SnapshotChunk, SnapshotOffer, SnapshotWanted}
 use crate::raft::{NodeId, Position, Term};
 use crate::snapshot::Offer;
 
-/// The maximum number of chunks that wait for the disk.
+/// The maximum number of chunks queued for the disk.
 const CHUNK_QUEUE: usize = 4;
 /// How long a sender may be silent before its transfer is abandoned.
 const SENDER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -110,7 +111,7 @@ async fn next(stream: &mut Streaming<SnapshotChunk>) -> Result<Option<SnapshotCh
     timeout(SENDER_TIMEOUT, stream.message()).await.map_err(silent)?
 }
 
-/// Passes chunks on until the stream ends or the thread stops receiving them.
+/// Forwards chunks to the writer thread until the stream ends or the thread stops.
 async fn forward_chunks(
     stream: &mut Streaming<SnapshotChunk>,
     first: SnapshotChunk,

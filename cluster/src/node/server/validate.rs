@@ -87,7 +87,7 @@ pub(super) fn request_kind(request: Request) -> Result<RequestKind, Error> {
     Ok(RequestKind::Command(Command { session, sequence, acknowledged, action }))
 }
 
-/// Checks whether an operation only reads, so that a failed attempt certainly had no effect.
+/// Checks whether an operation is read-only, so that a failed attempt certainly had no effect.
 pub(in crate::node) fn is_read(operation: &request::Operation) -> bool {
     match operation {
         request::Operation::Read(_) | request::Operation::Range(_) => true,
@@ -114,7 +114,7 @@ fn read(query: Query, consistency: i32) -> Result<RequestKind, Error> {
     }
 }
 
-/// Validates the ends of a range.
+/// Validates the bounds of a range.
 pub(super) fn key_range(start: Bytes, end: Bytes) -> Result<KeyRange, Error> {
     check_key(&start)?;
     // The end may be the successor of the longest key.

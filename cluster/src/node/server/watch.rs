@@ -1,4 +1,4 @@
-//! Watches: streams of the changes to a range of keys.
+//! Watches: streams of changes to a key range.
 //!
 //! Each watch has a task that asks the driver for the next changes and sends them. The task asks
 //! again only after the transport has taken them, so changes for a slow client do not accumulate in
@@ -24,7 +24,7 @@ use crate::proto::{Error, Reason, WatchRequest, WatchResponse};
 pub(super) const WATCHES_MAX: usize = 1024;
 /// The shortest interval between two progress reports.
 const PROGRESS_MIN: Duration = Duration::from_millis(10);
-/// The maximum number of responses that the transport has not taken yet.
+/// The maximum number of responses buffered for the transport.
 const RESPONSES_AHEAD: usize = 1;
 
 /// The responses of a watch.
