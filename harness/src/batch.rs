@@ -1,4 +1,4 @@
-//! What `nightly`, `hunt` and `shrink` share: they start many runs and compare how these failed.
+//! Shared code of `nightly`, `hunt` and `shrink`, which all start many runs and compare their failures.
 //!
 //! `command` is the command line of one run, `pool` executes such commands in child processes, and `symptom` describes
 //! a failure without the details that differ between two runs.

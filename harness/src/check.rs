@@ -43,18 +43,18 @@ use workloads::{DecodeError, JudgeOptions, Workload};
 /// The name of the check that reports a failure of the run itself.
 const RUN: &str = "run";
 
-/// If a history has more operations than this, they are counted on another thread while the history is judged. For a
-/// smaller history, starting a thread would take longer than counting.
+/// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
+/// starting the thread would take longer than counting.
 const MANY_OPERATIONS: usize = 100_000;
 
 /// The options for judging a run or history.
 #[derive(Clone, Debug)]
 pub struct CheckOptions {
-    /// The workload to use instead of the one in the header.
+    /// Overrides the workload in the header.
     pub workload: Option<String>,
-    /// The initial value of keys to use instead of the one in the header.
+    /// Overrides the initial value of keys in the header.
     pub initial: Option<Value>,
-    /// The promised consistency model to use instead of the one in the header.
+    /// Overrides the promised consistency model in the header.
     pub consistency: Option<String>,
     /// Whether every failed compare-and-set counts as a mismatch.
     pub cas_fail_observes: bool,
@@ -64,7 +64,7 @@ pub struct CheckOptions {
     pub independent: bool,
     /// Whether to return a legal order of the operations of each valid key.
     pub certify: bool,
-    /// Whether to plant violations into copies of a valid history. This has its own time limit of the same length.
+    /// Whether to plant violations into copies of a valid history. This step gets a separate time limit of `budget`.
     pub prove: bool,
     /// The time limit of the search. The verdict is unknown for keys that are undecided by then.
     pub budget: Duration,
@@ -103,7 +103,7 @@ pub struct CheckOutput {
     pub orders: Vec<Order>,
 }
 
-/// Judges a history file by the check of its workload. The other checks need the other files of a run folder.
+/// Judges a history file with the workload's check only. The other checks need a run folder.
 ///
 /// # Errors
 /// When the file cannot be read, or is not a history of a known workload.
@@ -131,7 +131,7 @@ fn read_and_judge(
     Ok(CheckOutput { recorded, document, orders })
 }
 
-/// Judges a run folder by all checks. If the folder says that the run failed, its files may be incomplete. The
+/// Judges a run folder with all checks. If the folder says that the run failed, its files may be incomplete. The
 /// verdict is then an error, unless there is a violation.
 ///
 /// # Errors
@@ -157,8 +157,8 @@ fn judge_run(
     Ok(CheckOutput { recorded, document, orders })
 }
 
-/// Returns the verdict document of a run that must not be judged, because nodes connected to each other without the
-/// proxies or because this could not be checked. Even a violation in such a run proves nothing.
+/// Returns an error document if the run must not be judged: nodes bypassed the proxies, or the audit could not rule
+/// that out. Even a violation in such a run proves nothing.
 fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
     let seen = recorded.observations.iter().find_map(|observation| match &observation.what {
         Observed::Unaudited { text } => Some(text),
@@ -178,8 +178,8 @@ pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
     }
 }
 
-/// Writes the verdict to the run folder, with the counterexample if there is one. Otherwise removes the
-/// counterexample of an earlier verdict.
+/// Writes the verdict and its counterexample to the run folder. If there is no counterexample, removes any that an
+/// earlier verdict left.
 ///
 /// # Errors
 /// When a file cannot be written.
@@ -308,7 +308,7 @@ fn find_workload(
     workloads::by_name(name).ok_or_else(|| Failure::unknown_name("workload", name, place, &known))
 }
 
-/// Runs the workload's own check within the limits of time and memory.
+/// Runs the workload's own check within the time and memory limits.
 fn check_workload(
     workload: &dyn Workload,
     facts: &Facts<'_>,
@@ -405,7 +405,7 @@ fn counts(facts: &Facts<'_>) -> BTreeMap<String, OutcomeCounts> {
     counts.into_iter().map(|(f, count)| (f.to_owned(), count)).collect()
 }
 
-/// Returns the longest delays of the harness and the highest load of the processors during the run.
+/// Returns the longest delays of the harness and the highest CPU load during the run.
 fn harness_facts(facts: &Facts<'_>) -> HarnessFacts {
     let mut worst = HarnessFacts::default();
     for observation in facts.observations {

@@ -1,4 +1,4 @@
-//! `harness client`: uses a running cluster from the shell.
+//! `harness client`: a command-line client for a running cluster.
 //!
 //! The commands use the same clients as a run. `args` has the command line, `endpoints` creates the clients, and this
 //! file has the commands that end after one answer. `streams` has `watch` and `lock`, and `bench` the load generator.
@@ -20,7 +20,7 @@ use workloads::{Guard, StoreStep};
 /// Executes a command. The exit code is 1 if a key is missing, a condition does not hold, or a lock was lost.
 ///
 /// # Errors
-/// The arguments are wrong, or the cluster did not answer.
+/// When the arguments are invalid, or the cluster did not answer.
 pub fn execute(args: ClientArgs) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime

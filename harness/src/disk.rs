@@ -1,10 +1,9 @@
 //! `harness disk`: serves the disks of the nodes of one run, in the guardian's mount namespace.
 //!
-//! The guardian starts this process before any node. For each disk, the harness sends one datagram,
-//! which says what to mount and where. The datagram also carries the socket on which the disk
-//! receives its commands. Each disk has its own thread, and the disks are independent of each
-//! other. The process ends when one of these sockets is closed. All sockets close when the harness
-//! ends, and all mounts end with this process.
+//! The guardian starts this process before any node. For each disk, the harness sends one datagram, which says what to
+//! mount and where. The datagram also carries the socket on which the disk receives its commands. Each disk has its own
+//! thread, and the disks are independent of each other. The process ends when one of these sockets is closed. All
+//! sockets close when the harness ends, and all mounts disappear when this process exits.
 //!
 //! This process does not decide which faults happen to a disk. It only stores the data that nodes write.
 
@@ -21,9 +20,9 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::PathBuf;
 use std::thread::JoinHandle;
 
-/// The longest datagram, in bytes. A datagram holds a path and little else.
+/// The maximum size of a datagram, in bytes. A datagram holds a path and little else.
 const DATAGRAM_LIMIT_BYTES: usize = 16 * 1024;
-/// How often the process checks whether the thread of a disk has ended, in milliseconds.
+/// How often to check whether a disk's thread has exited, in milliseconds.
 const TICK_MS: u16 = 100;
 
 /// The flags of the hidden `harness disk`.
@@ -45,8 +44,8 @@ pub struct MountRequest {
     pub capacity: u64,
 }
 
-/// Asks the `harness disk` process at the other end of `socket` to mount a disk. Returns the socket on which the disk
-/// gets its commands; the disk first reports there that it is mounted.
+/// Asks the `harness disk` process at the other end of `socket` to mount a disk. Returns the disk's command socket. The
+/// disk's first message on that socket confirms the mount.
 ///
 /// # Errors
 /// When the process has ended.
@@ -70,8 +69,8 @@ pub fn execute(args: Args) -> std::result::Result<Exit, Failure> {
         let message = format!("descriptor {fd} in `--socket-fd` is not a socket");
         return Err(Failure::usage(message));
     }
-    // SAFETY: the descriptor is open (checked above), was inherited for this purpose and is known to nothing else in
-    // this process, which has only just started.
+    // SAFETY: the descriptor is open (checked above), was inherited for this purpose and has no other owner in this
+    // process, which has only just started.
     let socket = UnixDatagram::from(unsafe { OwnedFd::from_raw_fd(fd) });
     serve(&socket).map_err(|error| Failure::environment(format!("a disk broke: {error}")))?;
     Ok(Exit::Valid)
@@ -110,8 +109,7 @@ fn serve_disk(request: &MountRequest, mut line: UnixStream) -> Result<()> {
     }
 }
 
-/// Receives the next disk to mount. `None` if the datagram carries no socket, which only a bug of the harness can
-/// cause.
+/// Receives the next mount request. Returns `None` if the datagram carries no socket, which would be a harness bug.
 fn receive(socket: &UnixDatagram) -> Result<Option<(MountRequest, UnixStream)>> {
     let mut buffer = vec![0; DATAGRAM_LIMIT_BYTES];
     let mut space = nix::cmsg_space!(std::os::fd::RawFd);
@@ -124,7 +122,7 @@ fn receive(socket: &UnixDatagram) -> Result<Option<(MountRequest, UnixStream)>> 
         _ => None,
     });
     let Some(fd) = fds else { return Ok(None) };
-    // SAFETY: the kernel has just made this descriptor for this process, and nothing else knows it.
+    // SAFETY: the kernel has just created this descriptor for this process, and nothing else owns it.
     let line = UnixStream::from(unsafe { OwnedFd::from_raw_fd(fd) });
     Ok(Some((serde_json::from_slice(&buffer[..length])?, line)))
 }

@@ -1,24 +1,24 @@
 //! The layout of a counterexample, which the terminal draws with characters and the report as SVG.
 //!
-//! Positions are nanoseconds since the first invocation, or numbers of events if the history has no clock. The axis is
-//! linear, except for long gaps in which none of the operations awaits its answer.
+//! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
+//! linear, except for long gaps in which no operation is in flight.
 
 use crate::text::{duration, label};
 use crate::verdict::explanation::fault_text;
 use crate::verdict::{Explanation, OperationRow, OutcomeKind, Violation};
 use serde::Serialize;
 
-/// The largest number of operations that are drawn.
+/// The maximum number of operations to draw.
 const BARS_LIMIT: usize = 40;
-/// The largest number of faults that are drawn.
+/// The maximum number of faults to draw.
 const BANDS_LIMIT: usize = 6;
-/// The longest description of a transaction that is shown in full. A longer one keeps only the steps on the keys of
-/// its dependencies.
+/// The maximum length of a transaction's description. A longer one is cut down to the steps on the keys of its
+/// dependency edges.
 const TRANSACTION_LIMIT: usize = 60;
 /// No test lasts 30 days, so a larger timestamp must have another origin, such as the Unix epoch.
 pub(crate) const LONGEST_RUN_NANOS: u64 = 30 * 86_400 * 1_000_000_000;
 
-/// What the positions on an axis count.
+/// The unit of an axis.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Unit {
@@ -27,7 +27,7 @@ pub enum Unit {
     Time,
     /// Events, in the order of the file.
     Events,
-    /// Nothing: the history does not say when its operations ran.
+    /// No unit: the history does not record when its operations ran.
     None,
 }
 
@@ -109,7 +109,7 @@ impl Drawing {
     }
 }
 
-/// Returns the first operations of a violation, and always the one with the wrong answer.
+/// Returns the operations to draw: the first ones of the violation, always including the one with the wrong answer.
 pub(crate) fn drawn_rows<'a>(
     violation: &'a Violation,
     explanation: &Explanation,
@@ -143,7 +143,7 @@ fn bar(row: &OperationRow, origin: u64, violation: &Violation, explanation: &Exp
 }
 
 /// Shortens a long transaction to the steps on the keys of its dependency edges. For a transaction outside the cycle,
-/// the keys of all edges count.
+/// uses the keys of all edges.
 fn relevant_steps(row: &OperationRow, violation: &Violation) -> Option<String> {
     let (name, steps) = row.text.split_once("  ").filter(|_| row.text.len() > TRANSACTION_LIMIT)?;
     let is_outside = violation.cycle.iter().all(|one| one.from != row.operation);

@@ -9,7 +9,7 @@ use std::time::Duration;
 const UNITS: [(&str, u64); 5] =
     [("h", 3_600_000_000), ("m", 60_000_000), ("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
-/// An error for text that is not a duration.
+/// The error returned when parsing a duration fails.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a duration; write it like `500ms`, `90s`, `5m` or `1m30s`")]
 pub struct ParseDurationError(String);

@@ -1,4 +1,4 @@
-//! The events that a run reports while it happens. They are the only connection between the run and its presentation.
+//! The progress events of a run. They are the only connection between the run and its presentation.
 //!
 //! The phases emit events, and the terminal or another listener renders them. Events are not evidence: everything
 //! that a verdict needs is in the files of the run folder. Every variant has one line in the golden file
@@ -67,7 +67,7 @@ pub enum Event {
     },
     /// Every node starts with this seeded bug.
     SeededBug(String),
-    /// The nodes share this machine's network because they cannot have network namespaces; holds the reason.
+    /// The nodes share this machine's network because network namespaces are unavailable. Holds the reason.
     SharedNetwork(String),
     /// The program under test has its own names for the nodes. The text explains them.
     NodeNames(String),
@@ -78,7 +78,7 @@ pub enum Event {
         /// Why they are left out.
         reason: String,
     },
-    /// A phase begins. This is shown only until the phase ends; the event at its end prints a permanent line.
+    /// A phase begins. Shown only on the live line; the event that ends the phase prints a permanent line.
     Started(Phase),
     /// All nodes are up.
     Deployed {
@@ -133,7 +133,7 @@ pub enum Event {
         /// How long the step has taken so far.
         elapsed: Duration,
     },
-    /// Something that may make the run a weaker test than it looks.
+    /// A warning that the run may be a weaker test than it looks.
     Warning(String),
     /// Every fault is healed.
     AllHealed {
@@ -176,9 +176,9 @@ pub struct WorkProgress {
     pub total: Duration,
     /// Operations completed so far.
     pub operations: u64,
-    /// Ok operations per second since the last event of this kind.
+    /// Ok operations per second since the previous progress event.
     pub rate_per_second: f64,
-    /// The 99th percentile of the latency since the last event of this kind.
+    /// The p99 latency since the previous progress event.
     pub p99: Option<Duration>,
     /// The leader last observed.
     pub leader: Option<NodeId>,

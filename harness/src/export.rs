@@ -1,8 +1,8 @@
 //! `harness report`: writes the page of a run or history, or the same facts in a format for other programs.
 //!
-//! A run keeps the verdict that its folder holds. A history from a file, or a run without a verdict, is judged first.
-//! Only the requested file is written. `ci` holds the formats of CI services, `trace` that of Perfetto, and `edn` that
-//! of Jepsen.
+//! A run's stored verdict is reused. A history from a file, or a run without a verdict, is judged first. Only the
+//! requested file is written. `ci` holds the formats of CI services, `trace` that of Perfetto, and `edn` that of
+//! Jepsen.
 
 mod ci;
 mod edn;
@@ -32,7 +32,7 @@ pub fn execute(args: &ReportArgs) -> Result<Exit, Failure> {
         return Err(Failure::usage("`--output` names one file, but several inputs were given")
             .hint("without `--output`, each input gets a file of its own"));
     }
-    // `results/*` names the newest run twice, once as `latest`.
+    // The glob `results/*` matches the newest run twice: by name and as `latest`.
     let mut seen = BTreeSet::new();
     let mut exit = Exit::Valid;
     for path in &args.paths {

@@ -1,12 +1,12 @@
-//! Finds a program's own message about a fatal error in what it printed.
+//! Finds a program's fatal error message in its output.
 //!
 //! Most runtimes print the message before or after a stack trace that can be long, so the last line of a log seldom
-//! says why a process ended. This module knows how uncaught errors look in Rust, Go, Java, JavaScript, Python, C
-//! and C++.
+//! says why a process ended. This module recognises the uncaught errors of Rust, Go, Java, JavaScript, Python, C and
+//! C++.
 
 /// The maximum length of a message, in characters.
 const MESSAGE_LIMIT: usize = 300;
-/// How many lines a message itself may have. An `assert_eq!` of Rust prints three.
+/// The maximum number of lines in a message. Rust's `assert_eq!` prints three.
 const MESSAGE_LINES: usize = 3;
 
 /// A Python traceback counts as fatal only if its message is within this many lines of the end of the output.
@@ -37,7 +37,7 @@ pub fn find<T: AsRef<str>>(lines: &[T]) -> Option<FatalError> {
     Some(FatalError { message, first, last })
 }
 
-/// Returns whether a line begins the message of a panic in Rust.
+/// Returns whether a line starts a Rust panic message.
 #[must_use]
 pub fn is_rust_panic(line: &str) -> bool {
     line.starts_with("thread '") && line.contains("panicked at")
@@ -58,18 +58,18 @@ pub fn excerpt<'a>(lines: &[&'a str], count: usize) -> Vec<&'a str> {
     std::iter::once(lines[first]).chain(end.iter().copied()).take(count).collect()
 }
 
-/// A message, and the first and the last line that it was taken from.
+/// A message, with the indexes of its first and last line.
 type Found = (String, usize, usize);
 
-/// Reads a panic of Rust: `thread 'main' panicked at src/main.rs:3:5:`, and the message in the next lines. Before
-/// Rust 1.73, the message was in the first line.
+/// Parses a Rust panic: `thread 'main' panicked at src/main.rs:3:5:`, and the message in the next lines. Before Rust
+/// 1.73, the message was in the first line.
 fn rust(lines: &[&str], first: usize) -> Found {
     let begin = lines[first].find("panicked at").unwrap_or_default();
     let place = &lines[first][begin..];
     if !place.ends_with(':') {
         return (place.to_owned(), first, first);
     }
-    // The further lines of a message are indented, unlike the note or the heading of the backtrace after it.
+    // Continuation lines of the message are indented. The note or backtrace heading that follows is not.
     let message: Vec<&str> = lines[first + 1..]
         .iter()
         .enumerate()
@@ -97,7 +97,7 @@ fn other(lines: &[&str], first: usize) -> Option<Found> {
     }
     let is_marker = !line.is_empty() && line.chars().all(|c| matches!(c, ' ' | '^'));
     if is_marker && lines.get(first + 2).is_some_and(|next| next.starts_with("    at ")) {
-        // Node.js quotes the source and marks the place before it prints the error.
+        // Node.js prints the offending source line and a caret before the error.
         return Some(with_place(lines, first, lines[first + 1], java_place));
     }
     if line.starts_with("terminate called after throwing") {
@@ -111,7 +111,7 @@ fn other(lines: &[&str], first: usize) -> Option<Found> {
     is_alone.then(|| (line.to_owned(), first, first))
 }
 
-/// Reads an error of Python: the trace comes first, then the message in a line without indentation.
+/// Parses a Python traceback: the indented trace, followed by the message on an unindented line.
 fn python(lines: &[&str], first: usize) -> Option<Found> {
     let trace = lines[first + 1..].iter().take_while(|line| line.starts_with(' ')).count();
     let last = first + 1 + trace;
@@ -161,7 +161,7 @@ mod tests {
         find(&lines).map(|error| error.message)
     }
 
-    /// Each case is the output of a real program, and the message that must be found in it.
+    /// Each case pairs the output of a real program with the expected message.
     #[test]
     fn each_language_has_its_own_way_to_end() {
         for (output, expected) in [

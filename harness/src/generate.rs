@@ -1,4 +1,4 @@
-//! `harness generate`: shell completions and the man page, made from the definition of the command line.
+//! `harness generate`: shell completions and the man page, generated from the clap definitions.
 
 use crate::cli::{Cli, GenerateArgs, GeneratedFile};
 use crate::exit::{Exit, Failure};

@@ -1,4 +1,4 @@
-//! A histogram of durations with logarithmic buckets. Its memory is constant, and quantiles are accurate to 7 %.
+//! A histogram of durations with logarithmic buckets. It uses constant memory, and quantiles are accurate to 7 %.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ const STEPS: usize = 16;
 /// The number of powers of two, in microseconds. The last bucket ends at about 71 minutes.
 const POWERS: usize = 32;
 
-/// Counts durations by size.
+/// A histogram of durations.
 #[derive(Debug)]
 pub(crate) struct Histogram {
     buckets: Vec<u64>,
@@ -28,8 +28,8 @@ impl Histogram {
         self.max = self.max.max(duration);
     }
 
-    /// Returns the upper end of the bucket that holds the `q` quantile, but not more than the maximum. The
-    /// result is zero if the histogram is empty.
+    /// Returns the `q` quantile as the upper bound of its bucket, capped at the maximum. Returns zero if the histogram
+    /// is empty.
     pub(crate) fn quantile(&self, q: f64) -> Duration {
         let wanted = (self.count as f64 * q).ceil() as u64;
         let mut seen = 0;

@@ -1,7 +1,7 @@
 //! `harness hunt`: measures how reliably and how fast runs find the seeded bugs.
 //!
-//! Every bug gets the same faults and seeds, and so does the correct cluster, whose invalid runs are false alarms. The
-//! runs are those of a night, so an interrupted hunt resumes.
+//! Every bug gets the same faults and seeds. So does the correct cluster, as a control: its invalid runs are false
+//! alarms. A hunt is executed as a night, so it can resume after an interruption.
 
 mod statistics;
 
@@ -21,16 +21,16 @@ use std::collections::BTreeSet;
 #[derive(Serialize)]
 struct HuntRow<'a> {
     bug: Option<&'a str>,
-    /// The runs that were judged. An unknown run has missed a bug, but says nothing about false alarms.
+    /// The runs that were judged. An unknown verdict counts as a miss, but says nothing about false alarms.
     runs: usize,
     invalid: usize,
     unknown: usize,
-    /// The runs that could not be judged. They count in no other figure.
+    /// The runs that could not be judged. They are excluded from all other figures.
     errors: usize,
     triggered: usize,
     /// The 95 % confidence interval of the share of invalid runs.
     interval: (f64, f64),
-    /// `None` unless most runs were invalid.
+    /// The median time to detection; `None` unless most runs were invalid.
     median_seconds: Option<f64>,
 }
 

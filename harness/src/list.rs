@@ -38,8 +38,8 @@ pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Fa
     })
 }
 
-/// Describes a fault: what it does, what it needs and whether this machine has that, and why `all`
-/// leaves it out.
+/// Describes a fault: its effect, its requirements, whether this machine meets them, and why `all`
+/// excludes it, if it does.
 fn about_fault(fault: &dyn Fault) -> String {
     let mut about = fault.about().to_owned();
     if let Some(needs) = fault.needs() {

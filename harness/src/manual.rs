@@ -1,4 +1,4 @@
-//! The pages of `docs/`, built into the program, so that an installed `harness` can show them.
+//! The pages of `docs/`, embedded in the binary, so that an installed `harness` can show them.
 
 use crate::cli::Cli;
 use crate::exit::Failure;
@@ -11,14 +11,14 @@ struct Page {
     text: &'static str,
 }
 
-/// Creates the list of pages from the names of their files and a short description of each.
+/// Builds the list of pages from file names and short descriptions.
 macro_rules! pages {
     ($($name:literal: $about:literal;)+) => {
         [$(Page { name: $name, about: $about, text: include_str!(concat!("../../docs/", $name, ".md")) }),+]
     };
 }
 
-/// Every page, in the order in which a new user needs them.
+/// All pages, in reading order for a new user.
 const PAGES: [Page; 10] = pages! {
     "guide": "a run from start to report, shrinking a failure, exit codes";
     "ci": "GitHub, GitLab and cron; nights of many runs";
@@ -32,8 +32,8 @@ const PAGES: [Page; 10] = pages! {
     "architecture": "crates, data flow, and two paths through the code";
 };
 
-/// Returns the manual page or the help of the command that is called `topic`. Without a topic,
-/// returns the general help and a list of the manual's pages.
+/// Returns the manual page or command help named `topic`. Without a topic, returns the general help
+/// and a list of the manual's pages.
 ///
 /// # Errors
 /// When there is neither a page nor a command of that name.

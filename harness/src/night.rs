@@ -1,9 +1,9 @@
-//! `harness nightly` and `harness merge`: many runs, and one page about them.
+//! `harness nightly` and `harness merge`: execute a batch of runs (a night), and summarize it on one page.
 //!
-//! `plan_file` reads a plan, and `plan` deals its runs out to the shards. `runner` executes the runs of one shard and
-//! appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of several
-//! shards. `summary` is computed from journals alone, with the failures grouped by `causes`, and `html` and `formats`
-//! render it.
+//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `runner` executes the runs of one shard
+//! and appends a `record` of each to a `journal`, from which a killed night resumes. `merge` joins the journals of
+//! several shards. `summary` is computed from journals alone, with the failures grouped by `causes`, and `html` and
+//! `formats` render it.
 //!
 //! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
 
@@ -30,7 +30,7 @@ use journal::NightJournal;
 use std::path::Path;
 use summary::NightSummary;
 
-/// The page in the folder of a night.
+/// The file name of a night's summary page.
 const PAGE: &str = "index.html";
 
 /// Executes a plan or resumes it, and writes the page of the night.
@@ -45,7 +45,7 @@ pub fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
     Ok(if signals.any() && exit != Exit::Invalid { Exit::Interrupted } else { exit })
 }
 
-/// Joins shards to one night, and writes its page.
+/// Merges shards into one night, and writes its page.
 ///
 /// # Errors
 /// When the folders are not the shards of one night, or the night's folder cannot be written.

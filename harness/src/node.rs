@@ -74,7 +74,7 @@ pub struct Args {
 /// # Errors
 /// A [`Failure`] that says why the node could not start or continue.
 pub fn execute(args: Args) -> Result<Exit, Failure> {
-    // Restore Rust's own panic message, because the harness searches the log of the node for it.
+    // Restore the default panic hook, because the harness searches the node's log for the standard panic message.
     drop(std::panic::take_hook());
     match cluster::node::run(config(args)?) {
         Ok(()) => Ok(Exit::Valid),

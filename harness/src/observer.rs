@@ -1,8 +1,8 @@
-//! Tracks which node is the leader, by asking the nodes.
+//! Tracks which node is the leader, by polling the nodes.
 //!
-//! One task per node asks for its status several times a second. The request bypasses the proxies, so a partition
-//! does not affect the observer. The answers go to `cluster.jsonl`, to the live line on the terminal, and to faults
-//! that target the leader.
+//! One task per node polls its status several times a second. The request bypasses the proxies, so a partition does not
+//! affect the observer. The answers go to `cluster.jsonl`, to the live line on the terminal, and to faults that target
+//! the leader.
 //!
 //! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
 //! nodes claim to lead, the one with the highest term counts. No check of the clients' history uses any of this.
@@ -24,22 +24,21 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// Time between two requests to a node once there is a leader.
+/// The poll interval once there is a leader.
 const PERIOD: Duration = Duration::from_millis(100);
-/// Time between two requests to a node while there is no leader. The first operation waits for a leader, so the
-/// period is short.
+/// The poll interval while there is no leader. It is short because the first operation waits for a leader.
 const PERIOD_LEADERLESS: Duration = Duration::from_millis(20);
-/// Time between two requests to a node that reports its exact state, because a contradiction may not last long.
+/// The poll interval for nodes that report their exact Raft state. It is short because a contradiction may be
+/// transient.
 const PERIOD_EXACT: Duration = Duration::from_millis(32);
-/// Time between two requests to a node while a fault waits for a change of leader, so that the fault strikes within
-/// milliseconds of the change.
+/// The poll interval while a fault waits for a leader change, so that the fault strikes within milliseconds of the
+/// change.
 const PERIOD_WATCHED: Duration = Duration::from_millis(8);
-/// How long nodes are asked more often after the last call of
-/// [`ClusterView::watch_leader_changes`].
+/// How long fast polling continues after the last call to [`ClusterView::watch_leader_changes`].
 const WATCH_DURATION: Duration = Duration::from_millis(130);
-/// How long a node may take to answer.
+/// The timeout of a status request.
 const LIMIT: Duration = Duration::from_millis(250);
-/// The shortest time between two written samples of a node if only its log indexes changed.
+/// The minimum interval between recorded samples of a node when only its log indexes have changed.
 const WRITE_EVERY: Duration = Duration::from_millis(500);
 
 /// Gives the observer access to the nodes of a deployment.
@@ -60,7 +59,7 @@ pub struct Leader {
     pub term: u64,
 }
 
-/// The latest status of the nodes, shared with everything that needs the leader.
+/// The latest status of the nodes, shared with every component that needs to know the leader.
 pub struct ClusterView {
     last: Mutex<BTreeMap<NodeId, NodeStatus>>,
     leader: watch::Sender<Option<Leader>>,
@@ -116,8 +115,8 @@ impl ClusterView {
         lock(&self.changes).count
     }
 
-    /// Returns how often the leader or its term changed, for a fault that waits for a change of leader. While this
-    /// is called repeatedly, nodes are asked more often.
+    /// Like [`Self::leader_changes`], for a fault that waits for a leader change. Nodes are polled faster as long as
+    /// this keeps being called.
     #[must_use]
     pub fn watch_leader_changes(&self) -> u64 {
         *lock(&self.last_watched) = Some(Instant::now());
@@ -130,7 +129,7 @@ impl ClusterView {
         self.has_violation.load(Ordering::Relaxed)
     }
 
-    /// Records that the answers of the nodes prove a violation. Returns whether it is the first one.
+    /// Records that the answers of the nodes prove a violation. Returns true for the first violation.
     pub(crate) fn record_violation(&self) -> bool {
         !self.has_violation.swap(true, Ordering::Relaxed)
     }
@@ -149,8 +148,7 @@ impl ClusterView {
         }
     }
 
-    /// Returns whether the system has no leaders. This is known once a node has reported the role
-    /// `running`.
+    /// Returns whether the system is leaderless. This is known once a node has reported the role `running`.
     fn has_no_leaders(&self) -> bool {
         lock(&self.last).values().any(|status| status.role == Role::Running)
     }
@@ -184,7 +182,7 @@ impl ClusterView {
     }
 }
 
-/// The tasks that ask the nodes. They end when this is dropped.
+/// The polling tasks. Dropping the observer aborts them.
 pub struct Observer {
     view: Arc<ClusterView>,
     tasks: JoinSet<()>,
@@ -205,7 +203,7 @@ impl Observer {
         Self { view, tasks }
     }
 
-    /// Stops the tasks, before the nodes are stopped.
+    /// Stops polling. Called before the nodes are stopped.
     pub fn stop(&mut self) {
         self.tasks.abort_all();
     }
@@ -217,7 +215,7 @@ impl Observer {
     }
 }
 
-/// Asks one node for its status, again and again.
+/// Polls the status of one node.
 struct NodePoller {
     node: NodeId,
     nodes: Arc<dyn Nodes>,

@@ -57,14 +57,13 @@ pub struct Plan {
     pub shared_network: Option<String>,
     /// What clients do.
     pub workload: String,
-    /// The operations that clients invoke, if the system supports only some operations of the workload. Empty if it
-    /// supports all.
+    /// The subset of the workload's operations that the system supports. Empty if it supports all.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub operations: Vec<String>,
-    /// The level that transactions request, if the system allows a choice.
+    /// The isolation level that transactions request, if the system offers a choice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<Isolation>,
-    /// The consistency model by which the history is judged. `None` leaves it to the workload.
+    /// The consistency model to check the history against. `None` means the workload's default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub consistency: Option<String>,
     /// The source of all random choices.
@@ -80,29 +79,29 @@ pub struct Plan {
     pub time: Duration,
     /// Keys in use at once.
     pub keys: usize,
-    /// The number of operations on a key after which a new key replaces it.
+    /// A key is retired and replaced after this many operations.
     pub retire_operations: u64,
-    /// The number of unknown outcomes on a key after which a new key replaces it.
+    /// A key is retired and replaced after this many unknown outcomes.
     pub retire_unknown: u64,
-    /// Longest wait for one operation, over all its attempts.
+    /// The timeout of an operation, including all its attempts.
     #[serde(with = "as_text")]
     pub deadline: Duration,
-    /// Longest wait for one attempt of an operation.
+    /// The timeout of a single attempt.
     #[serde(with = "as_text")]
     pub attempt: Duration,
-    /// The time between two heartbeats of a leader.
+    /// The leader's heartbeat interval.
     #[serde(with = "as_text")]
     pub heartbeat: Duration,
-    /// The shortest election timeout; the longest is twice that.
+    /// The minimum election timeout. The maximum is twice that.
     #[serde(with = "as_text")]
     pub election: Duration,
     /// Size of a log segment of a node, in bytes.
     pub segment_bytes: u64,
-    /// Entries after which a node takes a snapshot; if unset, only the size of the log decides.
+    /// The snapshot interval, in log entries. If unset, only the log size triggers snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_every: Option<u64>,
-    /// The maximum clock drift in parts per million, if nodes may answer reads by lease. Clients that only read then
-    /// ask for such reads.
+    /// The maximum clock drift in parts per million, if lease reads are enabled. Read-only clients then use lease
+    /// reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_drift_ppm: Option<u32>,
     /// Whether nodes use pre-vote; `None` if the system does not let the user choose.
@@ -124,18 +123,18 @@ pub struct Plan {
     pub fault_budget: faults::Budget,
     /// Classes of faults that will be injected, sorted by name.
     pub faults: Vec<String>,
-    /// How frequent the faults of each class are. Classes with the usual frequency are left out.
+    /// The intensity of each fault class. Classes with the default intensity are omitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub intensities: BTreeMap<String, faults::Intensity>,
-    /// With `--faults swarm`, the classes among which the seed chose.
+    /// With `--faults swarm`, the classes that the seed chose from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub swarm: Vec<String>,
     /// The classes of faults that `--faults all` or `--faults swarm` left out, each with the reason. A class may be
     /// left out only for this seed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omitted>,
-    /// Whether a fault that had no effect is injected again, until a fault of its class has had an effect. This is
-    /// done for random schedules. Schedules from files are played as written.
+    /// Whether to retry an ineffective fault until its class has had an effect. Only random schedules do this;
+    /// schedules from files are played as written.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub repeat_ineffective: bool,
     /// The faults with their times and targets.
@@ -143,8 +142,7 @@ pub struct Plan {
     /// Short schedules that replace `schedule`. Each round starts once the cluster has recovered.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rounds: Vec<faults::Round>,
-    /// The directory to which the paths in this plan are relative, if it is not the current one; not part of
-    /// `plan.json`.
+    /// The base directory for the plan's relative paths, if it is not the working directory. Not part of `plan.json`.
     #[serde(skip)]
     pub base_directory: Option<PathBuf>,
 }
@@ -152,7 +150,8 @@ pub struct Plan {
 impl Plan {
     /// The format version that this version of the harness writes.
     pub const FORMAT: u32 = 3;
-    /// The oldest format version that can be played again. Its plans lack only fields whose defaults keep their meaning.
+    /// The oldest format version that can be replayed. Fields added since then have defaults that preserve the old
+    /// behaviour.
     pub const OLDEST_PLAYED: u32 = 2;
 
     /// Returns the system with its program and arguments.
@@ -170,8 +169,7 @@ impl Plan {
         }
     }
 
-    /// Returns the name that the system gives itself. If the system is not available, returns its
-    /// name in the plan.
+    /// Returns the system's own name, or its name in the plan if the system is unavailable.
     #[must_use]
     pub fn system_name(&self) -> String {
         let known = crate::system::select(&self.selection());
@@ -185,8 +183,8 @@ impl Plan {
         crate::system::select(&self.selection()).ok()?.node_names()
     }
 
-    /// Returns the directory to which paths on the command line are relative, or `None` if the working directory no
-    /// longer exists.
+    /// Returns the base directory for relative paths on the command line, or `None` if the working directory no longer
+    /// exists.
     #[must_use]
     pub fn directory(&self) -> Option<PathBuf> {
         self.base_directory.clone().or_else(|| std::env::current_dir().ok())
@@ -216,7 +214,7 @@ impl Plan {
         self.schedules().flat_map(faults::Schedule::classes).any(needs)
     }
 
-    /// Returns the schedule, and those of all rounds.
+    /// Returns the main schedule, followed by the schedule of each round.
     pub(crate) fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
         std::iter::once(&self.schedule).chain(self.rounds.iter().map(|round| &round.schedule))
     }
@@ -236,21 +234,20 @@ impl Plan {
 /// How many clients there are of each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClientCounts {
-    /// Clients that only read, each from one fixed node, so that a deposed leader is always asked too.
+    /// Read-only clients, each pinned to one node, so that a deposed leader keeps receiving reads.
     pub pinned_readers: usize,
-    /// Clients that invoke all operations, each on one fixed node.
+    /// Read-write clients, each pinned to one node.
     pub pinned: usize,
-    /// Clients that invoke all operations on the leader.
+    /// Read-write clients that follow the leader.
     pub following: usize,
-    /// How many of the clients that write make a single attempt for each operation, so that the history shows what the
-    /// node answered.
+    /// How many of the read-write clients never retry, so that the history shows what the node answered.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub single_attempt: usize,
 }
 
 impl ClientCounts {
     /// Divides `total` clients over `nodes` nodes. There is one reader per node, but at most half of the clients are
-    /// readers. Of the other clients, fewer than half are pinned, and at most half make single attempts.
+    /// readers. Of the other clients, fewer than half are pinned, and at most half never retry.
     #[must_use]
     pub fn divide(total: usize, nodes: u16) -> Self {
         let pinned_readers = usize::from(nodes).min(total / 2);
@@ -259,7 +256,7 @@ impl ClientCounts {
         Self { pinned_readers, pinned, following: rest - pinned, single_attempt: rest / 2 }
     }
 
-    /// Returns the number of all clients.
+    /// Returns the total number of clients.
     #[must_use]
     pub fn total(&self) -> usize {
         self.pinned_readers + self.pinned + self.following

@@ -4,7 +4,7 @@
 //! nothing else reads a clock for the history:
 //!
 //! - **One clock.** Every timestamp is the time since the start of the run on this process's `CLOCK_MONOTONIC`.
-//!   Timestamps are strictly increasing (a tie is moved by 1 ns), so lines are in the order of their times.
+//!   Timestamps are strictly increasing (a tie is moved by 1 ns), so lines are in timestamp order.
 //! - **An invocation is written before the request is sent.** [`Recorder::invoke`] takes the timestamp, passes the
 //!   line to the kernel with one `write(2)`, and only then returns. Even if the harness
 //!   is killed at any moment, the history contains the write of every value that a client read.
@@ -42,15 +42,15 @@ use workloads::{Completion, Invocation};
 /// An event could not be recorded. This ends the run with an error, and nothing is judged.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
-    /// The operating system refused the line, for example because the disk is full.
+    /// The write failed, for example because the disk is full.
     #[error("the history could not be written: {0}")]
     Write(String),
-    /// A caller broke the rules of a sequential process, which is a bug of the harness.
+    /// A caller broke the rule that each process is sequential. This is a harness bug.
     #[error("process {process} {broke}")]
     Protocol {
         /// The process.
         process: Process,
-        /// The rule that was broken, as the end of a sentence.
+        /// The rule that was broken, worded to complete the error message.
         broke: &'static str,
     },
 }
@@ -73,15 +73,14 @@ struct State {
     /// All events, if [`Recorder::keep_events`] was called.
     events: Option<Vec<Event>>,
     keys: BTreeSet<String>,
-    /// Whether the system gave an answer that does not fit its operation.
+    /// Whether the system gave a malformed answer to an operation.
     has_wrong_answer: bool,
     live_counts: LiveCounts,
     /// Set by the first failed write. After that nothing is recorded, so that the history has no gap.
     broken: Option<String>,
 }
 
-/// An operation that was invoked and is not completed yet. If it is dropped, it stays open in the history, and its
-/// outcome is unknown.
+/// An operation in flight. If it is dropped, it stays open in the history, and its outcome is unknown.
 #[derive(Debug)]
 #[must_use = "an operation that is never completed stays unknown"]
 pub struct OpenOperation {
@@ -106,7 +105,7 @@ impl Recorder {
     /// Starts the clock and writes the header line to `file`.
     ///
     /// # Errors
-    /// When the operating system refuses the line.
+    /// When the header cannot be written.
     pub fn start(file: File, header: &Header) -> Result<Self, RecordError> {
         Self::start_at(Instant::now(), file, header)
     }
@@ -114,7 +113,7 @@ impl Recorder {
     /// Like [`start`](Self::start), but time zero is `origin`, the start of the run.
     ///
     /// # Errors
-    /// When the operating system refuses the line.
+    /// When the header cannot be written.
     pub fn start_at(origin: Instant, file: File, header: &Header) -> Result<Self, RecordError> {
         let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
         Ok(Self {
@@ -149,7 +148,7 @@ impl Recorder {
         Nanos(nanos_since(self.origin))
     }
 
-    /// Returns a new process number.
+    /// Allocates a new process number.
     #[must_use]
     pub fn new_process(&self) -> Process {
         let mut state = self.lock();
@@ -203,8 +202,8 @@ impl Recorder {
         })
     }
 
-    /// Records the outcome of `operation`, after the answer was read or the wait was given up. `node`
-    /// is the node that answered or was asked last.
+    /// Records the outcome of `operation`, after the answer was read or the client gave up waiting. `node` is the node
+    /// that answered or was asked last.
     ///
     /// # Errors
     /// When the line cannot be written.
@@ -299,7 +298,7 @@ impl Recorder {
         self.lock().keys.len() as u64
     }
 
-    /// Returns whether the system has given an answer that does not fit its operation.
+    /// Returns whether the system has given a malformed answer to any operation.
     #[must_use]
     pub fn has_wrong_answer(&self) -> bool {
         self.lock().has_wrong_answer

@@ -59,12 +59,12 @@ const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
 const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How long nodes may take to stop cleanly if the run ends early.
 const EARLY_STOP_GRACE: Duration = Duration::from_secs(1);
-/// How long the last search for connections that bypass the proxies may take after an interruption.
+/// The time limit of the final audit after an interruption.
 const EARLY_AUDIT_LIMIT: Duration = Duration::from_secs(1);
 /// How long judging may take after an interruption.
 const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
 
-/// Options that are not part of the plan, because they change how a run is judged or shown but not what is done.
+/// Options that affect how a run is judged or shown, but not what it does. They are not part of the plan.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Whether the run ends at the first violation.
@@ -100,8 +100,7 @@ enum EndReason {
 /// Executes `plan` in `folder`, which exists and is empty.
 ///
 /// # Errors
-/// A [`Failure`] of the harness or its environment, if the history has no violation. The verdict document then says
-/// `error`.
+/// When the harness or its environment fails and the history has no violation. The verdict document then says `error`.
 pub fn execute(
     plan: &Plan,
     folder: &RunFolder,
@@ -144,7 +143,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let mut run = tokio::select! {
         biased;
         () = early => {
-            // The guardian ends everything that was started.
+            // The guardian kills every process that was started.
             sink.emit(origin.elapsed(), Event::Stopping);
             return Ok(interrupted(folder));
         }
@@ -308,7 +307,7 @@ async fn settle_and_read(
     }
     if live.len() > 1 {
         let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));
-        // A system file does not promise that followers catch up while no client writes.
+        // A system file does not promise that followers catch up in the absence of writes.
         let limit = (!crate::system::written::is_file(&run.plan.system)).then_some(limit);
         let observed = replicas::observe(&nodes, &live, limit).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));

@@ -79,7 +79,7 @@ impl fmt::Display for Seed {
     }
 }
 
-/// An error for text that is not a seed.
+/// The error returned when parsing a seed fails.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a seed; give a number such as `7`, or hex groups such as `5eed-a0b3-9d44`")]
 pub struct ParseSeedError(String);

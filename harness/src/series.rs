@@ -28,7 +28,7 @@ const MEMORY_BYTES: u64 = 2 << 30;
 /// Executes the runs that `args` describes and prints their results.
 ///
 /// # Errors
-/// When the arguments do not give a valid plan, or when the only run could not be judged.
+/// When the arguments do not resolve to a valid plan, or when the only run could not be judged.
 pub fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     let first = first_plan(args)?;
     let signals = Signals::listen()?;

@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// The largest number of open connections.
+/// The maximum number of open connections.
 const CONNECTIONS_LIMIT: usize = 32;
 /// How long a browser may take to send its request.
 const REQUEST_LIMIT: Duration = Duration::from_secs(10);
@@ -66,7 +66,7 @@ async fn converse(stream: TcpStream, results: PathBuf) {
     let service = service_fn(|request| respond(request, results.clone()));
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(REQUEST_LIMIT).keep_alive(false);
-    // A broken connection concerns only its browser.
+    // A connection error affects only that client.
     let _ = tokio::time::timeout(
         CONNECTION_LIMIT,
         builder.serve_connection(TokioIo::new(stream), service),
@@ -79,7 +79,7 @@ async fn respond(
     results: PathBuf,
 ) -> hyper::http::Result<Response<Full<Bytes>>> {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    // A web site can point its own name at 127.0.0.1, and must not be able to read the runs that way.
+    // Guard against DNS rebinding: a web site could point its own name at 127.0.0.1 to read the runs.
     let reply =
         if !matches!(host.and_then(|host| host.split(':').next()), Some("127.0.0.1" | "localhost"))
         {

@@ -1,12 +1,12 @@
-//! `harness shrink`: turns an invalid run into a small schedule that fails again and again.
+//! `harness shrink`: reduces an invalid run to a small schedule that fails reliably.
 //!
 //! A plan does not fix how processes are scheduled, so the faults that caused a failure may not cause it next time. A
-//! shrunk schedule makes up for this in two ways. Its faults wait for events and aim at roles. And they are injected
-//! again whenever the cluster has recovered, so that one run has many chances.
+//! shrunk schedule makes up for this in two ways. First, its faults are triggered by events and target roles. Second,
+//! they are injected again whenever the cluster has recovered, so that one run has many chances.
 //!
-//! `episodes` reads the faults that the run had before its failure. `search` looks for some of them that fail by
-//! themselves, and then tries the smaller variants that `candidate` offers. `trials` runs each variant several times,
-//! with the same command that the user gets. `steps` tells the result in words.
+//! `episodes` extracts the faults that preceded the failure. `search` looks for a subset that reproduces the failure,
+//! and then tries the smaller variants that `candidate` offers. `trials` runs each variant several times, with the same
+//! command that the user gets. `steps` describes the result in prose.
 
 mod candidate;
 mod episodes;
@@ -35,7 +35,7 @@ use trials::RealTrials;
 /// Shrinks a run, and writes the schedule and its steps into the run's folder.
 ///
 /// # Errors
-/// When the run is not invalid or cannot be repeated on this machine, or when its failure does not come back.
+/// When the run is not invalid or cannot be repeated on this machine, or when its failure cannot be reproduced.
 pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let folder =
         RunFolder::open(&check::locate(&args.run)?).map_err(|e| Failure::usage(e.to_string()))?;

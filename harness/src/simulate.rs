@@ -104,7 +104,7 @@ struct Totals {
     document: Option<VerdictDocument>,
     /// How many histories and keys were judged.
     judged: (u64, u64),
-    /// The worst verdict about a history.
+    /// The result of the history check with the worst verdict.
     worst: Option<Check>,
     promises: Option<Check>,
     event_counts: BTreeMap<&'static str, u64>,

@@ -1,4 +1,4 @@
-//! Measures whether the harness ran on time and whether the machine had CPU time left for the nodes.
+//! Measures the harness's scheduling delays and the machine's CPU load.
 //!
 //! If the harness itself is not scheduled, the cluster looks slow although it is not. A run therefore measures its
 //! own delays. One thread and one task of the async runtime repeatedly sleep for a few milliseconds and record how
@@ -19,37 +19,37 @@ use std::time::{Duration, Instant};
 /// How long the measuring thread and the measuring task sleep at a time.
 const PERIOD: Duration = Duration::from_millis(5);
 
-/// The harness is starved if one in a hundred wake-ups is this late. This is half of the reference cluster's
-/// heartbeat.
+/// The harness counts as starved if the p99 wake-up delay reaches this value, half the reference cluster's heartbeat
+/// interval.
 const STARVED_P99: Duration = Duration::from_millis(50);
 
-/// If there were fewer wake-ups than this, the 99th percentile is ignored.
+/// The minimum number of wake-ups for a meaningful p99. With fewer, the p99 is ignored.
 const MIN_SAMPLES: u64 = 100;
 
-/// The fewest clock ticks for which the idle and stolen shares are computed. The ticks of all
-/// processors are summed, and a tick usually takes 10 ms.
+/// The minimum number of clock ticks for computing the idle and steal fractions. The ticks of all processors are
+/// summed, and a tick usually takes 10 ms.
 const MIN_TICKS: u64 = 50;
 
-/// The harness is starved after a single delay of this length, which is as long as an election can take.
+/// The harness counts as starved after a single delay this long. An election can take about as long.
 const STARVED_MAX: Duration = Duration::from_secs(2);
 
-/// The machine is starved if the hypervisor takes this share of the processor time.
+/// The machine counts as starved if CPU steal reaches this fraction.
 const STARVED_STEAL: f64 = 0.25;
 
 /// Measurements over one part of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Stalls {
-    /// Median lateness of a wake-up, milliseconds.
+    /// The median wake-up delay, in milliseconds.
     pub stall_p50_ms: f64,
-    /// 99th percentile of lateness, milliseconds.
+    /// The p99 wake-up delay, in milliseconds.
     pub stall_p99_ms: f64,
-    /// The worst lateness, milliseconds.
+    /// The maximum wake-up delay, in milliseconds.
     pub stall_max_ms: f64,
-    /// Share of all processors' time that was idle, 0 to 1; `None` where `/proc/stat` cannot be read.
+    /// The fraction of CPU time that was idle, 0 to 1; `None` if `/proc/stat` cannot be read.
     pub cpu_idle: Option<f64>,
-    /// Share of all processors' time that the hypervisor took away, 0 to 1.
+    /// The fraction of CPU time stolen by the hypervisor, 0 to 1.
     pub cpu_steal: Option<f64>,
-    /// Whether the machine was so late or busy that a missed time limit proves nothing.
+    /// Whether the machine was so overloaded that a missed time limit proves nothing.
     pub starved: bool,
 }
 

@@ -1,10 +1,10 @@
 //! All output to the terminal. No other module prints.
 //!
-//! Progress and errors go to stderr. The summary, or the verdict document with `--json`, goes to stdout. On a
-//! terminal, the live line is redrawn in place at most ten times a second. Elsewhere, each phase and fault gets one
-//! line, and there is a progress line every ten seconds. The output can be understood without colour. Pure functions
-//! ([`status`], [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but
-//! any other write error of the result is.
+//! Progress and errors go to stderr. The summary, or the verdict document with `--json`, goes to stdout. On a terminal,
+//! the live line is redrawn in place at most ten times a second. Elsewhere, each phase and fault gets one line, and
+//! there is a progress line every ten seconds. The output can be understood without colour. Pure functions ([`status`],
+//! [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but any other failure
+//! to write the result is.
 
 mod counterexample;
 pub mod files;
@@ -28,9 +28,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use style::Style;
 
-/// The shortest time between two redraws of the live line.
+/// The minimum interval between redraws of the live line.
 const REDRAW: Duration = Duration::from_millis(100);
-/// The time between two progress lines if lines cannot be redrawn.
+/// How often to print a progress line when the terminal cannot redraw.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Shows progress on stderr.
@@ -51,7 +51,7 @@ struct State {
 }
 
 impl Terminal {
-    /// Detects from stderr and the environment what the terminal supports.
+    /// Creates a terminal, detecting its capabilities from stderr and the environment.
     #[must_use]
     pub fn new(quiet: bool) -> Self {
         let style = Style::stderr();

@@ -9,13 +9,13 @@ const SENTENCE_LIMIT: usize = 1_500;
 /// An invisible character that ends right-to-left text. Without it, `a → b` could be displayed as `b → a`.
 const LEFT_TO_RIGHT_MARK: char = '\u{200e}';
 
-/// Returns a sentence or message with visible control characters and a limited length.
+/// Escapes the control characters in a sentence or message, and limits its length.
 pub(crate) fn printable(text: &str) -> String {
     let words: Vec<String> = text.split(' ').map(|word| shorten(word, WORD_LIMIT)).collect();
     label(&words.join(" "), SENTENCE_LIMIT)
 }
 
-/// Returns at most `limit` characters of a text, with visible control characters.
+/// Shortens a text to `limit` characters, and escapes its control characters.
 pub(crate) fn label(text: &str, limit: usize) -> String {
     let mut shown = String::new();
     let mut is_reversed = false;
@@ -34,7 +34,7 @@ pub(crate) fn label(text: &str, limit: usize) -> String {
     shown
 }
 
-/// Replaces the middle of a long text by `…`. The end stays, because similar values often differ there.
+/// Replaces the middle of a long text with `…`. The end is kept, because similar values often differ there.
 fn shorten(text: &str, limit: usize) -> String {
     if text.len() <= limit || text.chars().nth(limit).is_none() {
         return text.to_owned();
@@ -55,7 +55,7 @@ fn is_right_to_left(c: char) -> bool {
     matches!(c, '\u{590}'..='\u{8ff}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}')
 }
 
-/// Returns [`printable`] text for an element or attribute of HTML or XML.
+/// Returns [`printable`] text, escaped for an HTML or XML element or attribute.
 pub(crate) fn escape(text: &str) -> String {
     let text = printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     text.replace('"', "&quot;").replace('\'', "&#39;")

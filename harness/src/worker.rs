@@ -1,9 +1,9 @@
 //! A client of a run: a task that invokes operations one after the other and records them.
 //!
-//! A worker has at most one outstanding operation, and each operation has a deadline. The worker records the
-//! invocation before it sends the request, and the completion after it has read the answer. If the outcome is
-//! unknown, the process number is retired, and the worker continues with a new number and a new client, and so with a
-//! new session. A request that is still under way can then not be mistaken for one of the new process.
+//! A worker has at most one outstanding operation, and each operation has a deadline. The worker records the invocation
+//! before it sends the request, and the completion after it has read the answer. If the outcome is unknown, the process
+//! number is retired, and the worker continues with a new number and a new client, and so with a new session. A request
+//! still in flight therefore cannot be mistaken for one from the new process.
 //!
 //! The run's generator decides what a worker does next, the run's [`Pace`] decides when, and the worker's
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
@@ -24,10 +24,10 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use workloads::{CONFLICT, Caller, Completion, Generator, MISMATCH};
 
-/// The pause after a definite failure, so that a node that refuses at once is not asked in a tight loop. With each
-/// further failure in a row it doubles.
+/// The initial backoff after a definite failure. It doubles with each consecutive failure, so that a node that refuses
+/// immediately is not retried in a tight loop.
 const FIRST_PAUSE_AFTER_FAIL: Duration = Duration::from_millis(10);
-/// The longest pause after a definite failure.
+/// The maximum backoff after a definite failure.
 const LONGEST_PAUSE_AFTER_FAIL: Duration = Duration::from_millis(160);
 
 /// One client of the work phase.
@@ -36,7 +36,7 @@ pub struct Worker {
     pub number: usize,
     /// Which node the worker asks, and whether it only reads.
     pub role: ClientRole,
-    /// Whether the worker makes a single attempt for each operation that may change something.
+    /// Whether the worker never retries mutating operations.
     pub single_attempts: bool,
     /// When operations start; shared by all workers.
     pub pace: Arc<Pace>,
@@ -47,8 +47,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    /// Invokes operations until `end` becomes true. An operation that is outstanding then may still take until its
-    /// deadline.
+    /// Invokes operations until `end` becomes true. An operation in flight at that point may run until its deadline.
     ///
     /// # Errors
     /// When an operation could not be recorded. The run then cannot continue.

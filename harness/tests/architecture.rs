@@ -45,8 +45,8 @@ fn sources(folder: &str) -> Vec<(String, String)> {
         .collect()
 }
 
-/// Returns the lines of a file with their numbers, without comments and without the unit tests at
-/// the end, which may break the rules.
+/// Returns the numbered lines of a file, without comments. Omits the trailing unit tests, which may
+/// break the rules.
 fn shipped_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let shipped = text.split("#[cfg(test)]\nmod ").next().unwrap_or(text);
     shipped.lines().enumerate().map(|(n, line)| (n + 1, line.split("//").next().unwrap_or("")))

@@ -56,8 +56,7 @@ impl Place {
         found.map_or("missing", |c| c["verdict"].as_str().unwrap()).to_owned()
     }
 
-    /// Returns how often the run searched for connections that bypass the proxies. Each search must
-    /// have found sockets of nodes.
+    /// Returns the number of audits in the run. Each audit must have seen node sockets.
     fn audits(&self) -> usize {
         let observed = fs::read_to_string(self.folder().join("cluster.jsonl")).unwrap();
         let looks: Vec<&str> =
@@ -77,8 +76,8 @@ impl Place {
         }
     }
 
-    /// Returns the command lines of processes that name the results folder. These processes first
-    /// get up to two seconds to end.
+    /// Returns the command lines of processes that name the results folder. Waits up to two seconds for them to exit
+    /// first.
     fn left_behind(&self) -> Vec<String> {
         let end = Instant::now() + Duration::from_secs(2);
         loop {
@@ -192,8 +191,8 @@ fn a_seeded_bug_is_found_at_once_and_its_proof_stands_alone() {
     assert_eq!(again.code(), Some(1));
 }
 
-/// A follower that was down for some seconds is sent a snapshot. With the seeded bug of this test, it
-/// then ignores most writes, which no client notices as long as the follower does not lead.
+/// A follower that was down for some seconds is sent a snapshot. The seeded bug then makes it ignore most writes. No
+/// client notices unless the follower becomes leader.
 #[test]
 fn a_follower_that_holds_something_else_is_found_without_asking_it() {
     let place = Place::new();
@@ -332,7 +331,7 @@ fn a_killed_harness_leaves_no_clocks_and_no_starved_node() {
     }
 }
 
-/// The three workloads together use every call of a store.
+/// The three workloads together exercise the whole store API.
 #[test]
 fn workloads_for_stores_run_and_find_their_bugs() {
     let place = Place::new();

@@ -1,11 +1,11 @@
 //! Names and phrases that readers had to decode, each with what to write instead.
 //!
-//! To add one, add a row. Names are looked for where a type is defined, phrases in comments and pages.
+//! To add one, add a row. Names are checked in type definitions, and phrases in comments and Markdown pages.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Type names that do not say what the value is, each with what to name the type after instead.
+/// Type names that do not say what the value is, each with a suggestion for a better name.
 const NAMES: [(&str, &str); 20] = [
     ("Asides", "what it observes"),
     ("Deed", "a call or an operation"),
@@ -55,7 +55,7 @@ fn files(folder: &Path, extension: &str, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// Returns every line of the workspace's files with this extension, with its place.
+/// Returns every line of the workspace's files with this extension, with its location.
 fn lines(extension: &str) -> Vec<(String, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the workspace");
     let mut paths = Vec::new();

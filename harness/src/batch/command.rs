@@ -12,7 +12,7 @@ use std::fmt;
 /// The flags of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RunCommand {
-    /// The value of each flag, by its name without dashes in front. A switch has no value.
+    /// The value of each flag, keyed by the flag's name without leading dashes. A switch has no value.
     pub(crate) flags: BTreeMap<String, Option<String>>,
     /// The arguments for the nodes, which follow `--`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -20,7 +20,6 @@ pub(crate) struct RunCommand {
 }
 
 impl RunCommand {
-    /// Sets the value of a flag.
     pub(crate) fn with(mut self, flag: &str, value: impl ToString) -> Self {
         self.flags.insert(flag.to_owned(), Some(value.to_string()));
         self
@@ -60,7 +59,7 @@ impl RunCommand {
         }
     }
 
-    /// Returns the plan of the run, or why this machine cannot execute it.
+    /// Resolves the flags to a plan. Fails if this machine cannot execute the run.
     pub(crate) fn resolve(&self) -> Result<Plan, Failure> {
         let args = self.parse()?;
         Plan::resolve(&args, args.seed.unwrap_or(Seed(1)))

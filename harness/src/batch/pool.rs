@@ -19,10 +19,10 @@ use tokio::process::Command;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
-/// How much longer than its work phase a run may take. The limits of all other phases add up to less.
+/// How long a run may take beyond its work phase. This exceeds the sum of the time limits of all other phases.
 const GRACE: Duration = Duration::from_secs(600);
 
-/// The runs in progress, each with a tag of the caller. Dropping the pool kills them.
+/// The runs in progress, each with a caller-supplied tag. Dropping the pool kills them.
 pub(crate) struct RunPool<T> {
     running: JoinSet<(T, VerdictDocument)>,
     runtime: Runtime,
@@ -32,9 +32,9 @@ pub(crate) struct RunPool<T> {
 }
 
 impl<T: Send + 'static> RunPool<T> {
-    /// Creates a pool for `jobs` runs at a time, whose folders are created in `results`.
+    /// Creates a pool that executes `jobs` runs at a time and puts their folders in `results`.
     pub(crate) fn new(results: &Path, jobs: u16, signals: &Signals) -> Result<Self, Failure> {
-        // The kernel ties a child to the thread that started it, so all children start from the caller's thread.
+        // The parent-death signal fires when the spawning thread exits, so spawn all children from the caller's thread.
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build()

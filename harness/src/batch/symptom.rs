@@ -14,7 +14,7 @@ pub(crate) struct Symptom {
     pub(crate) check: String,
     /// The promise that was broken; empty if the check is not invalid.
     pub(crate) promise: String,
-    /// What happened, in words that are the same for every run with this symptom.
+    /// What happened. The text is identical for all runs with this symptom.
     pub(crate) kind: String,
 }
 
@@ -36,7 +36,7 @@ fn kind(check: &Check) -> String {
     let message = check.message.as_str();
     match (check.name.as_str(), check.violations.first()) {
         ("linearizable", Some(first)) if !first.blocked.is_empty() => wrong_order(first).to_owned(),
-        // A lock ends with its lease, and either may be noticed first.
+        // A lock expires with its lease, and either expiry may be noticed first.
         ("linearizable", _) if message.contains("ended before its time") => {
             "a lease ended before its time".to_owned()
         }
@@ -61,8 +61,8 @@ fn kind(check: &Check) -> String {
     }
 }
 
-/// Classifies a counterexample of linearizability. Which operation happens to notice a wrong state is a matter of
-/// chance, so this does not depend on it.
+/// Classifies a linearizability violation. The class does not depend on which operation observed the wrong state,
+/// because that is a matter of chance.
 fn wrong_order(violation: &Violation) -> &'static str {
     let mut failed = violation.operations.iter().filter(|row| row.outcome == OutcomeKind::Fail);
     if failed.any(|row| row.error.as_deref() != Some(workloads::MISMATCH)) {
@@ -74,7 +74,7 @@ fn wrong_order(violation: &Violation) -> &'static str {
     }
 }
 
-/// Removes everything in brackets, and replaces numbers, names with digits and lists of them by `…`.
+/// Normalizes a message: removes bracketed text, and replaces numbers, names with digits, and lists of either with `…`.
 fn without_details(message: &str) -> String {
     // A node that has replaced another one is called `n2, life 2`.
     let message = &*message.replace(", life ", "-");
@@ -106,7 +106,7 @@ fn without_details(message: &str) -> String {
     label(&words.join(" "), 200)
 }
 
-/// Returns the time by which a run had failed, or `None` if only its end shows the failure.
+/// Returns the time by which a run had failed, or `None` if the failure only shows at the end of the run.
 pub(crate) fn failure_time(
     document: &VerdictDocument,
     observations: &[Observation],
@@ -116,7 +116,7 @@ pub(crate) fn failure_time(
         answered.filter_map(|row| row.completed).max()
     });
     let seen = observations.iter().filter(|one| {
-        // States are written down only if they differ, and at the end of the run.
+        // Before the end of the run, replica states are recorded only if they differ.
         matches!(
             one.what,
             Observed::Unsafe { .. }

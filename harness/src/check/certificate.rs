@@ -20,9 +20,9 @@ use std::path::Path;
 
 /// The format version.
 const FORMAT: u32 = 1;
-/// The longest possible header, in bytes.
+/// The maximum size of a header, in bytes.
 const HEADER_BYTES: u64 = 1 << 20;
-/// The hint for a path to which no certificate can be written.
+/// The hint shown when a certificate cannot be written to the given path.
 const NEW_FILE_HINT: &str = "name a new file, such as `--certificate order.jsonl`";
 
 /// Returns an error if writing to `path` would overwrite a file that is not a certificate.
@@ -46,7 +46,7 @@ pub fn check_writable(path: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Removes an older certificate at `path`, because it does not belong to the history judged now.
+/// Removes a stale certificate at `path`, which belongs to a different history.
 ///
 /// # Errors
 /// When the file cannot be removed.

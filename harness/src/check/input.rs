@@ -1,8 +1,7 @@
 //! Opens a history: a file, a compressed file or standard input, in any supported format.
 //!
-//! Compression is detected by the first bytes. The format is detected in the same way, unless the caller names it.
-//! The harness's own format is parsed as it streams in, on all processors. The other formats are read into memory
-//! first, up to a limit.
+//! Compression is detected from the first bytes. So is the format, unless the caller names it. The harness's own format
+//! is parsed as it streams in, on all processors. The other formats are read into memory first, up to a limit.
 
 use super::CheckOptions;
 use super::limited::LimitedReader;
@@ -15,7 +14,7 @@ use std::fs::File;
 use std::io::{Cursor, Error, ErrorKind, Read};
 use std::path::Path;
 
-/// How many bytes at the beginning are used to detect the format.
+/// How many leading bytes are used to detect the format.
 const BEGINNING_BYTES: u64 = 1 << 20;
 /// The largest foreign history that is read, in bytes after decompression.
 const FOREIGN_LIMIT_BYTES: u64 = 4 << 30;
@@ -97,7 +96,8 @@ pub(super) struct Opened {
     pub(super) input: Box<dyn Read + Send>,
 }
 
-/// Opens a file. If `format` is `None`, detects the format. Returns `None` if only [`read`] can read the file.
+/// Opens a file for streaming, and detects its format if `format` is `None`. Returns `None` if the caller must fall
+/// back to [`read`].
 pub(super) fn open_plain(path: &Path, format: Option<Format>) -> Option<Opened> {
     let file = File::open(path).ok()?;
     let (beginning, rest) = decompressed(Box::new(file)).ok()?;
@@ -108,14 +108,14 @@ pub(super) fn open_plain(path: &Path, format: Option<Format>) -> Option<Opened> 
     Some(Opened { format, input: Box::new(Cursor::new(beginning).chain(rest)) })
 }
 
-/// Returns the line of the event with this index. Returns `None` unless `path` is a file that can be read again.
+/// Returns the line number of the event at `index`, or `None` if `path` is not a regular file that can be reread.
 pub(super) fn line_of_event(path: &Path, format: Option<Format>, index: u64) -> Option<u64> {
     let size = path.metadata().ok().filter(|file| file.is_file())?.len();
     let Opened { format, mut input } = open_plain(path, format)?;
     history::line_of_event(&read_rest(path, Vec::new(), &mut input, size).ok()?, format, index)
 }
 
-/// Reads the rest of an input that cannot be parsed as it streams in, up to a limit.
+/// Reads the rest of the input into memory, up to a limit. Used when the input cannot be streamed.
 fn read_rest(
     path: &Path,
     beginning: Vec<u8>,
@@ -184,8 +184,8 @@ fn foreign_options(format: Format, options: &CheckOptions) -> ForeignOptions {
     }
 }
 
-/// Applies the options of the command line to the history. A counterexample written from this
-/// history contains these options, so `harness check` finds it invalid without any flags.
+/// Applies the command-line options to the history. A counterexample written from this history contains these options,
+/// so `harness check` finds it invalid without any flags.
 pub(super) fn override_with(history: &mut History, options: &CheckOptions) {
     if let Some(workload) = &options.workload {
         history.header.workload.clone_from(workload);

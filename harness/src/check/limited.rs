@@ -1,10 +1,10 @@
-//! Stops reading a large file when the time or the memory of the check is used up.
+//! Stops reading a large file when the check reaches its time or memory limit.
 
 use super::memory;
 use checker::Halt;
 use std::io::{self, Read};
 
-/// How many bytes are read between two checks of the limits.
+/// How often to check the limits, in bytes read.
 const INTERVAL_BYTES: usize = 16 << 20;
 
 /// A reader that fails once a limit is reached.

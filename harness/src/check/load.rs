@@ -101,10 +101,10 @@ pub(crate) fn read_cluster_events(folder: &RunFolder) -> (Vec<Receipt>, Vec<Obse
     )
 }
 
-/// The history files that Jepsen or Maelstrom leaves in a folder, the most precise first.
+/// The history files that Jepsen and Maelstrom write, most precise first.
 const JEPSEN_HISTORIES: [&str; 3] = ["history.edn", "history.txt", "jepsen.log"];
 
-/// Returns the run folder or history file that a path on the command line means.
+/// Resolves a command-line path to a run folder or history file.
 pub(crate) fn locate(path: &Path) -> Result<PathBuf, Failure> {
     find_history_file(find_run(path))
 }
@@ -135,7 +135,7 @@ fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
     })
 }
 
-/// Reads the plan of a run to play it again.
+/// Reads the plan of a run for a replay.
 ///
 /// # Errors
 /// When the plan is missing, malformed, or of a format version that would give a different run.
@@ -153,8 +153,8 @@ pub fn read_plan(folder: &RunFolder) -> Result<Plan, Failure> {
     serde_json::from_value(value).map_err(|e| unreadable(folder, e.to_string()))
 }
 
-/// Returns the working directory of the original run, to which the paths in its plan are relative. Returns `None` if
-/// this directory no longer exists or is the current one.
+/// Returns the original run's working directory, against which the plan's relative paths resolve. Returns `None` if
+/// that directory no longer exists or is the current one.
 #[must_use]
 pub fn original_directory(folder: &RunFolder) -> Option<PathBuf> {
     let text = std::fs::read(folder.deployment_json()).ok()?;
@@ -163,8 +163,7 @@ pub fn original_directory(folder: &RunFolder) -> Option<PathBuf> {
     record.directory.filter(|directory| directory.is_dir() && here.as_ref() != Some(directory))
 }
 
-/// Reads the plan of a run to judge its history. A plan of version 1, whose fault budget was a
-/// number of nodes, is converted.
+/// Reads the plan of a run for judging. Upgrades a version 1 plan, whose fault budget was a node count.
 fn read_plan_to_judge(folder: &RunFolder) -> Result<Plan, Failure> {
     let (version, mut value) = plan_value(folder)?;
     if version == 1 {

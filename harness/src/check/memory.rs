@@ -2,8 +2,8 @@
 
 use std::fs;
 
-/// The least memory that a search gets, unless the limit itself is smaller. The loaded history may
-/// already exceed the limit, and a search without memory cannot decide anything.
+/// The minimum memory for a search, unless the limit itself is smaller. The loaded history may already exceed the
+/// limit, and a search without memory cannot decide anything.
 const MIN_SEARCH_BYTES: u64 = 64 << 20;
 
 /// Returns how many bytes of `limit` this process has not used yet, but at least

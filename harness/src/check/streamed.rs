@@ -17,7 +17,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use workloads::{StreamedTransactions, Workload};
 
-/// The smallest file for which the fast reader is used, in bytes.
+/// The minimum file size for the fast reader, in bytes.
 const SMALLEST_BYTES: u64 = 1 << 20;
 
 /// Judges the history at `path`. Returns `None` if the general reader must read the file.
@@ -71,7 +71,7 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
         },
         run: input::name(path),
     };
-    // Freeing the arrays would take long, and the process ends soon.
+    // Freeing the arrays is slow, and the process is about to exit.
     std::mem::forget(transactions);
     Some(CheckOutput {
         recorded: CheckInput::of_history(input::name(path), history),
@@ -80,7 +80,7 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
     })
 }
 
-/// Returns the verdict on a file that was not read to its end, because a limit was reached.
+/// Returns the verdict for a file whose reading was cut short by a time or memory limit.
 pub(super) fn unread(
     path: &Path,
     check: &str,

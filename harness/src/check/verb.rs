@@ -75,7 +75,7 @@ fn one(path: &Path, args: &CheckArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// Judges several paths, in their order.
+/// Judges several paths in order.
 fn several(paths: &[PathBuf], args: &CheckArgs) -> Exit {
     let style = Style::stdout();
     let mut endings = Vec::new();
@@ -133,7 +133,7 @@ fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context
     Ok((judged, context))
 }
 
-/// Returns the arguments with which `harness report` reads a history in the same way.
+/// Returns the arguments that make `harness report` read the history with the same options.
 fn report_arguments(path: &Path, args: &CheckArgs) -> String {
     let words = [
         Some(path.display().to_string()),
@@ -179,7 +179,7 @@ fn certify(
 
 /// Resolves a link such as `latest` to its run folder, because the next run moves the link.
 fn resolve_link(path: &Path) -> PathBuf {
-    // Remove a slash at the end of the path: with it, `read_link` would look at the target of the link.
+    // Strip any trailing slash, which would make `read_link` follow the link.
     let path: PathBuf = path.components().collect();
     match (path.read_link(), path.parent()) {
         (Ok(to), Some(parent)) => parent.join(to),

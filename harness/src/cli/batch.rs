@@ -22,17 +22,17 @@ Exit codes: 0 valid, 1 invalid, 2 unknown or incomplete, 130 interrupted, 254 un
 /// The largest number of shards.
 const MAX_SHARDS: usize = 1_000;
 
-/// One of several parts of a night.
+/// One shard of a night.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
-    /// The number of this part, from 1 to `count`.
+    /// The shard number, from 1 to `count`.
     pub number: usize,
-    /// The number of parts.
+    /// The total number of shards.
     pub count: usize,
 }
 
 impl Shard {
-    /// A night in one piece.
+    /// An unsharded night.
     pub const WHOLE: Self = Self { number: 1, count: 1 };
 }
 

@@ -1,4 +1,4 @@
-//! Turns errors of the argument parser into one sentence and a hint.
+//! Turns clap's errors into one sentence and a hint.
 
 use super::Cli;
 use crate::exit::{Failure, nearest};

@@ -17,7 +17,7 @@ pub struct OutputArgs {
     pub quiet: bool,
 }
 
-/// The format of a history. `None` means that the format is detected from the contents.
+/// The format of a history. `None` means auto-detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FormatArg(pub Option<history::Format>);
 

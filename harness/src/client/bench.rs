@@ -1,8 +1,8 @@
 //! `harness client bench`: measures throughput and latency.
 //!
-//! Each client has its own connection to the leader, and sends its next operation when the last one is answered. The
-//! clusters take turns round by round, so that a change in the speed of the machine affects both. The table shows the
-//! round with the median throughput. Only successful operations count.
+//! Each client has its own connection to the leader, and sends its next operation when the last one is answered. Rounds
+//! alternate between the clusters, so that a change in the speed of the machine affects both. The table shows the round
+//! with the median throughput. Only successful operations count.
 
 use super::args::BenchArgs;
 use super::endpoints::Endpoints;
@@ -18,7 +18,7 @@ use workloads::{Guard, KvClient, KvOperation, StoreStep};
 
 const ROUNDS: usize = 3;
 const KEYS: u64 = 10_000;
-/// A prime, so that a client's steps reach all keys.
+/// The stride between a client's keys. It is prime, so every client visits every key.
 const KEY_STEP: u64 = 7919;
 
 /// What clients do in a round.
@@ -120,8 +120,8 @@ impl BenchTarget {
     }
 }
 
-/// Measures the cluster, and also etcd if its addresses were given. Prints the rows of each operation when they are
-/// ready.
+/// Benchmarks the cluster, and etcd too if its addresses were given. Prints each operation's rows as soon as they are
+/// measured.
 pub(super) async fn compare(endpoints: &Endpoints, args: BenchArgs) -> Result<Exit, Failure> {
     let BenchArgs { etcd, clients, time } = args;
     to_stderr(&format!(

@@ -1,4 +1,4 @@
-//! Creates clients for a running cluster, and puts their answers and errors into words.
+//! Creates clients for a running cluster, and formats their answers and errors.
 
 use crate::exit::{Exit, Failure};
 use crate::system::{self, ClientObservers, ClientSettings, Route, System};
@@ -38,7 +38,7 @@ impl Endpoints {
         Ok(Self { system, addresses, timeout })
     }
 
-    /// Returns the time limit of one attempt. It leaves time for other nodes if one is paused.
+    /// Returns the timeout of one attempt, which leaves time to try other nodes if one is paused.
     pub(super) fn attempt(&self) -> Duration {
         self.timeout / 3
     }
@@ -72,7 +72,7 @@ impl Endpoints {
     }
 }
 
-/// A client whose errors are written for users.
+/// A client with user-facing error messages.
 pub(super) struct ShellClient<'a> {
     endpoints: &'a Endpoints,
     client: Box<dyn KvClient>,
@@ -88,7 +88,7 @@ impl<'a> ShellClient<'a> {
         self.client.store(self.endpoints.timeout).expect("the system is a store")
     }
 
-    /// Makes a call that changes nothing.
+    /// Makes a read-only call.
     pub(super) async fn read<T>(
         &mut self,
         call: impl FnOnce(&mut dyn Store) -> StoreFuture<'_, T>,
@@ -97,7 +97,7 @@ impl<'a> ShellClient<'a> {
         answer.map_err(|error| self.failure(&ClientError { class: ErrorClass::Definite, ..error }))
     }
 
-    /// Makes a call that may change something. If its outcome is unknown, the error says so.
+    /// Makes a mutating call. If its outcome is unknown, the error says so.
     pub(super) async fn change<T>(
         &mut self,
         call: impl FnOnce(&mut dyn Store) -> StoreFuture<'_, T>,
@@ -120,7 +120,7 @@ impl<'a> ShellClient<'a> {
     }
 }
 
-/// Returns the line for a key or a change. Control characters are escaped, so that it stays one line.
+/// Formats a key or a change as one line, with control characters escaped.
 pub(super) fn entry_line(entry: &StoreEntry) -> String {
     let (key, revision) = (entry.key.escape_debug(), entry.revision);
     match entry.created {

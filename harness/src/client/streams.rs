@@ -1,4 +1,4 @@
-//! The commands that go on until they are interrupted: `watch` and `lock`.
+//! The commands that run until interrupted: `watch` and `lock`.
 
 use super::endpoints::{ShellClient, entry_line};
 use crate::exit::{Exit, Failure};
@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout_at};
 use workloads::{COMPACTED, StoreStep};
 
-/// The time between two attempts to get a lock or to resume a watch.
+/// The retry interval for acquiring a lock or resuming a watch.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Prints changes. After an error, resumes after the last revision that was printed.
@@ -58,7 +58,7 @@ pub(super) async fn watch(
     Ok(Exit::Valid)
 }
 
-/// Returns whether standard output is a pipe that has lost its reader, as in `watch | head`.
+/// Returns whether standard output is a broken pipe, as in `watch | head`.
 fn is_output_closed() -> bool {
     let output = std::io::stdout();
     poll(&mut [PollFd::new(output.as_fd(), PollFlags::empty())], 0_u8) == Ok(1)
@@ -90,7 +90,7 @@ pub(super) async fn lock(
     client.change(|store| store.revoke(lease)).await.map(|()| Exit::Valid)
 }
 
-/// Waits for the lock and renews its lease. Returns once the lease may have ended.
+/// Waits for the lock and renews its lease. Returns once the lease may have expired.
 async fn hold(
     client: &mut ShellClient<'_>,
     name: &str,

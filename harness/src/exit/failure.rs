@@ -3,8 +3,8 @@
 use super::Exit;
 use std::fmt;
 
-/// An error written for users: one lowercase sentence without a full stop, lines of detail such as
-/// the end of a node's log, and hints. Only the terminal renders it.
+/// A user-facing error: one lowercase sentence without a full stop, lines of detail such as the end
+/// of a node's log, and hints. Only the terminal renders it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The exit code.
@@ -41,12 +41,12 @@ impl Failure {
         self
     }
 
-    /// Puts a context in front of the message, such as the file that has the mistake.
+    /// Prefixes the message with context, such as the name of the offending file.
     pub(crate) fn within(self, context: &str) -> Self {
         Self { message: format!("{context}: {}", self.message), ..self }
     }
 
-    /// Returns whether this is an error of [`Self::unknown_name`].
+    /// Returns whether this error was created by [`Self::unknown_name`].
     pub(crate) fn is_unknown_name(&self) -> bool {
         self.message.starts_with("unknown ")
     }
@@ -88,8 +88,8 @@ pub(crate) fn nearest<'a>(given: &str, known: &[&'a str]) -> Option<&'a str> {
         .map(|(_, name)| name)
 }
 
-/// Returns the edit distance of two short texts: inserts, deletes, replacements and swaps of
-/// neighbours.
+/// Returns the edit distance between two short strings, counting insertions, deletions,
+/// substitutions and adjacent transpositions.
 fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     let mut rows = vec![(0..=b.len()).collect::<Vec<usize>>()];

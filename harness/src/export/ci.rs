@@ -26,7 +26,7 @@ fn cases(page: &Page) -> Vec<TestCase<'_>> {
 }
 
 fn case<'a>(page: &'a Page, number: usize, check: &'a Check) -> TestCase<'a> {
-    // Only the first check, that of the workload, has counterexamples.
+    // Only the workload's check, which comes first, has counterexamples.
     let (message, mut lines) = match page.violations.first().filter(|_| number == 0) {
         Some(violation) => {
             let explanation = &violation.explanation;
@@ -44,7 +44,7 @@ fn case<'a>(page: &'a Page, number: usize, check: &'a Check) -> TestCase<'a> {
     TestCase { name: &check.name, verdict: check.verdict, message, lines }
 }
 
-/// Returns a test suite in which an invalid check has failed and an unknown one has an error.
+/// Renders a JUnit test suite. Invalid checks become failures, and unknown checks become errors.
 pub(super) fn junit(page: &Page) -> String {
     let (cases, run) = (cases(page), escape(&page.run));
     let count = |verdict| cases.iter().filter(|case| case.verdict == verdict).count();
@@ -72,7 +72,7 @@ pub(super) fn junit(page: &Page) -> String {
     xml + "</testsuite>\n</testsuites>\n"
 }
 
-/// Returns a workflow command for each check that is responsible for the verdict, unless the verdict is valid.
+/// Renders a GitHub workflow command for each check that decided the verdict. A valid run has none.
 pub(super) fn annotations(page: &Page) -> String {
     let data = |text: &str| printable(text).replace('%', "%25");
     let level = if page.verdict == Ruling::Unknown { "warning" } else { "error" };

@@ -1,8 +1,8 @@
-//! A history as Jepsen writes it: one EDN map per event, with indexes from 0.
+//! Exports a history in Jepsen's format: one EDN map per event, with indexes from 0.
 //!
 //! With several keys, each value is a pair `[key value]`, as in `jepsen.independent`. Knossos has no deletion, so a
-//! delete becomes a write of `nil`. Jepsen orders events by their lines, so operations that touch in time are
-//! written as overlapping.
+//! delete becomes a write of `nil`. Jepsen orders events by line, so two operations are written as overlapping if one
+//! starts at the instant the other ends.
 
 use crate::exit::Failure;
 use history::{Event, History, Kind, Order, Process};
@@ -26,7 +26,7 @@ pub(super) fn edn(history: &History, only: Option<&str>) -> Result<String, Failu
     Ok(events.iter().enumerate().map(|(index, event)| line(index, event, has_pairs)).collect())
 }
 
-/// Moves the invocations among simultaneous events to the front, as far as the order of each process allows.
+/// Reorders simultaneous events so that invocations come first, preserving the order within each process.
 fn invocations_first(events: &mut [Event]) {
     let process = |event: &Event| event.process.to_string();
     let mut last = BTreeSet::new();

@@ -1,4 +1,4 @@
-//! A run in the Trace Event format, which Perfetto opens: counterexamples, faults, nodes and all operations.
+//! Exports a run in the Trace Event format, for Perfetto: counterexamples, faults, nodes and all operations.
 //!
 //! Slices on one track must not overlap, so every process has a track, and concurrent faults get separate tracks.
 

@@ -1,6 +1,6 @@
-//! Statistics for few runs, some of which end without a find.
+//! Statistics for small samples, in which some runs never find the bug.
 
-/// The probability outside the interval, on each side.
+/// The probability in each tail of the confidence interval.
 const TAIL: f64 = 0.025;
 
 /// Returns the exact 95 % confidence interval of a rate (Clopper and Pearson, 1934).
@@ -8,7 +8,7 @@ pub(super) fn interval(hits: usize, runs: usize) -> (f64, f64) {
     (1.0 - upper_bound(runs - hits, runs), upper_bound(hits, runs))
 }
 
-/// Finds by bisection the rate at which so few hits have the probability [`TAIL`].
+/// Bisects for the rate at which the probability of at most `hits` hits is [`TAIL`].
 fn upper_bound(hits: usize, runs: usize) -> f64 {
     let (mut low, mut high) = (0.0, 1.0);
     for _ in 0..40 {
@@ -18,7 +18,7 @@ fn upper_bound(hits: usize, runs: usize) -> f64 {
     high
 }
 
-/// The binomial distribution function. Its terms are computed as logarithms, because they can be too small for `f64`.
+/// The binomial CDF. The terms are computed in log space, because they can underflow `f64`.
 fn probability_of_at_most(hits: usize, runs: usize, rate: f64) -> f64 {
     let mut term = runs as f64 * (1.0 - rate).ln();
     let mut sum = term.exp();
@@ -29,8 +29,8 @@ fn probability_of_at_most(hits: usize, runs: usize, rate: f64) -> f64 {
     sum
 }
 
-/// Returns the median time to a find. A run without a find counts as slower than all others, so there is no median
-/// unless most runs had a find.
+/// Returns the median time to detection. A run that missed the bug counts as slower than all others, so the median
+/// exists only if most runs found the bug.
 pub(super) fn median(mut finds: Vec<f64>, runs: usize) -> Option<f64> {
     finds.sort_by(f64::total_cmp);
     Some(f64::midpoint(*finds.get(runs / 2)?, finds[(runs - 1) / 2]))

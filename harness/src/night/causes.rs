@@ -1,8 +1,8 @@
 //! Groups the runs that did not pass by their cause: one symptom of one system, after one class of faults.
 //!
-//! A run usually has several faults before its failure, and may have several symptoms. So the cause that fits the most
-//! runs gets the first row, and this is repeated with the remaining runs. Among equal causes, the fault that came
-//! closest to the failures wins. A symptom that has appeared without any fault fits all its runs.
+//! A run usually has several faults before its failure, and may have several symptoms, so grouping is a greedy set
+//! cover: the cause that matches the most remaining runs gets the next row. Ties go to the fault that came closest to
+//! the failures. If a symptom has appeared without any fault, that cause matches all runs with the symptom.
 //!
 //! The fault of a cause is only a suspect. `harness shrink` finds out which faults are needed.
 
@@ -26,7 +26,7 @@ pub(super) struct Cause<'a> {
 }
 
 impl<'a> Cause<'a> {
-    /// Returns the causes that a run suggests.
+    /// Returns the candidate causes of a run.
     fn candidates(run: &'a RunRecord) -> impl Iterator<Item = Self> {
         run.symptoms.iter().flat_map(move |symptom| {
             let faults = run.suspects.iter().map(|class| Some(class.as_str()));
@@ -46,13 +46,14 @@ impl<'a> Cause<'a> {
             && run.symptoms.contains(self.symptom)
     }
 
-    /// Returns how many other classes came between this fault and the failure, or `None` if the run does not fit.
+    /// Returns how many other fault classes came between this cause's fault and the failure, or `None` if the run does
+    /// not match.
     fn distance(&self, run: &RunRecord) -> Option<usize> {
         let position = |fault| run.suspects.iter().position(|class| class == fault);
         self.shares_symptom(run).then(|| self.fault.map_or(Some(0), position))?
     }
 
-    /// Says under which fault the symptom appeared.
+    /// Returns the label for the fault under which the symptom appeared.
     pub(super) fn fault_text(&self) -> &str {
         self.fault.unwrap_or(if self.verdict == Ruling::Invalid { "none needed" } else { "–" })
     }
@@ -63,13 +64,13 @@ impl<'a> Cause<'a> {
 pub(super) struct CauseRow<'a> {
     #[serde(flatten)]
     pub(super) cause: Cause<'a>,
-    /// The start of the first earlier night with this cause; `None` if the cause is new.
+    /// The start time of the earliest night with this cause; `None` if the cause is new.
     pub(super) first_seen: Option<&'a str>,
     /// How many earlier nights had this cause.
     pub(super) earlier_nights: usize,
     /// The kinds of the other symptoms of these runs.
     pub(super) also: BTreeSet<&'a str>,
-    /// At least one run. The shortest comes first, because it is the easiest to read.
+    /// The runs, never empty. The shortest comes first, because it is the easiest to read.
     pub(super) runs: Vec<&'a RunRecord>,
 }
 
@@ -85,7 +86,7 @@ impl<'a> CauseRow<'a> {
         row
     }
 
-    /// Returns whether one of the runs of another night could share a row with these runs.
+    /// Returns whether any of `others`, the runs of another night, could be grouped into this row.
     pub(super) fn appears_in(&self, others: &[RunRecord]) -> bool {
         let is_common = |class| self.runs.iter().all(|run| run.suspects.contains(class));
         others.iter().filter(|other| self.cause.shares_symptom(other)).any(|other| {
@@ -95,14 +96,14 @@ impl<'a> CauseRow<'a> {
         })
     }
 
-    /// Says whether the cause is new, or since which day it is known.
+    /// Returns `new`, or `since` and the day on which the cause was first seen.
     pub(super) fn age(&self) -> String {
         let day = self.first_seen.and_then(|started| started.split('T').next());
         day.map_or("new".to_owned(), |day| format!("since {day}"))
     }
 }
 
-/// Returns one row for each cause: the worst verdict first, and within a verdict the new causes first.
+/// Returns one row per cause, sorted by verdict (worst first), then with new causes first.
 pub(super) fn group<'a>(runs: &'a [RunRecord], earlier: &'a [NightJournal]) -> Vec<CauseRow<'a>> {
     let mut left: Vec<&RunRecord> =
         runs.iter().filter(|run| run.verdict != Ruling::Valid).collect();

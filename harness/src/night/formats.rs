@@ -83,14 +83,14 @@ pub(super) fn markdown(summary: &NightSummary<'_>) -> String {
     blocks.join("\n\n") + "\n"
 }
 
-/// Returns a name for a cause that is the same in every night.
+/// Returns a name for a cause that is stable across nights.
 fn name(CauseRow { cause, .. }: &CauseRow<'_>) -> String {
     let fault = cause.fault.map(|fault| format!(" after {fault}")).unwrap_or_default();
     format!("{}: {}{fault}", cause.system, cause.symptom.kind)
 }
 
-/// Returns a suite with a failure for each cause of invalid runs, an error for every other cause and for each gap, and
-/// a passed test for each command whose runs were all valid.
+/// Renders a JUnit test suite. Each cause of invalid runs is a failure, and every other cause and each gap is an error.
+/// Each command whose runs were all valid is a passed test.
 pub(super) fn junit(summary: &NightSummary<'_>) -> String {
     let case = |name: &str, result: &str| {
         format!(

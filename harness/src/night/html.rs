@@ -55,7 +55,7 @@ pub(super) fn page(summary: &NightSummary<'_>) -> String {
     document(&format!("{} · {}", summary.headline(), summary.name), &body, "")
 }
 
-/// Returns a section, or nothing if its table is empty. A wide table scrolls, also with the keyboard.
+/// Renders a section, or nothing if its table is empty. A wide table can be scrolled, including by keyboard.
 fn section(title: &str, note: &str, table: &str) -> String {
     if table.is_empty() {
         return String::new();
@@ -126,7 +126,7 @@ fn all_runs(summary: &NightSummary<'_>) -> String {
     table(["worst", "command", "valid", "runs"], rows)
 }
 
-/// Returns the number of runs, which opens to a link for each.
+/// Renders the run count as a `<details>` element that expands to a link for each run.
 fn seeds(runs: &[&RunRecord]) -> String {
     let links = runs.iter().map(|run| {
         let sign = match run.verdict {

@@ -1,7 +1,7 @@
 //! `journal.jsonl`: the plan of a night, and a line for each run that has ended.
 //!
-//! Lines are only appended, and a last line without its newline does not count. A night that is killed therefore loses
-//! only the runs in progress. The process that writes a journal holds a lock on it.
+//! The journal is append-only, and a torn last line is ignored. A night that is killed therefore loses only the runs in
+//! progress. The process that writes a journal holds a lock on it.
 
 use super::plan::NightPlan;
 use super::record::RunRecord;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// The format version of the journal and of `night.json`.
 pub(super) const FORMAT: u32 = 1;
-/// The folder with the run folders, within the folder of a night.
+/// The subfolder of a night that holds its run folders.
 pub(super) const RUNS: &str = "runs";
 const JOURNAL: &str = "journal.jsonl";
 /// How many earlier nights a night is compared with.
@@ -33,13 +33,13 @@ pub(crate) struct NightHeader {
     pub(crate) started: String,
     pub(crate) seed: Seed,
     pub(crate) shard: Shard,
-    /// The size and the time of the last change of `harness` and of each file that the plan names.
+    /// The size and modification time of `harness` and of each file that the plan names.
     pub(crate) programs: Vec<(u64, i64)>,
     pub(crate) plan: NightPlan,
 }
 
 impl NightHeader {
-    /// Returns whether both headers describe the same runs, if all shards are taken together.
+    /// Returns whether both headers describe the same set of runs, ignoring the shard number.
     pub(super) fn has_same_runs(&self, other: &Self) -> bool {
         (&self.plan, self.seed, self.shard.count) == (&other.plan, other.seed, other.shard.count)
     }
@@ -60,7 +60,7 @@ impl NightHeader {
 #[serde(rename_all = "lowercase")]
 pub(super) enum JournalLine {
     Run(Box<RunRecord>),
-    /// How much of the time budget is used.
+    /// How much of the time budget has been spent.
     Spent(Duration),
     /// Why a part of the plan was not tested.
     Gap(String),
@@ -139,7 +139,7 @@ impl NightJournal {
         }
     }
 
-    /// Returns the readable nights in `results` with the name and shard of `header`, the newest first.
+    /// Returns the readable nights in `results` that have the same name and shard as `header`, newest first.
     pub(super) fn similar(results: &Path, header: &NightHeader) -> impl Iterator<Item = Self> {
         let nights =
             subfolders(results).into_iter().rev().filter_map(|folder| Self::read(&folder).ok());
@@ -148,7 +148,7 @@ impl NightJournal {
         })
     }
 
-    /// Returns the nights that this one is compared with, the newest first.
+    /// Returns the earlier nights to compare this one with, newest first.
     pub(super) fn earlier_nights(&self, results: &Path) -> Vec<Self> {
         let similar = Self::similar(results, &self.header);
         similar
@@ -158,7 +158,7 @@ impl NightJournal {
     }
 }
 
-/// Returns the folders in a folder by name, without links such as `latest`.
+/// Returns the subfolders sorted by name, skipping symlinks such as `latest`.
 pub(super) fn subfolders(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));

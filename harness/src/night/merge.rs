@@ -1,4 +1,4 @@
-//! Joins the shards of a night in a folder of its own. The shards stay as they are.
+//! Merges the shards of a night into a new folder. The shards are not modified.
 
 use super::journal::{
     JournalLine, JournalWriter, NightHeader, NightJournal, RUNS, subfolders, unwritable,
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// How many levels of folders are searched for shards.
+/// The maximum directory depth to search for shards.
 const DEPTH: usize = 4;
 
 pub(super) fn merge(
@@ -39,7 +39,7 @@ pub(super) fn merge(
     }
     let mut writer = JournalWriter::create(results, header)?;
     let runs = writer.journal.folder.join(RUNS);
-    // The merged night has ended from the start, so that `harness nightly` never resumes it.
+    // Mark the merged night as ended up front, so that `harness nightly` never resumes it.
     writer.append(JournalLine::End)?;
     for number in 1..=count {
         let Some(shard) = shards.get(&number) else {
@@ -67,7 +67,7 @@ pub(super) fn merge(
     Ok(writer.journal)
 }
 
-/// Reads the shards in and below `paths`, by their numbers.
+/// Reads the shards in and below `paths`, keyed by shard number.
 fn read_shards(
     paths: &[PathBuf],
     results: &Path,
@@ -129,7 +129,7 @@ fn find_nights(folder: PathBuf, depth: usize, found: &mut BTreeSet<PathBuf>) {
     }
 }
 
-/// Copies the files and folders of a tree, with hard links where the file system allows them.
+/// Copies a directory tree, using hard links where the file system allows.
 fn link_tree(source: &Path, target: &Path) -> io::Result<()> {
     fs::create_dir_all(target)?;
     for entry in fs::read_dir(source)? {

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) struct NightPlan {
     /// The name of the file without its extension. Nights with the same name are compared.
     pub(crate) name: String,
-    /// The time within which the work phases of each shard end.
+    /// The time budget of each shard. All its work phases must end within this time.
     pub(crate) budget: Option<Duration>,
     pub(crate) combinations: Vec<Combination>,
 }
@@ -36,9 +36,9 @@ impl Combination {
 /// Identifies a run within a night. Runs start in this order, so every combination runs once before any runs twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RunId {
-    /// The distance of the run's seed from the first seed.
+    /// The offset of the run's seed from the first seed.
     pub(crate) repetition: u64,
-    /// The position in [`NightPlan::combinations`].
+    /// The index into [`NightPlan::combinations`].
     pub(crate) combination: usize,
 }
 
@@ -52,7 +52,7 @@ impl NightPlan {
         runs.sort_unstable();
         let mut loads = vec![Duration::ZERO; shard.count];
         runs.retain(|run| {
-            // Ties go to another shard in each repetition, so that a lost shard takes no whole combination with it.
+            // Rotate the tie-break on each repetition, so that losing a shard does not lose all runs of a combination.
             let turn = |number: usize| (number - 1 + run.repetition as usize) % shard.count;
             let least = (1..).zip(&mut loads).min_by_key(|(number, load)| (**load, turn(*number)));
             least.is_some_and(|(number, load)| {

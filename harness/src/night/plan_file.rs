@@ -1,7 +1,7 @@
 //! Parses the plan of a night. `docs/ci.md` describes the format.
 //!
-//! The keys are the flags of `harness run`, and the parser of the command line checks their values. A new flag
-//! therefore needs no change here.
+//! The keys are the flags of `harness run`, and the command-line parser validates their values. A new flag therefore
+//! needs no change here.
 
 use super::plan::{Combination, NightPlan};
 use crate::batch::RunCommand;
@@ -64,7 +64,7 @@ fn too_large() -> Failure {
     ))
 }
 
-/// Returns every combination of the values in a table.
+/// Expands a table into the Cartesian product of its values.
 fn expand(mut table: Table) -> Result<Vec<Combination>, Failure> {
     let seeds = table.remove("seeds").map_or(Ok(1), Value::try_into).ok();
     let seeds = seeds.filter(|seeds| (1..=MAX_RUNS).contains(seeds)).ok_or_else(|| {

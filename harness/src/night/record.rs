@@ -1,4 +1,4 @@
-//! What a night keeps of each run. The page of a night needs nothing else, so run folders may be deleted.
+//! The record that a night keeps of each run. The summary page needs nothing else, so run folders may be deleted.
 
 use super::plan::RunId;
 use crate::batch::{RunCommand, Symptom, failure_time, symptoms};
@@ -17,7 +17,7 @@ pub(crate) struct RunRecord {
     pub(crate) seed: String,
     /// The name of the run folder; empty if the run did not start.
     pub(crate) folder: String,
-    /// The system with the flags that make it another program, such as `postgres serializable`.
+    /// The system name plus the flags that select a variant of it, such as `postgres serializable`.
     pub(crate) system: String,
     pub(crate) verdict: Ruling,
     pub(crate) headline: String,

@@ -14,10 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
-/// An older night is not resumed, because the system under test may have changed since.
+/// The age limit for resuming a night. After this long, the system under test may have changed.
 const RESUME_LIMIT: Duration = Duration::from_secs(12 * 3600);
 
-/// Executes a shard until it ends or a signal arrives. If the newest night of this plan has not ended, continues it.
+/// Executes a shard until it ends or a signal arrives. Resumes the plan's latest night if it is unfinished.
 pub(crate) fn run(
     plan: NightPlan,
     shard: Shard,
@@ -65,7 +65,8 @@ pub(crate) fn run(
     Ok(writer.journal)
 }
 
-/// Returns why combinations cannot run here, by their positions. Fails if a name is misspelled or nothing can run.
+/// Returns the reason for each combination that cannot run on this machine, keyed by index. Fails if a name is
+/// misspelled or nothing can run.
 fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
     let mut reasons = BTreeMap::new();
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
@@ -102,7 +103,7 @@ fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure>
     let recent = newest.filter(|night| {
         night.header.programs == header.programs && night.idle_time() < RESUME_LIMIT
     });
-    // A shard that has ended is not started anew, so that the commands of all shards can be repeated after a reboot.
+    // Do not restart a finished shard, so that it is safe to rerun the commands of all shards after a reboot.
     let Some(night) = recent.filter(|night| !night.has_ended || header.shard != Shard::WHOLE)
     else {
         return JournalWriter::create(&args.results, header);
@@ -116,7 +117,7 @@ fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure>
     Ok(writer)
 }
 
-/// Says how long the remaining runs take, and whether they fit into the budget.
+/// Estimates how long the remaining runs will take, and whether they fit in the budget.
 fn forecast(journal: &NightJournal, waiting: &[RunId], jobs: u16) -> String {
     let plan = &journal.header.plan;
     let work: Duration = waiting.iter().map(|run| plan.combinations[run.combination].time).sum();

@@ -20,7 +20,7 @@ pub(super) struct NightSummary<'a> {
     /// Why parts of the plan were not tested. A night with a gap is not valid.
     pub(super) gaps: Vec<String>,
     pub(super) causes: Vec<CauseRow<'a>>,
-    /// The violations of the previous night that did not appear again.
+    /// The violations of the previous night that did not recur.
     pub(super) gone: Vec<CauseRow<'a>>,
     /// The earlier nights, the newest first.
     pub(super) earlier: Vec<NightTotals<'a>>,
@@ -75,14 +75,14 @@ impl<'a> NightTotals<'a> {
         self.valid + self.invalid + self.unknown + self.error
     }
 
-    /// Returns the start as `2026-01-31 02:17`.
+    /// Formats the start time as `2026-01-31 02:17`.
     pub(super) fn minute(&self) -> String {
         self.started.replace('T', " ").chars().take(16).collect()
     }
 }
 
 impl<'a> NightSummary<'a> {
-    /// Summarizes a night. `earlier` begins with the previous night.
+    /// Summarizes a night. `earlier` is sorted newest first.
     pub(super) fn new(journal: &'a NightJournal, earlier: &'a [NightJournal]) -> Self {
         let (plan, shard) = (&journal.header.plan, journal.header.shard);
         let (totals, planned) = (NightTotals::new(journal), plan.runs(shard));
@@ -135,7 +135,7 @@ impl<'a> NightSummary<'a> {
         }
     }
 
-    /// Returns the rows of the invalid runs, and the rows of the runs without a decision.
+    /// Splits the causes into those of invalid runs and those of undecided runs.
     pub(super) fn split_causes(&self) -> (&[CauseRow<'a>], &[CauseRow<'a>]) {
         self.causes
             .split_at(self.causes.partition_point(|row| row.cause.verdict == Ruling::Invalid))
@@ -174,7 +174,8 @@ impl<'a> NightSummary<'a> {
         count(self.totals.runs(), "run") + &parts.collect::<String>()
     }
 
-    /// Returns the table that compares the nights, this one first. Each cell has a text and a number for its bar.
+    /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for
+    /// its bar.
     pub(super) fn trend(&self) -> Vec<[(String, f64); TREND_COLUMNS.len()]> {
         let number = |value: u64| (crate::terminal::status::thousands(value), value as f64);
         let time = |seconds: Option<f64>| match seconds {

@@ -1,4 +1,4 @@
-//! Tests plans, journals, causes and pages with made-up records. `tests/it/nightly.rs` starts real runs.
+//! Tests plans, journals, causes and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
 
 use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
 use super::plan::RunId;

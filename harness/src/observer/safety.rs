@@ -1,12 +1,12 @@
-//! Finds answers to status requests that contradict the safety rules of Raft.
+//! Checks the nodes' status responses against Raft's safety invariants.
 //!
 //! A lost vote or an entry that was committed too early harms a client only if several further faults follow at the
 //! right moments. The nodes' own answers reveal the bug at once.
 //!
-//! Nodes answer at different times, so every rule here is about facts that stay true: a term has one leader, a stored
-//! vote stays, and a node that has stored a committed entry keeps it. A leader's claim to a majority is compared only
-//! with answers to requests that were sent after the claim had arrived. Polling can miss a violation, but cannot
-//! invent one.
+//! Nodes answer at different times, so every rule here is a stable property: a term has one leader, a persisted vote is
+//! never lost, and a node that has stored a committed entry keeps it. A leader's claim to a majority is compared only
+//! with answers to requests that were sent after the claim had arrived. Polling can miss a violation, but has no false
+//! positives.
 
 use crate::system::RaftState;
 use faults::Member;
@@ -26,11 +26,11 @@ pub(super) struct SafetyMonitor {
     answers: u64,
 }
 
-/// A leader's status that implies that a majority of the voters has stored a vote or an entry.
+/// A leader's status, which implies that a majority of voters has persisted a vote or an entry.
 struct Claim {
     kind: ClaimKind,
     leader: RaftState,
-    /// How many answers had arrived, this one included.
+    /// The number of answers received up to and including this one.
     arrival: u64,
     /// The voters whose later answers show that they had not stored the vote or entry.
     lacking: Vec<Member>,
@@ -48,8 +48,8 @@ impl SafetyMonitor {
         self.answers
     }
 
-    /// Adds the answer to a request that was sent after `asked` answers had arrived. Returns the violation that the
-    /// answer proves, if any.
+    /// Records an answer, and returns the violation that it proves, if any. `asked` is the value of [`Self::answers`]
+    /// before the request was sent.
     pub(super) fn add(&mut self, state: &RaftState, asked: u64) -> Option<String> {
         self.answers += 1;
         let before = self.states.insert(state.member, state.clone());
@@ -141,7 +141,7 @@ impl Claim {
     }
 }
 
-/// Compares two answers of one member.
+/// Checks whether a member lost persisted state between two of its answers.
 fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
     let (member, term, kept) = (now.member, before.stored_term, before.stored.min(before.commit));
     if now.stored_term < term {
@@ -176,7 +176,7 @@ fn inconsistency(state: &RaftState) -> Option<String> {
     Some(format!("{member} has a vote for {vote} in term {term} on disk, but does not keep to it"))
 }
 
-/// Compares two answers of one member in the same term.
+/// Checks two answers from one member in the same term for an illegal change.
 fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
     let RaftState { member, term, commit, commit_term, .. } = *now;
     if before.term != term {
@@ -193,7 +193,7 @@ fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
         .then(|| format!("{member} removed entries in term {term}, although its log agreed with that of the leader"))
 }
 
-/// Compares what two members consider committed.
+/// Checks that two members agree on what is committed.
 fn disagreement(one: &RaftState, other: &RaftState) -> Option<String> {
     let mut pair = [one, other];
     pair.sort_by_key(|state| (state.commit, std::cmp::Reverse(state.commit_term)));

@@ -1,21 +1,22 @@
 //! Checks that a schedule never affects more nodes than the system claims to survive.
 //!
-//! Random schedules always pass. A schedule from a file or an edited plan may exceed the budget,
-//! and then the cluster may fail without having a bug. Each fault counts from the earliest moment
-//! at which it can strike until the latest moment at which it can still be in effect. The last
-//! moments of a partition do not count, because a partition heals at once. Nodes that several
-//! entries affect through `same_as` count once. Random schedules are drawn by the same rule.
+//! Random schedules always pass. A schedule from a file or an edited plan may exceed the budget, and then the cluster
+//! may fail without having a bug. Each fault counts from the earliest moment at which it can strike until the latest
+//! moment at which it can still be in effect. The last moments of a partition do not count, because a partition heals
+//! at once. Nodes that several entries affect through `same_as` count once. The generator of random schedules uses the
+//! same rule.
 
 use faults::{Budget, Entry, Load, Schedule, UNCOUNTED_END, registry};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Checks that the schedule stays within `budget` at every moment. The error says which entries do not.
+/// Checks that the schedule stays within `budget` at every moment. The error names the offending entries.
 pub(super) fn check(schedule: &Schedule, nodes: usize, budget: &Budget) -> Result<(), String> {
     check_overlaps(schedule, nodes, budget, false)
 }
 
-/// Checks a schedule that waits for a healthy cluster. It may leave no majority if the system survives that.
+/// Checks a schedule that starts from a healthy cluster. Such a schedule may take down a majority if the system
+/// survives that.
 pub(super) fn check_round(
     schedule: &Schedule,
     nodes: usize,
@@ -30,8 +31,7 @@ fn check_overlaps(
     budget: &Budget,
     allows_outage: bool,
 ) -> Result<(), String> {
-    // The used part of the budget only grows when a fault starts, so it is enough to check these
-    // moments.
+    // Budget usage only grows when a fault starts, so checking the start times is enough.
     let mut entries: Vec<&Entry> = schedule.entries.iter().collect();
     entries.sort_by_key(|entry| entry.trigger.earliest());
     let mut active: Vec<&Entry> = Vec::new();
@@ -58,7 +58,7 @@ fn check_overlaps(
                 "an outage of the whole cluster allows no other fault beside it (entries {ids})"
             ));
         }
-        // For each group of entries with the same nodes, the largest number of nodes.
+        // Entries that target the same nodes form a group, which counts with its largest node count.
         let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
         for (entry, load) in active.iter().zip(&loads) {
             let group = groups.entry(first_with_nodes_of(entry, schedule)).or_default();
@@ -74,14 +74,13 @@ fn check_overlaps(
     Ok(())
 }
 
-/// Returns how much of the budget an entry uses. An unknown class counts as zero, because another
-/// check refuses it.
+/// Returns how much of the budget an entry uses. An unknown class counts as zero, because another check rejects it.
 fn load(entry: &Entry, nodes: usize, budget: &Budget) -> Load {
     let fault = registry::by_name(&entry.fault);
     fault.map_or(Load::Nodes(0), |fault| fault.load(entry, nodes, budget))
 }
 
-/// Returns the id of the entry that has chosen the nodes of `entry`: the start of the chain of `same_as`.
+/// Follows the `same_as` chain of `entry` and returns the id of its root, the entry that chose the nodes.
 fn first_with_nodes_of(entry: &Entry, schedule: &Schedule) -> u64 {
     let mut id = entry.id;
     // Each reference leads to an earlier entry, so a chain is no longer than the schedule.

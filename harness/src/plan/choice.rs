@@ -10,13 +10,13 @@ use faults::{Intensity, Random, registry};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The time that a run needs for each class.
+/// The run time needed per fault class.
 const TIME_PER_CLASS: Duration = Duration::from_secs(3);
-/// The numbers of nodes to choose from. A number that is listed more often is chosen more often. Some bugs need an
-/// even number of nodes, and some a majority of only two.
+/// The cluster sizes to choose from, weighted by repetition. Some bugs need an even number of nodes, and some need a
+/// quorum of only two.
 const SIZES: [u16; 6] = [5, 5, 5, 3, 4, 6];
 
-/// The numbers of the random streams that this module uses.
+/// The IDs of the random streams that this module uses.
 const CLASSES_STREAM: u64 = 0;
 const SIZES_STREAM: u64 = 1;
 const SNAPSHOTS_STREAM: u64 = 2;
@@ -25,28 +25,28 @@ const SNAPSHOTS_STREAM: u64 = 2;
 /// snapshot, which may hide that its own state was wrong.
 const SNAPSHOT_FACTORS: [u64; 3] = [1, 6, 30];
 
-/// Returns the number of nodes for this seed, or `None` if the system allows none of the numbers in [`SIZES`].
+/// Returns the cluster size for this seed, or `None` if the system supports none of [`SIZES`].
 pub(super) fn nodes(seed: Seed, is_possible: impl Fn(u16) -> bool) -> Option<u16> {
     let sizes: Vec<u16> = SIZES.into_iter().filter(|&size| is_possible(size)).collect();
     deal(&sizes, 1, seed, SIZES_STREAM).first().copied()
 }
 
-/// Returns the number of entries between snapshots for this seed.
+/// Returns the snapshot interval for this seed, in entries.
 pub(super) fn snapshot_every(seed: Seed, usual: u64) -> u64 {
     let factor = deal(&SNAPSHOT_FACTORS, 1, seed, SNAPSHOTS_STREAM);
     usual * factor.first().copied().unwrap_or(1)
 }
 
-/// Returns the number of entries between snapshots for a run in rounds, whose faults are shorter. The interval is
-/// chosen so that a node needs a snapshot after some faults, but not after all. Some seeds take few snapshots,
-/// because installing a snapshot hides a wrong log.
+/// Returns the snapshot interval for a run in rounds, whose faults are shorter. The interval is chosen so that a node
+/// needs a snapshot after some faults, but not after all. Some seeds take few snapshots, because installing a snapshot
+/// hides a wrong log.
 pub(super) fn snapshot_every_in_rounds(seed: Seed, usual: u64) -> u64 {
     let percent = deal(&[40, 60, 90, 1000], 1, seed, SNAPSHOTS_STREAM);
     usual * percent.first().copied().unwrap_or(100) / 100
 }
 
-/// Chooses the classes of `--faults all`: the core classes, which every such run has, and some of the others. Also
-/// returns the classes that are left to other seeds.
+/// Chooses the classes for `--faults all`: all core classes and some of the others. Also returns the classes that this
+/// seed omits.
 pub(super) fn some_of_all(
     available: Vec<String>,
     time: Duration,
@@ -67,8 +67,8 @@ pub(super) fn some_of_all(
     (chosen.into_iter().collect(), omitted)
 }
 
-/// Chooses the classes of a run in rounds. Only every fourth seed includes the class `message`, because its relays
-/// slow down the whole run. It also forces clients to retry forwarded writes, which hides wrong answers.
+/// Chooses the classes of a run in rounds. Only every fourth seed includes the class `message`, because its relays slow
+/// down the whole run. That class also forces clients to retry forwarded writes, which hides wrong answers.
 pub(super) fn all_in_rounds(available: Vec<String>, seed: Seed) -> (Vec<String>, Vec<Omitted>) {
     let (chosen, left): (Vec<String>, Vec<String>) =
         available.into_iter().partition(|class| class != "message" || seed.0.is_multiple_of(4));
@@ -76,9 +76,9 @@ pub(super) fn all_in_rounds(available: Vec<String>, seed: Seed) -> (Vec<String>,
     (chosen, left.into_iter().map(omitted).collect())
 }
 
-/// Chooses the classes of `--faults swarm`, at least one, and how frequent the faults of each class are. Each seed
-/// leaves out some classes, because a fault that is always present may hide a bug that another one would reveal. The
-/// map only contains classes whose faults are more or less frequent than usual.
+/// Chooses at least one class for `--faults swarm`, and an intensity for each. Every seed omits some classes, because a
+/// fault that is always present may mask a bug that another would reveal. The map omits classes with the default
+/// intensity.
 pub(super) fn swarm(
     available: &[String],
     time: Duration,
@@ -107,8 +107,8 @@ fn fitting(time: Duration) -> usize {
     usize::try_from(classes).unwrap_or(usize::MAX).max(1)
 }
 
-/// Deals the values out to consecutive seeds, `count` to each. Once all values are dealt, they are shuffled again. A
-/// series of runs therefore soon has every value, and in changing combinations.
+/// Deals `count` values to each consecutive seed, as from a deck of cards that is reshuffled when it runs out. A series
+/// of runs therefore covers every value quickly, in varying combinations.
 fn deal<T: Clone>(values: &[T], count: usize, seed: Seed, stream: u64) -> Vec<T> {
     let count = count.min(values.len());
     if count == 0 {

@@ -1,11 +1,10 @@
 //! Checks that this machine can run the nodes of a system.
 //!
-//! The check runs when a plan is made and when a plan is read again, so a missing capability is
-//! reported before anything starts. The report is a usage error that names what the kernel forbids.
-//! To test whether network namespaces are allowed, a process creates one and ends. Nodes that
-//! listen on one known address ([`Addressing::OneAddress`]) get a namespace each if possible.
-//! Otherwise they share this machine's network, if the system supports that and the kernel tells
-//! which process owns a connection.
+//! The check runs when a plan is made and when a plan is loaded, so a missing capability is reported before anything
+//! starts. The report is a usage error that names what the kernel forbids. A short-lived process probes for network
+//! namespaces by creating one. Nodes that listen on one known address ([`Addressing::OneAddress`]) get a namespace each
+//! if possible. Otherwise they share this machine's network, if the system supports that and the kernel reports which
+//! process owns a connection.
 
 use crate::deploy::check_caller_search;
 use crate::exit::Failure;
@@ -17,14 +16,13 @@ use history::NodeId;
 /// share a network, returns the reason.
 ///
 /// # Errors
-/// Says what is missing, and what to do about it.
+/// When a requirement is missing. The error says what to do about it.
 pub(super) fn check(system: &dyn System) -> Result<Option<String>, Failure> {
     system.machine()?;
     check_networks(system.name(), &system.wiring())
 }
 
-/// Checks whether the data folders of this system's nodes can be on disks that the harness serves. The error says why
-/// not.
+/// Checks that the harness can put this system's data folders on its simulated disks. The error says why not.
 pub(super) fn check_disks(system: &dyn System) -> Result<(), String> {
     match system.wiring() {
         Addressing::Pairs => Ok(()),
@@ -86,8 +84,8 @@ mod tests {
     use std::os::unix::process::CommandExt;
     use std::process::Command;
 
-    /// The environment variable that tells a copy of this test program to run without the right to
-    /// create network namespaces.
+    /// The environment variable that tells a copy of this test program to run without permission to create network
+    /// namespaces.
     const FORBIDDEN: &str = "MACHINE_TEST_FORBIDDEN";
 
     fn addressing(unshared: Option<&str>) -> Addressing {
@@ -133,7 +131,7 @@ mod tests {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--exact", "plan::machine::tests::forbidden", "--ignored", "--nocapture"]);
         command.env(FORBIDDEN, "");
-        // SAFETY: only system calls run between fork and exec; the texts are allocated before.
+        // SAFETY: only system calls run between fork and exec; the strings are allocated beforehand.
         unsafe { command.pre_exec(forbid) };
         let said = String::from_utf8(command.output().unwrap().stdout).unwrap();
         let wanted = "254 the nodes of system `pond` need network namespaces: entering a network namespace is not possible here";
@@ -144,7 +142,7 @@ mod tests {
         assert!(said.contains(wanted), "{said}");
     }
 
-    /// Not a test, but a process that another test starts: prints the error that a plan would get.
+    /// Not a test: a subprocess of another test, which prints the error from the machine check.
     #[test]
     #[ignore = "a program that another test starts"]
     fn forbidden() {

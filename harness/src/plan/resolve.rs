@@ -29,12 +29,12 @@ const TIME: std::ops::RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
 const DEADLINE: Duration = Duration::from_secs(2);
 const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
-/// The lower limit for heartbeats and election timeouts. Shorter ones would drown in scheduling delays.
+/// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
 const SHORTEST_TIMING: Duration = Duration::from_millis(5);
 const SEGMENT_BYTES: u64 = 4 << 20;
 /// The size of a log segment in plans with disk faults. At the default rate, clients write about a hundred entries of
-/// seventy bytes a second. A node therefore finishes a file and starts a new one about every second. Some disk faults
-/// only have an effect if nodes create new files so often.
+/// seventy bytes a second. A node therefore rolls over to a new segment about every second. Some disk faults only have
+/// an effect if nodes create new files so often.
 const SMALL_SEGMENT_BYTES: u64 = 8 << 10;
 const RETIRE_OPERATIONS: u64 = 300;
 const RETIRE_UNKNOWN: u64 = 10;
@@ -124,7 +124,7 @@ impl Plan {
         self.segment_bytes = if small { SMALL_SEGMENT_BYTES } else { SEGMENT_BYTES };
     }
 
-    /// Draws the schedule. With `may_omit`, leaves out classes if the time is too short for all of them.
+    /// Draws the schedule. With `may_omit`, drops classes if the run is too short for all of them.
     fn draw_schedule(&mut self, may_omit: bool) -> Result<(), Failure> {
         while !self.faults.is_empty() {
             match single_node::schedule(self.schedule_settings()) {
@@ -145,7 +145,7 @@ impl Plan {
         Ok(())
     }
 
-    /// Leaves out one class of faults. Core classes are the last to be left out.
+    /// Drops one fault class. Core classes are dropped last.
     fn omit_class(&mut self) {
         let is_core = |class: &String| faults::registry::by_name(class).is_some_and(Fault::is_core);
         let place = self.faults.iter().position(|class| !is_core(class)).unwrap_or(0);
@@ -164,7 +164,7 @@ impl Plan {
                 .hint("`harness help faults` shows how one is written; a run's plan holds one under `schedule`")
         };
         let text = super::read_settings(path).map_err(refuse)?;
-        // A schedule written by hand is TOML, which does not begin with a brace.
+        // A hand-written schedule is TOML, which never starts with a brace.
         let is_json = text.trim_start().starts_with('{');
         let WrittenSchedule { schedule, repeats } = if is_json {
             let schedule = serde_json::from_str(&text).map_err(|e| refuse(e.to_string()))?;
@@ -193,9 +193,9 @@ impl Plan {
             .map_err(|failure| Failure { hints: failure.hints, ..refuse(failure.message) })
     }
 
-    /// Checks that a plan from a file can be run: its names are known, and its schedule, which may
-    /// be edited by hand, stays within the fault budget. This also decides again whether nodes
-    /// share a network, because that depends on this machine.
+    /// Checks that a plan from a file can be run: its names are known, and its schedule, which may be edited by hand,
+    /// stays within the fault budget. This also re-evaluates whether nodes share a network, because that depends on
+    /// this machine.
     ///
     /// # Errors
     /// When the plan cannot be run.
@@ -262,7 +262,7 @@ fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks that an entry makes sense in a work phase of length `work`. The error says why not.
+/// Validates an entry for a work phase of length `work`.
 fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
     let fault = find_fault(&entry.fault, "--schedule").map_err(|unknown| unknown.message)?;
     if entry.duration.is_zero() {
@@ -349,8 +349,8 @@ fn find_bug(
     }
 }
 
-/// Returns the faults that the system claims to survive. Lease reads are only correct up to the declared clock drift,
-/// so with leases the claim does not include more drift than that.
+/// Returns the system's claimed fault budget. Lease reads are only correct up to the declared clock drift, so with
+/// leases the budget's drift is capped at that value.
 fn claimed_budget(system: &dyn System, nodes: u16, lease_drift_ppm: Option<u32>) -> Budget {
     let budget = system.fault_budget(nodes);
     let drift_ppm = lease_drift_ppm.map_or(budget.drift_ppm, |ppm| ppm.min(budget.drift_ppm));
@@ -368,7 +368,7 @@ fn find_fault(name: &str, flag: &str) -> Result<&'static dyn Fault, Failure> {
 struct SelectedFaults {
     /// The selected classes, sorted and without duplicates.
     classes: Vec<String>,
-    /// For `swarm`, how frequent the faults of each class are.
+    /// For `swarm`, the intensity of each class.
     intensities: BTreeMap<String, faults::Intensity>,
     /// For `swarm`, the classes from which the seed chooses.
     swarm: Vec<String>,
@@ -390,8 +390,8 @@ fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
     args.nodes.or(system.default_nodes()).or_else(drawn).unwrap_or(USUAL_NODES)
 }
 
-/// Returns the number of entries between snapshots: `--snapshot-every`, or the system's default. For `all` and
-/// `swarm`, the seed may choose fewer snapshots.
+/// Returns the snapshot interval: `--snapshot-every`, or the system's default. For `all` and `swarm`, the seed may
+/// choose fewer snapshots.
 fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Option<u64> {
     let usual = system.snapshot_every(args.rate.unwrap_or(USUAL_RATE));
     let drawn = usual.map(|usual| match is_drawn(args) {
@@ -401,7 +401,7 @@ fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Optio
     args.snapshot_every.or(drawn)
 }
 
-/// Returns whether the seed chooses among all classes.
+/// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
 fn is_drawn(args: &RunArgs) -> bool {
     matches!(args.faults.as_deref(), Some("all" | "swarm"))
 }
@@ -422,7 +422,7 @@ fn find_faults(
     let mut omitted = Vec::new();
     if is_drawn(args) {
         for fault in faults::registry::all() {
-            // Only a system that expects message faults allows them.
+            // Rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
             let wanted = fault
                 .left_out_of_all()
                 .filter(|_| !in_rounds)

@@ -1,7 +1,7 @@
 //! Decides whether `--faults all` is played in rounds, and chooses the settings of such a run.
 //!
-//! The number of elections in a run decides how many bugs it finds. Nodes therefore get the shortest timeouts that
-//! their system offers, and the timing of faults and clients is scaled to match.
+//! The more elections a run has, the more bugs it finds. Nodes therefore get the shortest timeouts that their system
+//! offers, and the timing of faults and clients is scaled to match.
 
 use super::{Plan, choice};
 use crate::cli::RunArgs;
@@ -11,7 +11,7 @@ use crate::system::{System, Timing};
 use faults::{Round, Schedule};
 use std::time::Duration;
 
-/// The minimum length of a run, in election timeouts, that leaves time for one round per class.
+/// The minimum run length, in election timeouts. It leaves time for one round per class.
 const LEAST_ELECTIONS: u32 = 300;
 /// The default of `--attempt`.
 pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
@@ -22,10 +22,10 @@ pub(super) const USUAL_RATE: u32 = 500;
 const RATE: u32 = 300;
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
-/// How many times a schedule from a file is repeated before its random choices repeat too.
+/// The number of differently seeded variants of a schedule file. After that many rounds, the variants repeat.
 const VARIANTS: u64 = 16;
 
-/// Returns the timing of the nodes if the run is played in rounds. `given` is the timing of the command line.
+/// Returns the node timing if the run is played in rounds. `given` is the timing from the command line.
 pub(super) fn timing(
     args: &RunArgs,
     system: &dyn System,
@@ -43,12 +43,12 @@ pub(super) fn timing(
 }
 
 impl Plan {
-    /// Plays a schedule from a file as a round, again and again. The seed varies its random choices.
+    /// Repeats a schedule from a file in rounds. The seed varies the random choices of each round.
     pub(super) fn repeat_in_rounds(&mut self, schedule: &Schedule) {
         let round = |number| {
             let mut schedule = schedule.clone();
             for entry in &mut schedule.entries {
-                // JSON readers keep only 53 bits of a number.
+                // JSON readers that use doubles keep only 53 bits of an integer.
                 entry.seed = self.seed.derive(&format!("round {number} entry {}", entry.id)) >> 11;
             }
             Round { name: Round::WRITTEN.to_owned(), schedule }
@@ -57,7 +57,7 @@ impl Plan {
         self.deadline = self.deadline.min(self.attempt * ATTEMPTS);
     }
 
-    /// Returns the plan of the same schedule file with another seed.
+    /// Returns a copy of this plan with the same schedule file and a different seed.
     pub(crate) fn with_seed(&self, seed: Seed) -> Self {
         let mut plan = Self { seed, ..self.clone() };
         if let Some(round) = self.rounds.first() {

@@ -26,7 +26,7 @@ use serde::Deserialize;
 use std::time::Duration;
 use toml::Spanned;
 
-/// How long an entry with `on` waits for its event if it has no `until`, counted from `from`.
+/// The default for `until`: how long after `from` an `on` entry waits for its event.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
@@ -61,7 +61,7 @@ struct FileEntry {
 #[derive(Debug, PartialEq)]
 pub(super) struct WrittenSchedule {
     pub(super) schedule: Schedule,
-    /// Whether the times count from each moment at which the cluster is healthy, and not from the start.
+    /// Whether the schedule repeats. Its times are then relative to each recovery of the cluster, not to the start.
     pub(super) repeats: bool,
 }
 

@@ -1,10 +1,10 @@
-//! Writes faults as a schedule file that repeats them whenever the cluster is healthy, with one line for each fault.
+//! Serializes faults as a schedule file, one line per fault. The schedule repeats whenever the cluster is healthy.
 
 use crate::duration::text;
 use faults::{Entry, Trigger};
 use serde_json::{Value, json};
 
-/// Returns the file. The ids of the entries must count from 1.
+/// Returns the contents of the file. Entry ids must be numbered from 1.
 pub(crate) fn schedule_text(entries: &[Entry]) -> String {
     let lines: String = entries.iter().map(|entry| format!("  {},\n", line(entry))).collect();
     format!("entry = [\n{lines}]\n")
@@ -33,7 +33,8 @@ fn line(entry: &Entry) -> String {
     inline_table(&mut fields.iter().map(|(name, value)| (*name, value)))
 }
 
-/// The names, numbers and lists of a schedule are written alike in JSON and TOML. Only tables differ.
+/// Formats a TOML inline table. A schedule's strings, numbers and arrays have the same syntax in JSON and TOML; only
+/// tables differ.
 fn inline_table(fields: &mut dyn Iterator<Item = (&str, &Value)>) -> String {
     let fields = fields.filter(|(_, value)| !value.is_null()).map(|(name, value)| match value {
         Value::Object(inner) => format!(

@@ -1,4 +1,4 @@
-//! Reads the small text files that users write by hand, such as schedules and the plans of nights.
+//! Reads the small text files that users write by hand, such as schedules and nightly plans.
 
 use std::fs::File;
 use std::io::Read;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 const LIMIT_BYTES: u64 = 64 << 20;
 
-/// Returns the text of a file in UTF-8 or UTF-16. The error says why it cannot be read.
+/// Reads a UTF-8 or UTF-16 text file.
 pub(crate) fn read_settings(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
     File::open(path)
@@ -20,7 +20,7 @@ pub(crate) fn read_settings(path: &Path) -> Result<String, String> {
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 
-/// Returns the number of the line that contains this byte.
+/// Returns the line number of the byte at `offset`.
 pub(crate) fn line_of(text: &str, offset: usize) -> usize {
     text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }

@@ -1,4 +1,4 @@
-//! How the faults of a single server differ from those of a cluster.
+//! Fault defaults and schedules for single-node systems.
 
 use crate::system::System;
 use faults::{Power, Schedule, ScheduleError, Settings};
@@ -17,8 +17,8 @@ pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
     }
 }
 
-/// Draws a schedule. A single server serves nothing during most faults. Its schedule is therefore drawn for a part of
-/// the time and then spread out, if all classes fit into that part.
+/// Draws a schedule. A single server is unavailable during most faults, so its schedule is drawn for a fraction of the
+/// run and then spread over the whole run, provided all classes fit in that fraction.
 pub(super) fn schedule(settings: Settings) -> Result<Schedule, ScheduleError> {
     if settings.nodes == 1
         && let Ok(mut schedule) =

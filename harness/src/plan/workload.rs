@@ -1,11 +1,11 @@
-//! Chooses the workload of a run, its operations, and the promise by which it is judged.
+//! Chooses the workload of a run, its operations, and the consistency model to check.
 
 use crate::exit::Failure;
 use crate::system::System;
 use workloads::Workload;
 
-/// Returns the consistency model by which the run is judged: the one on the command line, or the one that the
-/// system promises. `None` leaves it to the workload.
+/// Returns the consistency model to check: the one on the command line, or else the one that the system promises.
+/// `None` means the workload's default.
 pub(super) fn find_consistency(
     typed: Option<&str>,
     system: &dyn System,

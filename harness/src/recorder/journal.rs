@@ -8,8 +8,8 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-/// Writes observations with timestamps of the recorder's clock. It is shared by everything that
-/// observes the run.
+/// Writes observations timestamped by the recorder's clock. The journal is shared by everything
+/// that observes the run.
 pub struct Journal {
     recorder: Arc<Recorder>,
     lines: JsonLines,
@@ -19,7 +19,7 @@ impl Journal {
     /// Writes the header to `file`.
     ///
     /// # Errors
-    /// When the operating system refuses the line.
+    /// When the header cannot be written.
     pub fn start(recorder: Arc<Recorder>, file: File) -> io::Result<Self> {
         let lines = JsonLines::start(file, &ObservationHeader::CURRENT)?;
         Ok(Self { recorder, lines })

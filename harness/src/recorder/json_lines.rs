@@ -1,4 +1,4 @@
-//! Append-only JSON Lines files for the records of a run besides the history, such as fault receipts.
+//! Append-only JSON Lines files for a run's records other than the history, such as fault receipts.
 //!
 //! The first line states the format and its version. Each further line is one value and is written
 //! with one `write(2)`, so a harness that is killed leaves whole lines and at most one torn one.
@@ -25,7 +25,7 @@ impl JsonLines {
     /// Writes `header`, which states the format version, to `file`.
     ///
     /// # Errors
-    /// When the operating system refuses the line.
+    /// When the header cannot be written.
     pub fn start(file: File, header: &impl Serialize) -> io::Result<Self> {
         let lines = Self { state: Mutex::new(State { file, failure: None }) };
         lines.append(header);

@@ -16,7 +16,7 @@ pub struct Count {
 }
 
 impl Count {
-    /// Returns the number of all completions.
+    /// Returns the total number of completions.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.ok + self.fail + self.info
@@ -31,14 +31,14 @@ pub type Counts = BTreeMap<&'static str, Count>;
 pub struct Throughput {
     /// Completions per second since the last progress update.
     pub rate_per_second: f64,
-    /// 99th percentile of the latency of ok operations since the last progress update; `None` if there were none.
+    /// The p99 latency of ok operations since the last progress update; `None` if there were none.
     pub p99: Option<Duration>,
     /// Completions since the start.
     pub operations: u64,
 }
 
-/// The counts so far, and the latencies since the last progress update. The number of latencies is
-/// limited, in case there are no updates.
+/// The counts so far, and the latencies since the last progress update. The latency buffer is bounded, in case no
+/// update drains it.
 #[derive(Debug)]
 pub struct LiveCounts {
     counts: Counts,

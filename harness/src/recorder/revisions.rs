@@ -8,8 +8,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 
-/// Writes revisions with timestamps of the recorder's clock. It is shared by the clients of a
-/// system that has revisions.
+/// Writes revisions timestamped by the recorder's clock. All clients share one log.
 pub struct RevisionLog {
     recorder: Arc<Recorder>,
     lines: JsonLines,
@@ -19,7 +18,7 @@ impl RevisionLog {
     /// Writes the header to `file`.
     ///
     /// # Errors
-    /// When the operating system refuses the line.
+    /// When the header cannot be written.
     pub fn start(recorder: Arc<Recorder>, file: File) -> io::Result<Self> {
         let lines = JsonLines::start(file, &RevisionHeader::CURRENT)?;
         Ok(Self { recorder, lines })

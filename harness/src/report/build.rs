@@ -8,7 +8,7 @@ use crate::verdict::{Check, OutcomeCounts, Ruling, VerdictDocument, explanation}
 use history::{History, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The largest counterexample that the page contains as a file.
+/// The maximum size of a counterexample that is embedded in the page as a file.
 const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
 
 /// Builds the page of a run.
@@ -66,7 +66,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     page
 }
 
-/// Says what the page lacks.
+/// Returns notes on what is missing from the page.
 fn notes(inputs: &Inputs, page: &Page, violations: usize) -> Vec<String> {
     let mut notes = inputs.notes.clone();
     notes.extend(inputs.history.iter().flat_map(|history| history.warnings.iter().cloned()));

@@ -3,7 +3,7 @@
 use crate::drawing::{LONGEST_RUN_NANOS, Unit};
 use history::{History, Nanos, Operation, Outcome};
 
-/// If a history has less time per operation than this, its timestamps are treated as counters.
+/// If a history averages less time per operation than this, its timestamps are treated as logical counters.
 const LEAST_NANOS_PER_OPERATION: u64 = 200;
 
 /// The axis of a history: microseconds since its start, or indexes of events if it has no usable times.
@@ -48,7 +48,7 @@ fn completion(operation: &Operation) -> Option<(Nanos, u64)> {
     }
 }
 
-/// Converts a time of a run to microseconds, the unit of the page.
+/// Converts a run timestamp to microseconds, the unit of the page.
 pub(super) fn micros(time: Nanos) -> u64 {
     time.0 / 1_000
 }

@@ -5,7 +5,8 @@ use super::page::{FaultBand, Page};
 use crate::terminal::status::thousands;
 use crate::text::escape;
 
-/// What to do with a run folder. `RUN` stands for its path, because the folder may have been moved.
+/// Suggested commands for a run folder. They use the placeholder `RUN`, because the folder may have
+/// been moved.
 const NEXT_STEPS: &str = "<p class=\"note\">With this folder as RUN, <code>harness check RUN</code> judges the run again, \
     and <code>harness run --replay RUN</code> repeats its plan with other timing.</p>\n";
 

@@ -30,7 +30,7 @@ pub(super) fn first_screen(page: &Page) -> String {
     )
 }
 
-/// Renders the further violations. They often have the same cause as the first, so they are folded.
+/// Renders the remaining violations. They are collapsed, because they often have the same cause as the first.
 pub(super) fn others(page: &Page) -> String {
     if page.violations.len() < 2 {
         return String::new();
@@ -49,7 +49,7 @@ pub(super) fn others(page: &Page) -> String {
 
 fn proof(number: usize, violation: &ViolationPanel, page: &Page) -> String {
     let explanation = &violation.explanation;
-    // The first sentences explain the arrows of a cycle, which carry the same numbers.
+    // The first sentences explain the edges of the cycle, and are numbered to match its arrows.
     let (arrows, rest) =
         explanation.reasons.split_at(violation.cycle.len().min(explanation.reasons.len()));
     let arrows: String =

@@ -12,7 +12,7 @@ use crate::text::{escape, printable};
 use crate::verdict::Check;
 use serde_json::{Value, json};
 
-/// The scripts, in the order of their dependencies.
+/// The scripts, in dependency order.
 const SCRIPTS: [&str; 10] = [
     include_str!("data.js"),
     include_str!("axis.js"),

@@ -1,4 +1,4 @@
-//! Loads the files of a run folder that exist, or a history from a file.
+//! Loads a history file, or whichever files of a run folder exist.
 //!
 //! A report matters most when a run went wrong, so no file is required. If a file is missing or unreadable, the page
 //! says so and shows the rest.

@@ -1,4 +1,4 @@
-//! The pieces of HTML that the report and the list of runs are made of.
+//! HTML building blocks shared by the report and the list of runs.
 
 use super::page::Fact;
 use crate::drawing::Unit;
@@ -30,7 +30,7 @@ pub(crate) fn document(title: &str, body: &str, script: &str) -> String {
     )
 }
 
-/// Returns a verdict with a sign, so that it does not depend on colour alone.
+/// Renders a verdict with a symbol, so that colour is not the only cue.
 pub(crate) fn badge(ruling: Ruling) -> String {
     let sign = match ruling {
         Ruling::Valid => '✓',

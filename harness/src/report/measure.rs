@@ -4,7 +4,7 @@ use super::clock::Clock;
 use super::page::Rate;
 use history::{Operation, Outcome};
 
-/// The largest number of time intervals (buckets) in the chart.
+/// The maximum number of time buckets in the chart.
 const BUCKETS_LIMIT: u64 = 300;
 
 /// Counts outcomes and computes latency quantiles for each bucket, by completion time. Operations
@@ -36,7 +36,7 @@ pub(super) fn rate(operations: &[Operation], clock: Clock, end: u64) -> Rate {
     Rate { bucket, ok, fail, info, p50, p99 }
 }
 
-/// Returns the periods without any operation that last longer than a quarter of the run and than two seconds.
+/// Returns the idle periods that are longer than both a quarter of the run and two seconds.
 pub(super) fn gaps(operations: &[Operation], clock: Clock, end: u64) -> Vec<(u64, u64)> {
     let shortest = (end / 4).max(2_000_000);
     let mut gaps = Vec::new();
@@ -50,8 +50,8 @@ pub(super) fn gaps(operations: &[Operation], clock: Clock, end: u64) -> Vec<(u64
     gaps
 }
 
-/// Returns a percentile of `sorted`: the smallest value that is at least as large as `percent`
-/// percent of the values.
+/// Returns a nearest-rank percentile of `sorted`: the smallest value that is at least as large as `percent` percent of
+/// the values.
 pub(super) fn quantile(sorted: &[u64], percent: usize) -> Option<u64> {
     let rank = (sorted.len() * percent).div_ceil(100);
     sorted.get(rank.saturating_sub(1)).copied()

@@ -45,7 +45,7 @@ use std::{fs, io};
 pub struct ReportError {
     /// The path of the report.
     path: PathBuf,
-    /// The error of the operating system.
+    /// The underlying I/O error.
     source: io::Error,
 }
 

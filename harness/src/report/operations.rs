@@ -9,13 +9,13 @@ use crate::text::label;
 use history::{History, Operation, Outcome, Process};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The longest description of an operation, in characters.
+/// The maximum length of an operation's description, in characters.
 const TEXT_LIMIT: usize = 120;
 
-/// The longest key or error, in characters.
+/// The maximum length of a key or error, in characters.
 const NAME_LIMIT: usize = 48;
 
-/// The largest number of lanes. Further processes share the last lane.
+/// The maximum number of lanes. Further processes share the last lane.
 const LANES_LIMIT: usize = 200;
 
 /// Describes an operation with its answer.
@@ -27,7 +27,7 @@ pub(crate) fn describe(history: &History, operation: &Operation) -> String {
     label(&text, TEXT_LIMIT)
 }
 
-/// Returns the operations to draw. They include those with an index in `proofs`.
+/// Returns the operations to draw, always including those whose index is in `proofs`.
 pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock) -> Operations {
     let all = &history.operations;
     let chosen = choose(all, proofs, clock);
@@ -70,7 +70,7 @@ pub(super) fn operations(history: &History, proofs: &BTreeSet<u64>, clock: Clock
     page
 }
 
-/// Returns the index of `name` in `names`. Adds the name if it is new.
+/// Interns `name` and returns its index in `names`.
 fn place(name: &str, places: &mut BTreeMap<String, usize>, names: &mut Vec<String>) -> usize {
     if let Some(&place) = places.get(name) {
         return place;
@@ -100,7 +100,7 @@ fn lanes<'a>(
     let mut free_from: Vec<u64> = Vec::new();
     let mut lane_of = BTreeMap::new();
     for (process, (start, end)) in order {
-        // Prefer the lane that became free last, which is most likely the one of the same worker.
+        // Prefer the most recently freed lane, which most likely belongs to the same worker.
         let free = (0..lanes.len())
             .filter(|&lane| free_from[lane] <= start)
             .max_by_key(|&lane| (free_from[lane], usize::MAX - lane));

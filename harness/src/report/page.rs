@@ -2,8 +2,8 @@
 //!
 //! `build` creates the page from the files of a run folder, and `html` renders it. The script in the page reads the
 //! same value as JSON and only draws it. Times are in microseconds since the start of the run. The page contains no
-//! verdicts of its own: they come from the verdict document. The roles of nodes come from status requests at
-//! intervals, so short changes may be missing.
+//! verdicts of its own: they come from the verdict document. The roles of nodes are polled, so brief changes may be
+//! missed.
 
 use crate::drawing::{Drawing, Unit};
 use crate::verdict::{Check, Explanation, FaultCoverage, OutcomeCounts, Ruling};
@@ -31,7 +31,7 @@ pub struct Page {
     /// The first counterexample as a history file, unless it is too large for the page.
     #[serde(skip)]
     pub counterexample: Option<String>,
-    /// What the axis counts. If a history has no times, all times of the page are indexes of events.
+    /// The unit of the axis. If the history has no timestamps, all times on the page are event indexes.
     pub unit: Unit,
     /// Long periods without any operation, which the axis compresses.
     pub gaps: Vec<(u64, u64)>,
@@ -43,7 +43,7 @@ pub struct Page {
     pub checks: Vec<Check>,
     /// The outcomes of operations, by function.
     pub counts: BTreeMap<String, OutcomeCounts>,
-    /// Facts that show how much the run tested, except those about faults.
+    /// Coverage figures other than those about faults.
     pub coverage: Vec<Fact>,
     /// The results of each class of faults.
     pub fault_coverage: BTreeMap<String, FaultCoverage>,
@@ -93,7 +93,7 @@ pub struct ViolationPanel {
     pub sentences: Vec<String>,
     /// The operations of the counterexample, in the order of their invocations.
     pub operations: Vec<ProofOperation>,
-    /// A cycle of operations that each came before the next. Empty if the violation is no such cycle.
+    /// The dependency cycle among the operations. Empty if the violation is not a cycle.
     pub cycle: Vec<Arrow>,
     /// Faults that were in effect during the operations of the counterexample.
     pub faults: Vec<FaultBand>,
@@ -103,7 +103,7 @@ pub struct ViolationPanel {
     pub end: u64,
 }
 
-/// An arrow from an operation of a counterexample to one that came after it.
+/// A dependency edge from an operation of a counterexample to a later one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Arrow {
     /// The row of the earlier operation, from 0.
@@ -178,11 +178,11 @@ pub struct FaultBand {
 pub struct NodeLane {
     /// The node.
     pub node: NodeId,
-    /// The role and the term of the node over time.
+    /// The node's role and term over time.
     pub stretches: Vec<RoleInterval>,
 }
 
-/// A period in which a node reported the same role and term every time.
+/// A period in which all samples of a node had the same role and term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RoleInterval {
     /// The time of the first sample.
@@ -221,9 +221,9 @@ pub struct Operations {
     pub sampled: String,
     /// The lanes of the drawing. Each lane shows processes that do not overlap.
     pub lanes: Vec<Lane>,
-    /// The keys, to which rows refer by index.
+    /// The table of keys. Rows refer to it by index.
     pub keys: Vec<String>,
-    /// The error codes, to which rows refer by index.
+    /// The table of error codes. Rows refer to it by index.
     pub errors: Vec<String>,
     /// The operations, sorted by their invocation times.
     pub rows: Vec<Row>,

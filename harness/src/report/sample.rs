@@ -1,4 +1,4 @@
-//! Chooses the operations that are drawn if a history has too many.
+//! Samples the operations to draw when a history has too many.
 //!
 //! Counterexamples, their surroundings and the slowest operations are always drawn. The others are grouped by outcome
 //! and error. Small groups are drawn completely, and large ones share the remaining rows. Each drawn operation has a
@@ -8,14 +8,14 @@ use super::clock::Clock;
 use history::{Operation, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The largest number of operations that are drawn.
+/// The maximum number of operations to draw.
 const ROWS_LIMIT: usize = 12_000;
-/// How many neighbours of counterexamples are drawn.
+/// How many operations around the counterexamples to draw.
 const NEIGHBOURS: usize = 2_000;
 /// How many of the slowest successful operations are drawn. The history is also cut into this many parts, and the
 /// slowest operation of each part is drawn.
 const SLOWEST: usize = 500;
-/// The largest number of errors that form groups of their own.
+/// The maximum number of distinct errors that get their own group.
 const GROUPS_LIMIT: usize = 50;
 
 /// Returns the chosen positions in `all` with their weights. `proofs` holds the indexes of the counterexamples'
@@ -79,8 +79,8 @@ fn groups(all: &[Operation], chosen: &BTreeMap<usize, usize>) -> Vec<Vec<usize>>
     groups
 }
 
-/// Cuts a group into `count` equal parts and picks one position from each. The offset varies, because a fixed one would
-/// always hit the same client if clients take turns.
+/// Takes a stratified sample: splits a group into `count` equal parts and picks one position from each. The offset
+/// varies, because a fixed one would always hit the same client if clients take turns.
 fn spread(group: &[usize], count: usize) -> impl Iterator<Item = (usize, usize)> {
     (0..count).map(move |number| {
         let part = &group[number * group.len() / count..(number + 1) * group.len() / count];

@@ -1,5 +1,4 @@
-//! Compares the text of the reports of two small recorded runs with golden files. `UPDATE_GOLDEN=1` updates the
-//! files.
+//! Golden tests for the report text of two small recorded runs. `UPDATE_GOLDEN=1` updates the golden files.
 
 use super::{render, write};
 use crate::results::RunFolder;
@@ -82,7 +81,7 @@ fn hostile_text_stays_text() {
     assert!(html.contains("\\u003c/script>"));
 }
 
-/// The page shows the first violation in full and folds all others away.
+/// The page shows the first violation in full and collapses the others.
 #[test]
 fn further_violations_are_folded_away() {
     let mut page = super::page(&RunFolder::open(&testdata("invalid")).unwrap());

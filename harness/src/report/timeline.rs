@@ -10,7 +10,7 @@ use history::{Event, Nanos, NodeId};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The largest number of events of another tool's nemesis that are drawn.
+/// The maximum number of nemesis events to draw for a foreign history.
 const FOREIGN_EVENTS_LIMIT: usize = 1_000;
 
 /// Returns the recorded phases. Each lasts until the next one begins, and the last one until `end`.
@@ -64,8 +64,7 @@ fn from_event(id: u64, event: &Event, clock: Clock) -> FaultBand {
     }
 }
 
-/// Converts a nemesis event of another tool to a band of zero length. Other tools do not record which event ends
-/// which fault.
+/// Converts a foreign nemesis event to a zero-length band. Other tools do not record which event ends which fault.
 fn from_foreign_event(event: &Event, clock: Clock) -> FaultBand {
     let band = from_event(event.index, event, clock);
     let value =

@@ -49,7 +49,7 @@ fn panel(
     })
 }
 
-/// Returns the arrows of a cycle, or none if some of its operations are not drawn.
+/// Returns the arrows of a cycle. Empty if any of its operations is not drawn.
 fn cycle(violation: &Violation, drawn: &[ProofOperation]) -> Vec<Arrow> {
     let row = |index| drawn.iter().position(|row| row.index == index);
     let arrows = violation

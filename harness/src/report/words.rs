@@ -48,7 +48,7 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
     facts
 }
 
-/// Returns what the verdict means, what was recorded, and what to do next.
+/// Returns the summary paragraph: what the verdict means, what was recorded, and what to do next.
 pub(super) fn paragraph(page: &Page) -> Vec<String> {
     let meaning = match page.verdict {
         _ if page.checks.is_empty() => "`harness report` on this folder judges what was recorded.",

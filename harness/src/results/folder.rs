@@ -8,7 +8,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The maximum number of runs of one workload and seed that start within one second.
+/// The maximum number of runs with the same workload and seed that can start in the same second.
 const SUFFIX_LIMIT: u32 = 1000;
 
 /// An existing run folder.
@@ -25,9 +25,9 @@ pub enum ResultsError {
     Io {
         /// The operation that failed, such as `create`.
         action: &'static str,
-        /// The path concerned.
+        /// The affected path.
         path: PathBuf,
-        /// The error of the operating system.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The path is not a run folder.
@@ -117,8 +117,8 @@ impl RunFolder {
         self.root.join("plan.json")
     }
 
-    /// Returns the path of the file with everything that a plan must not hold: ports, paths,
-    /// process IDs, versions and the start time.
+    /// Returns the path of the deployment record, which holds the machine-specific details that a
+    /// plan omits: ports, paths, process IDs, versions and the start time.
     #[must_use]
     pub fn deployment_json(&self) -> PathBuf {
         self.root.join("deployment.json")
@@ -130,7 +130,7 @@ impl RunFolder {
         self.root.join("history.jsonl")
     }
 
-    /// Returns the path of the receipts of the faults.
+    /// Returns the path of the fault receipts.
     #[must_use]
     pub fn faults(&self) -> PathBuf {
         self.root.join("faults.jsonl")
@@ -142,8 +142,8 @@ impl RunFolder {
         self.root.join("cluster.jsonl")
     }
 
-    /// Returns the path of the standard error of clients that are separate processes. The file
-    /// exists only if the clients wrote something.
+    /// Returns the path of the stderr log of external client programs. The file exists only if the
+    /// clients wrote something.
     #[must_use]
     pub fn clients_log(&self) -> PathBuf {
         self.root.join("clients.log")
@@ -162,8 +162,7 @@ impl RunFolder {
         self.root.join("verdict.json")
     }
 
-    /// Returns the path of the smallest proof of a violation. The file exists only if the run is
-    /// invalid.
+    /// Returns the path of the counterexample. The file exists only if the run is invalid.
     #[must_use]
     pub fn counterexample(&self) -> PathBuf {
         self.root.join("counterexample.jsonl")
@@ -180,7 +179,7 @@ impl RunFolder {
         self.root.join("shrunk.toml")
     }
 
-    /// Returns the path of the same schedule in words.
+    /// Returns the path of the prose description of the shrunk schedule.
     pub(crate) fn shrunk_steps(&self) -> PathBuf {
         self.shrunk_schedule().with_extension("md")
     }
@@ -208,7 +207,7 @@ impl RunFolder {
         self.node(node).join("data")
     }
 
-    /// Returns the path of the counters of a node's seeded bugs.
+    /// Returns the path of a node's seeded-bug counters.
     #[must_use]
     pub fn node_marks(&self, node: NodeId) -> PathBuf {
         self.node(node).join("marks")
@@ -287,7 +286,7 @@ pub(crate) fn write_text(path: &Path, text: &str) -> Result<(), ResultsError> {
         .map_err(ResultsError::io("write", path))
 }
 
-/// Returns the run folders in `results`, oldest first. There are none if the directory does not
+/// Returns the run folders in `results`, oldest first. The list is empty if the directory does not
 /// exist.
 ///
 /// # Errors
@@ -309,7 +308,7 @@ pub fn list_runs(results: &Path) -> Result<Vec<RunFolder>, ResultsError> {
     Ok(runs)
 }
 
-/// Describes a file of a run folder in half a sentence. `path` is relative to the folder.
+/// Returns a short description of a file in a run folder. `path` is relative to the folder.
 #[must_use]
 pub fn about(path: &str) -> &'static str {
     match path {

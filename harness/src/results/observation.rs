@@ -85,17 +85,16 @@ pub enum Observed {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         log: Vec<String>,
     },
-    /// The delays of the harness and the load of its machine since the last observation of this
-    /// kind.
+    /// The harness's scheduling delays and the machine's CPU load since the previous sample.
     Harness {
         /// 99th percentile of timer delays, in milliseconds.
         stall_p99_ms: f64,
         /// The longest timer delay, in milliseconds.
         stall_max_ms: f64,
-        /// Share of the processors' time that was idle, 0 to 1.
+        /// The fraction of CPU time that was idle, 0 to 1.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cpu_idle: Option<f64>,
-        /// Share of the processors' time that the hypervisor took away, 0 to 1.
+        /// The fraction of CPU time stolen by the hypervisor, 0 to 1.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         cpu_steal: Option<f64>,
         /// Whether the machine was so busy that a slow cluster proves nothing.
@@ -108,16 +107,16 @@ pub enum Observed {
         node: NodeId,
         /// How many violations there were; a lower bound if the output of a process was not read to its end.
         broken: u64,
-        /// The first violations, in words.
+        /// Descriptions of the first violations.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         lines: Vec<String>,
         /// Output that was not read, and messages that were not delivered.
         #[serde(flatten)]
         unread: LostOutput,
     },
-    /// Several nodes had the same state after they had applied the same entries, while clients worked.
+    /// During the work phase, several nodes had the same state at the same applied index.
     EqualReplicas {
-        /// The index of the last of these entries.
+        /// The applied index.
         index: u64,
         /// The number of nodes.
         nodes: usize,
@@ -130,8 +129,8 @@ pub enum Observed {
         index: u64,
         /// The digest of each part of the state.
         digests: BTreeMap<String, String>,
-        /// The first keys whose values differ between nodes at the same index, with the values on
-        /// this node; null if the node does not have the key.
+        /// The first keys on which nodes at the same index disagree, each with this node's value, or null if this node
+        /// lacks the key.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         differing: BTreeMap<String, Option<String>>,
     },
@@ -151,7 +150,7 @@ pub enum Observed {
         /// The index that another node had reached at the start of the wait.
         target: u64,
     },
-    /// The answers of the nodes to status requests contradict a safety rule of Raft. Only the first case is written.
+    /// The nodes' status responses violate a Raft safety invariant. Only the first violation is recorded.
     Unsafe {
         /// What the nodes answered.
         text: String,
@@ -168,7 +167,7 @@ pub enum Observed {
         /// How often the bug changed the behaviour of the node.
         triggered: u64,
     },
-    /// An external client program did something that no client may do.
+    /// An external client program violated the client protocol.
     Finding {
         /// The node that the client is pinned to, or the last node that answered it, if known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -180,7 +179,7 @@ pub enum Observed {
     Audit {
         /// How many sockets of nodes were seen.
         sockets: usize,
-        /// How reliably callers were identified so far, if the proxies have to identify them.
+        /// Statistics on caller identification so far, if the proxies have to identify callers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         callers: Option<crate::deploy::CallerStats>,
     },
@@ -213,8 +212,8 @@ pub enum ExitCause {
     Unexplained,
 }
 
-/// Reads a file with a header line and one value per line. A last line without a newline, which a killed writer can
-/// leave, is dropped.
+/// Reads a file with a header line and one value per line. Drops a torn last line (one without a newline), which a
+/// killed writer can leave.
 ///
 /// # Errors
 /// When the file cannot be read or a complete line is malformed. The error names the line.

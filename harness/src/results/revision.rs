@@ -1,8 +1,8 @@
-//! The lines of `revisions.jsonl`: the revisions of the whole store that a system returns with its answers. A
-//! revision counts the changes to the store, as in etcd.
+//! The lines of `revisions.jsonl`: the store-wide revisions that a system returns with its answers. A revision counts
+//! the changes to the store, as in etcd.
 //!
-//! The first line is the header `{"revisions":1}`. Each further line is one answer, appended when a client has read
-//! it. The times belong to the one attempt that was answered, so they lie within the operation's interval in the
+//! The first line is the header `{"revisions":1}`. Each further line is one answer, appended when a client has read it.
+//! The timestamps are those of the attempt that was answered, so they lie within the operation's interval in the
 //! history.
 
 use history::{Nanos, NodeId};

@@ -2,8 +2,8 @@
 //!
 //! There is an audit when the first leader is known, after every heal, and before the end. An audit blocks for some
 //! milliseconds and therefore runs on the runtime's blocking threads. If several faults are healed during an audit,
-//! one further audit follows. Every audit adds a line to `cluster.jsonl`. The first bypass that is found ends the
-//! run, and the run is never judged, because its partitions did not separate the nodes.
+//! they are coalesced into one further audit. Every audit adds a line to `cluster.jsonl`. The first bypass that is
+//! found ends the run, and the run is never judged, because its partitions did not separate the nodes.
 
 use super::EndReason;
 use crate::deploy::{DeployError, Deployment};
@@ -51,7 +51,7 @@ impl Audits {
         Self { auditor, task }
     }
 
-    /// Looks now for connections between nodes that bypass the proxies.
+    /// Runs an audit immediately.
     ///
     /// # Errors
     /// When this or an earlier audit found such a connection, or when the audit is not possible.
@@ -60,8 +60,8 @@ impl Audits {
         self.found().map_or(audited, Err)
     }
 
-    /// Audits the nodes for the last time. After a failure the audit may be impossible, for example because the nodes
-    /// are gone. That is then not an error.
+    /// Runs the final audit. After a failure, an audit that is impossible (for example, because the nodes are gone) is
+    /// not an error.
     ///
     /// # Errors
     /// As for [`audit`](Self::audit).
@@ -70,12 +70,12 @@ impl Audits {
         self.found().map_or(audited, Err)
     }
 
-    /// Returns the error of the first audit that found a connection that bypasses the proxies.
+    /// Returns the error of the first audit that found a proxy bypass.
     pub(super) fn found(&self) -> Option<Failure> {
         self.auditor.found.borrow().clone()
     }
 
-    /// Completes when an audit finds a connection that bypasses the proxies.
+    /// Completes when an audit finds a proxy bypass.
     pub(super) fn leak(&self) -> impl Future<Output = Failure> + use<> {
         let mut found = self.auditor.found.subscribe();
         async move {

@@ -1,7 +1,6 @@
-//! Records what external client programs write besides valid answers. Findings, such as a malformed
-//! answer, go to `cluster.jsonl`, where the check `clients` reads them. Standard error goes to a
-//! log. The findings and the log are limited, because a broken client repeats the same message
-//! again and again.
+//! Records the output of external client programs, other than valid answers. Findings, such as a malformed answer, go
+//! to `cluster.jsonl`, where the check `clients` reads them. Standard error goes to a log. Both are capped, because a
+//! broken client keeps repeating the same message.
 //!
 //! If no process of the program ever answers an operation, the program is not a client, and the run says nothing
 //! about the system. As soon as that is certain, the run ends with the first finding ([`RunNotes::not_a_client`]).
@@ -17,7 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::watch;
 
-/// How many findings are written. After that, one line says that there were more.
+/// The maximum number of findings to record. One further line notes that there were more.
 const MAX_FINDINGS: usize = 100;
 /// The maximum size of the log, in bytes.
 const LOG_LIMIT_BYTES: usize = 1 << 20;
@@ -32,7 +31,7 @@ const CONCLUSIVE_ERRORS: usize = 40;
 /// system or the machine may cause late answers.
 const CONCLUSIVE_FINDINGS_PER_CLIENT: usize = 3;
 
-/// Collects what the external client programs of one run write besides valid answers.
+/// Collects the findings and stderr output of a run's external client programs.
 pub(super) struct RunNotes {
     journal: Arc<Journal>,
     /// The number of concurrent clients.
@@ -46,7 +45,7 @@ pub(super) struct RunNotes {
     log: Mutex<Log>,
 }
 
-/// A file that is created at the first write.
+/// A log file, created lazily on the first write.
 struct Log {
     path: PathBuf,
     file: Option<File>,
@@ -79,7 +78,7 @@ impl RunNotes {
         }
     }
 
-    /// Returns the reason why the run tested nothing, if there were findings and no client ever answered.
+    /// Returns an error if there were findings and no client ever answered, in which case the run tested nothing.
     pub(super) fn never_answered(&self) -> Option<Failure> {
         if self.answered.load(Ordering::Relaxed) {
             return None;

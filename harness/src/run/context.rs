@@ -40,7 +40,7 @@ pub(super) struct RunContext<'a> {
     pub(super) audits: Audits,
     pub(super) signals: Signals,
     pub(super) stalls: StallMonitor,
-    /// A service that the system needs besides its nodes; kept alive as long as there are nodes.
+    /// An auxiliary service that the system needs. It is kept alive as long as the nodes.
     pub(super) companion: Option<Companion>,
 }
 
@@ -55,7 +55,7 @@ impl RunContext<'_> {
         self.sink.emit(self.elapsed(), event);
     }
 
-    /// Reports something that makes the run a weaker test than it looks, on the terminal and in `cluster.jsonl`.
+    /// Warns that the run is a weaker test than it looks, on the terminal and in `cluster.jsonl`.
     pub(super) fn warn(&self, text: String) {
         self.journal.observe(Observed::Note { text: text.clone() });
         self.emit(Event::Warning(text));
@@ -63,7 +63,7 @@ impl RunContext<'_> {
 
     /// Begins a phase.
     pub(super) fn enter(&mut self, phase: Phase) {
-        // Measure first, so that the delays until now count for the phase that ends.
+        // Sample first, so that the delays so far are attributed to the previous phase.
         self.sample();
         self.journal.observe(Observed::Phase { phase });
         self.emit(Event::Started(phase));
@@ -81,7 +81,7 @@ impl RunContext<'_> {
         });
     }
 
-    /// Checks that all files of the run could be written so far.
+    /// Checks that no write to the run's files has failed so far.
     ///
     /// # Errors
     /// When a line could not be written. The run can then not be judged.

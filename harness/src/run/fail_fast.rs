@@ -1,12 +1,11 @@
-//! `--fail-fast`: looks for violations while the run goes on, and ends it at the first one.
+//! `--fail-fast`: checks for violations online, and ends the run at the first one.
 //!
-//! [`watch_nodes`] notices a node that crashed and an answer that does not fit its operation. [`watch`] judges the
-//! history while it is recorded.
+//! [`watch_nodes`] detects node crashes and malformed answers. [`watch`] judges the history while it is recorded.
 //!
-//! For most workloads, the judge handles every event once and keeps only what may still matter, so it takes little CPU time from
-//! the nodes. A violation is found a fraction of a second after the last answer that proves it. The judge has no
-//! false alarms, but it does not explain a violation. Keys that are too hard for it are left to the check at the end,
-//! which judges everything again.
+//! For most workloads, the online checker processes each event once and keeps only what may still matter, so it takes
+//! little CPU time from the nodes. A violation is found a fraction of a second after the last answer that proves it.
+//! The online checker has no false alarms, but it does not explain a violation. Keys that are too hard for it are left
+//! to the check at the end, which judges everything again.
 
 use crate::deploy::{Deployment, PanicSearch};
 use crate::observer::ClusterView;
@@ -17,9 +16,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use workloads::{OnlineError, OnlineJudge, Workload};
 
-/// Time between two checks of the history.
+/// How often to check the history.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The limits for judging one key. The steps take about a second, so that the end of the run is not delayed for long.
+/// The limits for judging one key. The step limit amounts to about a second, so it barely delays the end of the run.
 const LIMITS: Limits = Limits { steps: 50_000_000, bytes: 256 << 20 };
 
 /// Why [`watch`] returned.
@@ -27,11 +26,11 @@ const LIMITS: Limits = Limits { steps: 50_000_000, bytes: 256 << 20 };
 pub(super) enum WatchResult {
     /// The history contains a violation.
     Violation,
-    /// No violation can be found before the end of the run, for this reason.
+    /// Online checking is unavailable for the rest of the run. Holds the reason.
     Unavailable(String),
 }
 
-/// Returns at the first violation, or when no violation can be found before the end of the run.
+/// Returns at the first violation, or when online checking becomes unavailable.
 pub(super) async fn watch(
     recorder: Arc<Recorder>,
     workload: &'static dyn Workload,
@@ -54,8 +53,7 @@ pub(super) async fn watch(
     }
 }
 
-/// Returns once a node has ended or panicked by itself, has given an answer that does not fit its operation, or
-/// contradicts another node.
+/// Returns once a node exits or panics unexpectedly, gives a malformed answer, or contradicts another node.
 pub(super) async fn watch_nodes(
     recorder: Arc<Recorder>,
     deployment: Deployment,

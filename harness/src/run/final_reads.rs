@@ -1,8 +1,8 @@
 //! The final reads: every key that was ever used is read through every live node.
 //!
 //! These reads reveal data that a node lost or did not replicate. They are recorded like all other
-//! operations. A few processes per node read concurrently within a time limit. Reads that the limit
-//! prevents are counted and reported.
+//! operations. A few processes per node read concurrently within a time limit. Reads that do not
+//! fit in the limit are counted and reported.
 
 use crate::recorder::RecordError;
 use crate::worker::{Session, WorkerContext};
@@ -16,7 +16,7 @@ use workloads::{Completion, Invocation};
 
 /// How many processes read through one node concurrently.
 const READERS_PER_NODE: usize = 3;
-/// How often one read is tried before it is given up.
+/// The maximum number of attempts per read.
 const ATTEMPTS: u32 = 3;
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -48,7 +48,7 @@ pub(super) async fn final_reads(
         }
     }
     while let Some(ended) = tasks.join_next().await {
-        // A panic would be a bug of the harness. The reads of that task then count as unanswered.
+        // A panic would be a harness bug. The reads of that task then count as unanswered.
         if let Ok(ended) = ended {
             ended?;
         }

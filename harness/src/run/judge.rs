@@ -13,12 +13,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Time between two updates of the line that shows how long the check takes.
+/// How often to update the progress line during the check.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Judges the recorded files, even after a failure, because a violation that was recorded before the failure
-/// is real. A crash is a violation even before the first operation. If there is no violation, returns the
-/// failure. If nodes may have connected to each other without the proxies, nothing is judged.
+/// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real. A
+/// crash is a violation even before the first operation. If there is no violation, returns the failure. If nodes may
+/// have bypassed the proxies, nothing is judged.
 pub(super) async fn judge(
     run: &mut RunContext<'_>,
     ended: Result<EndReason, Failure>,
@@ -119,7 +119,7 @@ async fn run_check(
     };
     let judged =
         checked.map_err(|e| Failure::environment(format!("the check itself failed: {e}")))?;
-    // The run took place, so a problem with its files is an error of the harness and not of the arguments.
+    // The run took place, so a problem with its files is a harness error, not a usage error.
     let judged = judged.map_err(|failure| Failure { exit: Exit::Error, ..failure })?;
     Ok((judged.recorded, judged.document))
 }
@@ -178,7 +178,7 @@ mod tests {
             (Ruling::Unknown, Exit::Interrupted),
             (Ruling::Invalid, Exit::Invalid),
         ] {
-            // The exit code is the same if the signal arrived during the work or while the files were judged.
+            // The exit code is the same whether the signal arrived during the work or while the files were judged.
             for ending in [EndReason::Complete, EndReason::Interrupted] {
                 assert_eq!(outcome(Ok(ending), judged(ruling), true).unwrap().exit, exit);
             }

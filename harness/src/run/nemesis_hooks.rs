@@ -14,9 +14,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// The interval between checks whether the cluster has recovered.
+/// How often to check whether the cluster has recovered.
 const RECOVERY_POLL: Duration = Duration::from_millis(5);
-/// The time that nodes get to catch up if they do not report their progress.
+/// How long to let nodes catch up if they do not report their progress.
 const UNOBSERVED_RECOVERY: Duration = Duration::from_secs(2);
 /// The minimum time between two heal notifications in a run with rounds. Each notification starts an audit, which
 /// reads all sockets of the machine. Rounds heal several faults a second, so auditing every heal would take more

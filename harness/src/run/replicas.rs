@@ -1,8 +1,7 @@
 //! Asks every node for digests of its data.
 //!
-//! Clients cannot show that a follower holds other data than the leader, because most systems let
-//! the leader answer them. Therefore each node is also asked for digests of its own state. Only
-//! states at the same index can be compared:
+//! Clients cannot detect that a follower has diverged, because most systems serve all requests from the leader.
+//! Therefore each node is also asked for digests of its own state. Only states at the same index can be compared:
 //!
 //! * [`Comparisons`] asks while clients work, if a node can be asked in advance for its state at a future index.
 //!   It must ask often, because a wrong value is soon overwritten.
@@ -24,24 +23,24 @@ use tokio::time::Instant;
 
 /// How long the nodes may take to reach the same index.
 const LIMIT: Duration = Duration::from_secs(10);
-/// How long a node may take for one answer.
+/// The timeout of one request to a node.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
-/// Time between two requests to a node.
+/// The poll interval.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The pause before retrying a node that did not answer during the work phase.
 const RETRY_PAUSE: Duration = Duration::from_millis(30);
-/// How many of the latest indexes have their answers kept.
+/// How many recent indexes to keep answers for.
 const RECENT: usize = 32;
 /// How long a node may take to reach the index of a comparison.
 const REACH_LIMIT: Duration = Duration::from_millis(1500);
-/// The distance between two compared indexes is about the operations per second divided by this.
+/// Roughly how many comparisons to make per second. The index step is the operation rate divided by this.
 const STEP_PART: u64 = 20;
-/// The largest number of differing keys that are recorded.
+/// The maximum number of differing keys to record.
 const KEYS: usize = 10;
 
 type Answer = Result<Option<ReplicaState>, String>;
 
-/// Compares the nodes again and again, until this value is dropped.
+/// Compares the replicas continuously until dropped.
 pub(super) struct Comparisons(
     #[expect(dead_code, reason = "stops its task when dropped")] JoinSet<()>,
 );
@@ -108,7 +107,7 @@ impl Comparer {
     }
 }
 
-/// Returns what a comparison at one index has shown. Nodes that did not answer are left out.
+/// Compares the answers at one index and returns the resulting observations. Ignores nodes that did not answer.
 fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
     let Some((_, first)) = states(answers).next() else { return Vec::new() };
     let (index, nodes) = (first.index, states(answers).count());
@@ -152,7 +151,7 @@ pub(super) async fn observe(
     }
 }
 
-/// Asks all nodes for their present states.
+/// Asks all nodes for their current states.
 async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer> {
     let mut tasks = JoinSet::new();
     for id in ids {
@@ -167,7 +166,7 @@ async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer>
             (id, answer.unwrap_or_else(|_| late()))
         });
     }
-    // A panic of a probe would be a bug of the harness. This error then remains as the node's answer.
+    // A probe that panics (a harness bug) leaves this default error as the node's answer.
     let unasked = |id: &NodeId| (*id, Err("the probe failed".to_owned()));
     let mut answers: BTreeMap<NodeId, Answer> = ids.iter().map(unasked).collect();
     while let Some(answered) = tasks.join_next().await {
@@ -234,8 +233,8 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
     use workloads::BoxFuture;
 
-    /// Three nodes whose port is their number. The third one applies an entry with every request,
-    /// up to index 5, and then holds `value`; "none" stands for a node without digests.
+    /// Three fake nodes, each with its node number as its port. n3 applies one entry per request, up to index 5, and
+    /// then holds `value`. The value "none" simulates a node without digests.
     struct Three {
         applied: Arc<AtomicU64>,
         value: &'static str,

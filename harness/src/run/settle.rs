@@ -2,9 +2,9 @@
 //!
 //! After the last heal, one process per live node invokes the operations that the workload defines for this phase,
 //! usually a write and then a read. It repeats them until all are ok or the system's recovery limit has passed. These
-//! operations are recorded and judged like all others. If the workload has keys, each node gets its own key.
-//! Otherwise many operations with unknown outcomes could collect on one key, which makes the search expensive. This
-//! module only gives the system the chance to recover; the check `recovery` decides from the history whether it did.
+//! operations are recorded and judged like all others. If the workload has keys, each node gets its own key. Otherwise
+//! many operations with unknown outcomes could pile up on one key, which makes the search expensive. This module only
+//! gives the system the chance to recover; the check `recovery` decides from the history whether it did.
 
 use crate::recorder::RecordError;
 use crate::worker::{Session, WorkerContext};
@@ -44,7 +44,7 @@ pub(super) async fn settle(
     }
     let mut settled = Recovery::default();
     while let Some(ended) = tasks.join_next().await {
-        // A panic would be a bug of the harness. The node then counts as not asked.
+        // A panic would be a harness bug. The node then counts as not asked.
         let Ok((node, served)) = ended else { continue };
         let served = served?;
         if !served.complete {

@@ -30,7 +30,7 @@ impl Signals {
         thread::Builder::new()
             .name("signals".to_owned())
             .spawn(move || {
-                // Ignore the error: nobody may be waiting for this message any more.
+                // Ignore the error: the receiver may have been dropped.
                 let _ = match runtime::Builder::new_current_thread().enable_all().build() {
                     Ok(runtime) => runtime.block_on(listen(&ready, &counted)),
                     Err(error) => ready.send(Err(error)),

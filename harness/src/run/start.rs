@@ -128,7 +128,7 @@ impl Files {
         header.operations = (!plan.operations.is_empty()).then(|| plan.operations.clone());
         let recorder = Recorder::start_at(origin, create(&folder.history())?, &header)
             .map_err(|e| Failure::environment(e.to_string()))?;
-        // Events in memory are only read with `--fail-fast`.
+        // Only `--fail-fast` needs the events in memory.
         let recorder = if options.fail_fast { recorder.keep_events() } else { recorder };
         let recorder = Arc::new(recorder);
         let refused = |path: &Path, e: std::io::Error| {
@@ -170,7 +170,7 @@ fn revisions(
     Ok(Some(Arc::new(started)))
 }
 
-/// Starts the service that the system needs besides its nodes, if any.
+/// Starts the system's auxiliary service, if it has one.
 fn companion(system: &dyn System, plan: &Plan) -> Result<Option<Companion>, Failure> {
     let started = system.companion(plan.seed.derive("companion"));
     started.map_err(|e| {
@@ -230,7 +230,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
     })
 }
 
-/// Returns a random token that cannot be guessed.
+/// Returns an unguessable random token.
 fn token() -> Result<String, Failure> {
     let drawn = Seed::draw();
     let drawn = drawn.map_err(|e| Failure::environment(format!("nothing can be drawn: {e}")))?;
@@ -264,8 +264,7 @@ struct SystemClients {
     system: &'static dyn System,
     addresses: BTreeMap<NodeId, SocketAddr>,
     attempt: Duration,
-    /// Whether clients that only read ask for reads by lease. All other reads, including the final ones, need a
-    /// quorum.
+    /// Whether read-only clients use lease reads. All other reads, including the final ones, are quorum reads.
     leases: bool,
     workload: &'static str,
     /// Receives findings, logs and revisions from the clients.
@@ -292,7 +291,8 @@ impl Clients for SystemClients {
 mod tests {
     use super::*;
 
-    /// Otherwise all nodes reach a replacement through one proxy, and partitions cut the wrong links.
+    /// Without these links, all nodes would reach a replacement node through one proxy, and partitions would cut the
+    /// wrong links.
     #[test]
     fn nodes_get_a_link_to_each_replacement_in_rounds_too() {
         let plan = crate::batch::RunCommand::default().with("faults", "all").resolve().unwrap();

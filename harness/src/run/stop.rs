@@ -49,7 +49,7 @@ fn write_panics(run: &RunContext<'_>) {
     }
 }
 
-/// Records the protocol violations of all nodes, including nodes without any, to show that their output was checked.
+/// Records every node's protocol report. Clean reports are included, to show that the output was checked.
 fn write_protocol_reports(run: &RunContext<'_>) {
     for (node, report) in run.deployment.protocol_reports() {
         let ProtocolReport { broken, lines, unread } = report;

@@ -13,7 +13,7 @@ use workloads::{
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// A client for which n1 answers, n2 refuses and n3 is silent.
+/// A scripted client: n1 answers, n2 refuses and n3 never responds.
 struct Scripted(Option<NodeId>);
 
 impl KvClient for Scripted {

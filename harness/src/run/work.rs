@@ -16,9 +16,9 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use workloads::{Generator, Settings};
 
-/// Time between two updates of the live line.
+/// How often to update the live line.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
-/// Time between two samples of how late the harness's timers are.
+/// How often to sample the harness's timer delays.
 const STALL_SAMPLE: Duration = Duration::from_secs(2);
 /// How long healing may take if the run ends early.
 const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
@@ -106,7 +106,7 @@ pub(super) async fn work(
         // Outstanding operations stay open in the history, so their outcomes are unknown.
         workers.abort_all();
     }
-    // The receipts show if the nemesis ended late, but only this error shows that it panicked.
+    // The receipts reveal a nemesis that finished late, but only this error reveals a panic.
     let played = played
         .ok()
         .transpose()
@@ -124,8 +124,7 @@ fn spawn_workers(
     let pace = Pace::new(f64::from(plan.rate_per_second), rng);
     let pace = Arc::new(if plan.rounds.is_empty() { pace } else { pace.in_bursts() });
     // Message faults may duplicate a request that a node forwards to the leader, so that the request is refused once
-    // and applied once. Clients that are pinned to a node rely on forwarding, so they make several attempts under
-    // these faults.
+    // and applied once. Clients that are pinned to a node rely on forwarding, so they must retry under these faults.
     let repeats_forwarded = plan.faults.iter().any(|class| class == "message");
     let mut workers = JoinSet::new();
     for (number, role) in roles(plan.clients, &run.nodes).into_iter().enumerate() {
@@ -264,7 +263,7 @@ fn emit_progress(run: &RunContext<'_>, start: Instant) {
     }));
 }
 
-/// Returns the reads that each node gets in the final phase.
+/// Returns the final reads to perform through each node.
 pub(super) fn final_reads(generator: &SharedGenerator) -> Vec<workloads::Invocation> {
     generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads()
 }

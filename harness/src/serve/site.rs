@@ -14,7 +14,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::Path;
 
-/// The largest file that is served.
+/// The maximum size of a served file.
 const FILE_LIMIT_BYTES: u64 = 64 << 20;
 /// The depth of a node's log in a run folder. Only the node's data files are deeper.
 const LOG_DEPTH: usize = 3;

@@ -1,4 +1,4 @@
-//! A run that may repeat the failure, and its smaller variants.
+//! A candidate run for reproducing the failure, and its smaller variants.
 
 use crate::batch::RunCommand;
 use crate::duration;
@@ -9,17 +9,17 @@ use faults::{Entry, PartitionShape, Target, Trigger};
 use std::path::Path;
 use std::time::Duration;
 
-/// The shortest work phase of a first trial.
+/// The minimum work phase of an initial trial.
 const LEAST_TIME: Duration = Duration::from_secs(6);
-/// A first trial repeats its faults six times if they fit into this time, and otherwise at least twice.
+/// An initial trial repeats its faults six times if that fits in this time, and otherwise at least twice.
 const USUAL_TIME: Duration = Duration::from_secs(30);
-/// The time that a run may keep free of faults at its start and its end.
+/// The allowance for the fault-free periods at the start and end of a run.
 const QUIET_TIME: Duration = Duration::from_secs(4);
 
 /// Faults that are injected whenever the cluster is healthy, with the settings of the run.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Candidate {
-    /// The faults, with ids from 1. Their times count from the moment when the cluster is healthy.
+    /// The faults, with ids from 1. Their times are relative to the moment the cluster becomes healthy.
     pub(super) faults: Vec<Entry>,
     pub(super) clients: usize,
     pub(super) rate: u32,
@@ -84,11 +84,12 @@ impl Candidate {
         }
     }
 
-    /// Replaces the faults. They are numbered anew and start at once, and the time suffices to repeat them.
+    /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
+    /// that they can repeat.
     pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
         let ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
         if let Some(first) = faults.first_mut() {
-            // No earlier fault could cause the event that it waited for.
+            // The first fault cannot wait for an event, because no earlier fault would cause it.
             first.trigger = Trigger::At { time: first.trigger.earliest() };
         }
         let start = faults.iter().map(|entry| entry.trigger.earliest()).min().unwrap_or_default();
@@ -105,7 +106,7 @@ impl Candidate {
         Self { faults, time, ..self.clone() }
     }
 
-    /// Returns the command for a run whose faults are in the file `schedule`. The seed is left open.
+    /// Returns the command for a run whose faults are in the file `schedule`. The seed is not set.
     pub(super) fn command(&self, schedule: &Path) -> RunCommand {
         let command = self
             .fixed
@@ -130,7 +131,7 @@ impl Candidate {
         parts.map(|(number, noun)| count(number as u64, noun)).join(", ")
     }
 
-    /// Removes a half of the faults, then a quarter, and so on down to single ones.
+    /// Returns variants with half of the faults removed, then a quarter, and so on down to single faults.
     pub(super) fn fewer_faults(&self) -> Vec<Self> {
         let total = self.faults.len();
         let sizes = std::iter::successors(Some(total / 2), |size| Some(size / 2))
@@ -143,7 +144,8 @@ impl Candidate {
             .collect()
     }
 
-    /// Makes one fault wait for the election that the previous one causes, or makes a partition a plain one.
+    /// Returns variants with one fault simplified: either it is triggered by the election that the previous fault
+    /// causes, or a partition just isolates the leader.
     pub(super) fn plainer_faults(&self) -> Vec<Self> {
         let mut variants = Vec::new();
         for (position, entry) in self.faults.iter().enumerate() {
@@ -180,7 +182,7 @@ impl Candidate {
         )
     }
 
-    /// Uses fewer keys, or a lower rate.
+    /// Returns variants with fewer keys or a lower rate.
     pub(super) fn fewer_operations(&self) -> Vec<Self> {
         let keys = [1, 2]
             .into_iter()

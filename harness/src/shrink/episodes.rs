@@ -1,4 +1,4 @@
-//! Turns the faults that a run has played back into schedules.
+//! Reconstructs schedules from the faults that a run injected.
 //!
 //! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
 
@@ -10,11 +10,12 @@ use history::{Nanos, NodeId};
 use std::ops::Range;
 use std::time::Duration;
 
-/// How many of the last episodes are tried alone.
+/// How many of the last episodes to try individually.
 const SINGLE_EPISODES: usize = 8;
 
-/// Returns the schedules that the search starts from, the cheapest and most likely first: no faults, single episodes,
-/// ever more of the last episodes, and these again on the very nodes of the run.
+/// Returns the initial schedules of the search, cheapest and most likely first: no faults, single episodes, and growing
+/// suffixes of the episodes. Finally, the first and last of these fault ranges are retried on the exact nodes that the
+/// run hit.
 pub(super) fn schedules(
     plan: &Plan,
     mut receipts: Vec<Receipt>,
@@ -43,7 +44,7 @@ pub(super) fn schedules(
 fn starts(receipts: &[Receipt], has_rounds: bool) -> Vec<usize> {
     let (mut starts, mut busy_until) = (Vec::new(), 0);
     for (position, receipt) in receipts.iter().enumerate() {
-        // The planned times of a round count from its start.
+        // A round's planned times are relative to its start.
         let offset =
             receipt.planned.filter(|_| has_rounds).map_or(Duration::ZERO, |at| at.earliest());
         if receipt.injected.0.saturating_sub(offset.as_nanos() as u64) >= busy_until {
@@ -69,7 +70,7 @@ fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
     ranges
 }
 
-/// Returns entries that repeat these faults with the delays and roles that they really had.
+/// Returns schedule entries that replay these faults with their observed delays and roles.
 fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> Vec<Entry> {
     let entry = |(position, receipt): (usize, &Receipt)| {
         let planned = plan.schedules().flat_map(|schedule| &schedule.entries).find(|entry| {
@@ -111,8 +112,8 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
     receipts.iter().enumerate().map(entry).collect()
 }
 
-/// Returns how long a fault was meant to last. A receipt's times include the heal, and a failure may have cut them
-/// short.
+/// Returns a fault's intended duration. The receipt's times are inexact: they include the heal, and a failure may have
+/// cut the fault short.
 fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration {
     let measured = receipt.in_effect.zip(receipt.healed).map(|(from, to)| between(from, to));
     let planned = planned.map(|entry| entry.duration);
@@ -121,7 +122,7 @@ fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration
     duration.unwrap_or(plan.election).max(Duration::from_millis(1))
 }
 
-/// Replaces a random target by the role that it happened to hit, or by the node if there was no leader.
+/// Replaces a random target with the role that it hit, or with the node itself if there was no leader.
 fn role(receipt: &Receipt, leader: Option<NodeId>) -> Target {
     match (receipt.target, leader.map(|leader| receipt.nodes.contains(&leader)), &receipt.nodes[..])
     {

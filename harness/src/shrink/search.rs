@@ -1,7 +1,7 @@
-//! Searches for a small candidate that fails reliably, although every run may pass or fail by chance.
+//! Searches for a small candidate that fails reliably, even though individual runs are nondeterministic.
 //!
 //! A variant is accepted if it fails in three of four short runs. Luck lets some weak variants through, so the result
-//! is confirmed by ten new and longer runs. If too few of them fail, the search takes back its last steps.
+//! is confirmed by ten new and longer runs. If too few of them fail, the search backtracks.
 
 use super::candidate::Candidate;
 use crate::exit::Failure;
@@ -10,13 +10,13 @@ use std::time::Duration;
 /// How many runs confirm the result, and how many of them must fail.
 pub(super) const CONFIRMATIONS: usize = 10;
 const RELIABLE: usize = 9;
-/// How much longer the confirming runs are. A failure in half of the short runs becomes one in 98 % of these.
+/// How many times longer the confirmation runs are. A failure rate of 50 % in short runs becomes 98 %.
 const CONFIRMATION_FACTOR: u32 = 6;
-/// No run is made longer than this.
+/// The cap when lengthening a run.
 const LONGEST_RUN: Duration = Duration::from_secs(240);
-/// The most faults whose file has at most twenty lines.
+/// The maximum number of faults that fit in a twenty-line schedule file.
 const MOST_FAULTS: usize = 16;
-/// The factors by which the runs get longer while no candidate fails.
+/// Successive multipliers for the run length, tried until a candidate fails.
 const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
 
 /// The kinds of variants, in the order in which they are tried.
@@ -30,8 +30,8 @@ const STAGES: [fn(&Candidate) -> Vec<Candidate>; 5] = [
 
 /// Runs candidates.
 pub(super) trait Trials {
-    /// Returns how many of `runs` runs repeat the failure. With `needed`, stops as soon as it is certain whether that
-    /// many do. May change how the candidate is run, if that makes the failure visible.
+    /// Runs the candidate up to `runs` times and returns how many runs reproduce the failure. With `needed`, stops as
+    /// soon as that count is reached or out of reach. May change the candidate's flags to expose the failure.
     fn failures(
         &mut self,
         candidate: &mut Candidate,
@@ -62,7 +62,7 @@ impl Shrunk {
     }
 }
 
-/// Shrinks the first of `starts` that repeats the failure. Returns `None` if none does.
+/// Shrinks the first of `starts` that reproduces the failure. Returns `None` if none does.
 pub(super) fn shrink(
     starts: &[Candidate],
     trials: &mut dyn Trials,
@@ -104,7 +104,7 @@ fn fails_often(candidate: &mut Candidate, trials: &mut dyn Trials) -> Result<boo
     Ok(trials.failures(candidate, 4, Some(3))? >= 3)
 }
 
-/// Returns a candidate that fails often, or else one that has failed at all.
+/// Returns a candidate that fails often, or else one that has failed at least once.
 fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Candidate>, Failure> {
     let mut rare = None;
     let candidates = TIME_FACTORS

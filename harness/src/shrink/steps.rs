@@ -1,4 +1,5 @@
-//! Tells a shrunk run as steps that a maintainer of the system can follow without this tool.
+//! Describes a shrunk run as reproduction steps that the system's maintainers can follow without
+//! this tool.
 
 use super::candidate::Candidate;
 use crate::duration::text;
@@ -140,7 +141,7 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     )
 }
 
-/// Describes an option of a fault, unless it changes nothing.
+/// Describes a fault option, or returns `None` if the option has no effect.
 fn option(name: &str, value: &serde_json::Value) -> Option<String> {
     let value = value.to_string().replace('"', "");
     Some(match (name, value.as_str()) {

@@ -1,4 +1,4 @@
-//! Tests the search against a simulated bug that shows only by chance, and the words for faults.
+//! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
 
 use super::candidate::Candidate;
 use super::search::{Trials, shrink};
@@ -25,7 +25,8 @@ fn start(classes: &[&str]) -> Candidate {
     Candidate::from_plan(&plan).with_faults((1..).zip(classes).map(entry).collect())
 }
 
-/// A bug that needs a kill, a pause, 5 clients and 3 nodes. It then shows in each second with a probability.
+/// A bug that needs a kill, a pause, 5 clients and 3 nodes. Given those, it triggers with a fixed probability per
+/// second.
 struct SimulatedBug {
     random: Random,
     percent: u64,

@@ -1,4 +1,4 @@
-//! Runs a candidate on real nodes, each time with another seed, and counts how often the original failure comes back.
+//! Runs a candidate on real nodes with different seeds, and counts how often the original failure recurs.
 
 use super::candidate::Candidate;
 use super::search::Trials;
@@ -15,11 +15,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Instant;
 
-/// After so many runs in a row that could not be judged, the environment counts as broken.
+/// After this many consecutive runs that could not be judged, the environment is considered broken.
 const MAX_ERRORS: usize = 6;
 
 pub(super) struct RealTrials<'a> {
-    /// The verdict of the last run that repeated the failure. Only the folder of this run is kept.
+    /// The verdict of the last run that reproduced the failure. Only the folder of this run is kept.
     pub(super) example: Option<VerdictDocument>,
     folder: PathBuf,
     wanted: Vec<Symptom>,
@@ -56,7 +56,8 @@ impl<'a> RealTrials<'a> {
         self.folder.join("trial.toml")
     }
 
-    /// Returns how many runs repeated the failure, how many did not, and how many of those failed in another way.
+    /// Returns three counts: runs that reproduced the failure, runs that did not, and those of the latter that failed
+    /// differently.
     fn count(
         &mut self,
         candidate: &Candidate,
@@ -121,7 +122,7 @@ impl Trials for RealTrials<'_> {
         needed: Option<usize>,
     ) -> Result<usize, Failure> {
         write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
-        // For example, fewer nodes may not survive these faults.
+        // A variant may be invalid. For example, its faults may exceed the budget of a smaller cluster.
         if let Err(failure) = candidate.command(&self.schedule()).resolve() {
             let why = failure
                 .message
@@ -151,7 +152,7 @@ impl Trials for RealTrials<'_> {
         let other =
             if others > 0 { format!(", and in another way in {others}") } else { String::new() };
         announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
-        // Another symptom of the bug may have ended the runs before the wanted one could appear.
+        // With `--fail-fast`, another symptom of the bug may have ended the runs before the wanted one appeared.
         if others > 0
             && hits == 0
             && needed.is_some()

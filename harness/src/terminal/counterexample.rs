@@ -8,7 +8,7 @@ use crate::text::label;
 use crate::verdict::{VerdictDocument, Violation, explanation};
 use std::collections::BTreeSet;
 
-/// Returns the lines of the first violation, between empty lines. Returns nothing if there is no violation.
+/// Renders the first violation, surrounded by blank lines. Returns nothing if there is no violation.
 pub(super) fn lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
     let Some((violation, explanation)) = explanation::first(document) else { return Vec::new() };
     let drawing = Drawing::new(violation, &explanation);

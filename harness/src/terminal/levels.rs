@@ -35,7 +35,8 @@ pub(super) fn table(check: &Check, style: &Style) -> Vec<String> {
     [String::new(), title].into_iter().chain(rows.iter().map(line)).collect()
 }
 
-/// Returns the strongest level that holds, with the flag that checks it, or a sentence if no level is known to hold.
+/// Returns the strongest level that holds, and the flag that checks it. If no level is known to hold, returns a
+/// sentence that says so.
 pub(super) fn strongest(check: &Check) -> Option<String> {
     let strongest = check.facts.get("strongest_level")?;
     if check.verdict == Ruling::Valid {

@@ -9,7 +9,7 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// The time between two repetitions of an event.
+/// How often to re-emit the last event.
 const REPEAT: Duration = Duration::from_millis(100);
 
 /// Shows the progress of a command until it is dropped, or nothing with `--quiet`. An [`Event::Busy`] is shown with

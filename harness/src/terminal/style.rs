@@ -6,9 +6,9 @@ use crate::verdict::Ruling;
 use std::io::IsTerminal;
 use std::os::fd::AsRawFd;
 
-/// The width of the output if the width of the stream is unknown.
+/// The output width to assume if the stream's width is unknown.
 const DEFAULT_COLUMNS: usize = 80;
-/// The smallest width for which the output is laid out.
+/// The minimum layout width.
 const MIN_COLUMNS: usize = 50;
 
 /// The style of one output stream.
@@ -48,7 +48,7 @@ impl Style {
         self.columns.unwrap_or(DEFAULT_COLUMNS).max(MIN_COLUMNS)
     }
 
-    /// Returns a style that breaks no lines in pipes and files, for output that is often searched with `grep`.
+    /// Returns a style that does not wrap lines in pipes and files, for output that is often searched with `grep`.
     pub(super) fn unbroken_in_pipes(&self) -> Self {
         Self { columns: self.columns.or(Some(usize::MAX)), ..*self }
     }
@@ -58,12 +58,13 @@ impl Style {
         wrap::hanging(&self.plain(prefix), &self.plain(text), self.width())
     }
 
-    /// Returns a text after a status word.
+    /// Formats `text` with a status word as its label.
     pub(crate) fn labelled(&self, word: &str, text: &str) -> String {
         self.hanging(&format!("{word:>12} "), text)
     }
 
-    /// Returns a command after a status word. If it is too long, its lines end with `\`, so that it can be pasted.
+    /// Formats a command with a status word as its label. A long command is wrapped with `\` continuations, so that it
+    /// can be pasted.
     pub(crate) fn command(&self, word: &str, command: &str) -> String {
         let text = wrap::hanging(&format!("{word:>12} "), &self.path(command), self.width() - 2);
         text.replace('\n', " \\\n")

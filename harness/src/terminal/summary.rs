@@ -12,7 +12,7 @@ use crate::text::{label, printable};
 use crate::verdict::{Check, Ruling, UnknownKey, VerdictDocument, explanation};
 use std::time::Duration;
 
-/// The largest number of undecided keys that are listed. Further ones are only counted.
+/// The maximum number of undecided keys to list. The rest are only counted.
 const MAX_UNDECIDED: usize = 3;
 /// The indentation of every line that is not a status line.
 pub(super) const INDENT: &str = "             ";
@@ -30,7 +30,7 @@ pub struct Context {
     pub replay: Option<String>,
     /// The seed, if the summary is about a run.
     pub seed: Option<String>,
-    /// The arguments with which `harness report` writes a report, if there is none.
+    /// The `harness report` arguments that would generate the report, if none exists yet.
     pub report_arguments: Option<String>,
 }
 
@@ -68,13 +68,13 @@ pub(super) fn conclusion(
     lines
 }
 
-/// Joins lines, with at most one empty line in a row.
+/// Joins lines, collapsing consecutive blank lines.
 pub(super) fn joined(mut lines: Vec<String>, style: &Style) -> String {
     lines.dedup_by(|one, other| one.is_empty() && other.is_empty());
     style.plain(&lines.join("\n")) + "\n"
 }
 
-/// Renders the counterexample of the first failure of a series, and the path of its report.
+/// Renders the counterexample and report path of the first failed run in a series.
 pub(crate) fn first_failure(
     document: &VerdictDocument,
     context: &Context,
@@ -85,7 +85,7 @@ pub(crate) fn first_failure(
     joined(lines, style)
 }
 
-/// Renders the end of a series with a failure: the headline of the first failed run, and the next steps.
+/// Renders the conclusion of a failed series: the headline of the first failed run, and the next steps.
 pub(crate) fn series_conclusion(
     document: &VerdictDocument,
     context: &Context,
@@ -132,7 +132,7 @@ pub fn series_totals(rulings: &[Ruling], asked: Option<u64>, style: &Style) -> S
     style.plain(&format!("────────────\n{:>12} {runs}{of}: {}\n", "Summary", parts.join(", ")))
 }
 
-/// Says how often a plan that was replayed several times failed.
+/// Reports how many replays of a plan failed.
 #[must_use]
 pub fn recurrence(rulings: &[Ruling], style: &Style) -> String {
     let invalid = rulings.iter().filter(|ruling| **ruling == Ruling::Invalid).count();

@@ -1,4 +1,4 @@
-//! Compares every line that the terminal can print with golden files, so that a change of the
+//! Compares every line that the terminal can print with golden files, so that a change in the
 //! output shows as one diff. `UPDATE_GOLDEN=1 cargo test -p harness golden` updates the files.
 
 use super::style::Style;

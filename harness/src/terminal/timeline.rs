@@ -8,10 +8,10 @@ use crate::verdict::{Explanation, OutcomeKind};
 
 /// The width of a compressed gap, in columns.
 const GAP_WIDTH: usize = 4;
-/// The largest width of a drawing, in columns.
+/// The maximum width of a drawing, in columns.
 const WIDTH_LIMIT: usize = 120;
 
-/// The columns of a drawing.
+/// Maps the positions of a drawing to terminal columns.
 struct Axis<'a> {
     drawing: &'a Drawing,
     width: usize,

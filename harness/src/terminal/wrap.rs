@@ -1,10 +1,10 @@
-//! Breaks lines between words, so that the terminal does not break them inside words.
+//! Word wrapping, so that the terminal does not break lines inside words.
 //!
 //! Colour codes have no width. Paths and `quoted commands` stay in one piece, so that they can be copied.
 
 use unicode_width::UnicodeWidthChar;
 
-/// Returns each character with the number of columns that it takes.
+/// Returns each character with its display width.
 fn cells(text: &str) -> impl Iterator<Item = (char, usize)> {
     let mut is_code = false;
     text.chars().map(move |c| {
@@ -15,12 +15,12 @@ fn cells(text: &str) -> impl Iterator<Item = (char, usize)> {
     })
 }
 
-/// Returns the number of columns that a text takes.
+/// Returns the display width of a text, in columns.
 pub(super) fn width(text: &str) -> usize {
     cells(text).map(|(_, width)| width).sum()
 }
 
-/// Appends spaces up to a width.
+/// Pads a text with spaces to `columns`.
 pub(super) fn padded(text: &str, columns: usize) -> String {
     format!("{text}{}", " ".repeat(columns.saturating_sub(width(text))))
 }
@@ -68,7 +68,7 @@ pub(super) fn lines(text: &str, columns: usize, keeps_paths: bool) -> Vec<String
     lines.iter().map(|line| line.trim_end().to_owned()).collect()
 }
 
-/// Splits a text after each unescaped space, except within backticks if the quotation fits on a line.
+/// Splits a text after each unescaped space. A span in backticks stays whole if it fits on one line.
 fn words(text: &str, columns: usize) -> impl Iterator<Item = &str> {
     let (mut is_quoted, mut is_escaped) = (false, false);
     let parts = text.split_inclusive(move |c| {

@@ -3,7 +3,7 @@
 use super::{Check, Facts, Ruling};
 use crate::results::Observed;
 
-/// The space for a check's message on a line of the terminal, in characters.
+/// The maximum length of a check's message that fits on a terminal line, in characters.
 const MESSAGE_LIMIT: usize = 80;
 /// How many characters of a client's output are quoted.
 const QUOTE_LIMIT: usize = 20;

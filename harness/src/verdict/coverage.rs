@@ -8,12 +8,12 @@ use crate::system::Counters;
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 
-/// The warning about `sync` and `syncfs`. The kernel does not pass these calls on to a FUSE server, and a system that
-/// is described in a file may rely on them.
+/// The warning about `sync` and `syncfs`. The kernel does not forward these calls to a FUSE server, and a user-defined
+/// system may rely on them.
 const UNSEEN_SYNCS: &str = "the simulated disks do not see `sync` and `syncfs`: if the nodes rely on these \
     calls, data lost in a power loss proves no bug";
 
-/// Judges how much a run tested. The verdict is unknown if no fault of a requested class had an effect, or if no
+/// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
 /// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
 /// only cause a warning.
 #[must_use]
@@ -102,13 +102,14 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
     check
 }
 
-/// Makes the check `coverage` unknown if most of the work had no faults, because the next round waited in vain.
+/// Sets the `coverage` verdict to unknown if most of the work phase had no faults because the next round kept waiting
+/// for the cluster to recover.
 pub(crate) fn note_stalled_rounds(
     checks: &mut [Check],
     facts: &Facts<'_>,
     rounds: &[faults::Round],
 ) {
-    /// The longest time after the last round that needs no explanation, apart from the length of a round.
+    /// How long the fault-free tail of a run may exceed the longest round before it counts as a stall.
     const USUAL_REST_SECONDS: f64 = 5.0;
     let longest = rounds.iter().map(faults::Round::length).max();
     let times = [facts.phase(Phase::Work), facts.last_heal(), facts.phase(Phase::Heal)];
@@ -124,7 +125,7 @@ pub(crate) fn note_stalled_rounds(
     }
 }
 
-/// Names the nodes that every kill has missed. Without a known leader, one of them may be the node that holds the data.
+/// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
 fn never_killed(facts: &Facts<'_>) -> Option<String> {
     let kills = facts
         .injections
@@ -223,7 +224,7 @@ fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
     classes
 }
 
-/// Returns the times at which at least one of the injections was in effect, as sorted spans that do not overlap.
+/// Merges the active periods of the injections into sorted, disjoint intervals.
 fn merged_spans<'a>(injections: impl Iterator<Item = &'a Injection>) -> Vec<(Nanos, Nanos)> {
     let mut all: Vec<(Nanos, Nanos)> =
         injections.map(|one| (one.start, one.end.unwrap_or(Nanos(u64::MAX)))).collect();
@@ -244,8 +245,8 @@ fn overlaps_any(spans: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> bool {
     spans.get(first).is_some_and(|(start, _)| *start <= to)
 }
 
-/// Returns the sums of the counters that the nodes reported, or `None` if no node reports counters. The counters
-/// restart with each process.
+/// Returns the sums of the counters that the nodes reported, or `None` if no node reports counters. A node's counters
+/// reset when it restarts.
 fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
     let mut nodes: BTreeMap<NodeId, Counters> = BTreeMap::new();
     let mut sum = Counters::default();

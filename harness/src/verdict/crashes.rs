@@ -1,4 +1,4 @@
-//! The check `crashes`: no node may end unless a fault explains it.
+//! The check `crashes`: no node may exit unless a fault explains it.
 
 use super::{Check, Facts, Ruling};
 use crate::fatal_error;
@@ -6,8 +6,8 @@ use crate::results::{ExitCause, Observed};
 use history::Nanos;
 use std::time::Duration;
 
-/// An overloaded machine within this time of an exit may explain why the node was not ready in time. The value is
-/// the time limit for becoming ready, plus some time until the sample is written.
+/// The window around an exit in which machine overload can excuse a node that was not ready in time. It is the
+/// readiness timeout plus the delay until the next load sample is written.
 const STARVED_NEAR: Duration = Duration::from_secs(13);
 
 /// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message

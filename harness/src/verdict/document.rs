@@ -41,7 +41,7 @@ pub struct VerdictDocument {
     /// Whether the run is still in progress, or its harness was killed before the verdict.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub provisional: bool,
-    /// All checks, starting with the one of the workload.
+    /// All checks, starting with the workload's.
     pub checks: Vec<Check>,
     /// The outcomes of operations, by function.
     pub counts: BTreeMap<String, OutcomeCounts>,
@@ -59,7 +59,7 @@ impl VerdictDocument {
     /// The format version that this version of the harness writes.
     pub const FORMAT: u32 = 1;
 
-    /// Returns the document of a run in progress. A harness that is killed leaves this document.
+    /// Returns the provisional document of a run in progress. It remains on disk if the harness is killed.
     #[must_use]
     pub fn provisional(run: &str) -> Self {
         Self {
@@ -111,7 +111,7 @@ pub struct Check {
     /// Reasons why a valid verdict is weaker than it looks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// What the user can do, each as a sentence with a flag.
+    /// Suggestions for the user, each a sentence that names a flag.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hints: Vec<String>,
     /// Keys that the search could not decide.
@@ -179,7 +179,7 @@ pub struct Violation {
     pub steps: Vec<Step>,
     /// The operations that cannot come next after `steps`.
     pub blocked: Vec<Blocked>,
-    /// A cycle of operations that each came before the next. Empty if the violation is no such cycle.
+    /// The dependency cycle among the operations. Empty if the violation is not a cycle.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cycle: Vec<Dependency>,
     /// An explanation of the violation, in sentences.
@@ -202,7 +202,7 @@ pub struct Explanation {
     pub promise: String,
     /// The operation whose answer shows the violation, by the index of its invocation.
     pub culprit: Option<u64>,
-    /// The operation that had ended before the culprit began, and that the culprit contradicts.
+    /// The operation that the culprit contradicts. It completed before the culprit was invoked.
     pub contradicted: Option<u64>,
     /// What is wrong with the culprit's answer, in a few words.
     pub objection: String,
@@ -210,7 +210,7 @@ pub struct Explanation {
     pub reasons: Vec<String>,
     /// The roles of the nodes that answered, as far as they are known.
     pub roles: Vec<NodeRole>,
-    /// Faults and deposed leaders at that time, in sentences. They are no part of the proof.
+    /// Descriptions of the faults and deposed leaders at the time. They are not part of the proof.
     pub circumstances: Vec<String>,
 }
 
@@ -221,7 +221,7 @@ pub struct NodeRole {
     pub operation: u64,
     /// The role and the term, such as `leader, term 3`.
     pub text: String,
-    /// Whether the node last reported that it led, although another node led a later term.
+    /// Whether the node was a deposed leader: it last reported itself as leader, but another node led a later term.
     pub is_deposed: bool,
 }
 
@@ -283,7 +283,7 @@ pub enum OutcomeKind {
     Info,
 }
 
-/// Why one operation of a counterexample came before another.
+/// A dependency edge between two operations of a counterexample.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dependency {
     /// The earlier operation, by the index of its invocation.
@@ -344,7 +344,7 @@ pub struct OutcomeCounts {
 }
 
 impl OutcomeCounts {
-    /// Returns the number of all operations.
+    /// Returns the total number of operations.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.ok + self.fail + self.info
@@ -364,15 +364,14 @@ pub struct Coverage {
     pub leader_changes: u64,
     /// Ok reads that overlapped an observed change of leader.
     pub reads_across_leader_change: u64,
-    /// How often nodes removed entries from their logs; `None` if the system does not report it. This is a lower
-    /// bound, because a node that is killed cannot report its last truncations.
+    /// How often nodes truncated their logs; `None` if the system does not report it. This is a lower bound, because a
+    /// node that is killed cannot report its last truncations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_truncations: Option<u64>,
-    /// How often nodes installed a snapshot of another node; `None` if the system does not report it.
+    /// How often nodes installed a snapshot from another node; `None` if the system does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshots_installed: Option<u64>,
-    /// Elections with a candidate that ended without a known leader; `None` if the system does not
-    /// report it.
+    /// Elections that had a candidate but no known winner; `None` if the system does not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub elections_without_winner: Option<u64>,
     /// The counters of seeded bugs. No check reads them.
@@ -413,10 +412,10 @@ pub struct HarnessFacts {
     pub stall_p99_ms: f64,
     /// The longest timer delay, in milliseconds.
     pub stall_max_ms: f64,
-    /// The smallest idle share of the processor time in any sample, 0 to 1.
+    /// The lowest CPU idle fraction in any sample, 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_idle_least: Option<f64>,
-    /// The largest share of the processor time that the hypervisor took away in any sample, 0 to 1.
+    /// The highest CPU steal fraction in any sample, 0 to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu_steal_most: Option<f64>,
     /// Whether the machine was ever so busy that a slow cluster proves nothing.

@@ -26,7 +26,7 @@ use proof::{Diagnosis, Proof};
 
 /// How many violations of a check are explained and drawn.
 pub(crate) const EXPLAINED: usize = 20;
-/// The longest headline, in characters.
+/// The maximum length of a headline, in characters.
 const HEADLINE_LIMIT: usize = 200;
 
 /// The recorded data that explanations use. Any part may be empty.
@@ -38,7 +38,7 @@ pub(crate) struct Recording<'a> {
     pub(crate) observations: &'a [Observation],
 }
 
-/// Adds an explanation to each of the first violations of a check, unless it has one.
+/// Adds an explanation to each of the first violations of a check, keeping any existing explanation.
 pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
     for number in 0..check.violations.len().min(EXPLAINED) {
         check.violations[number].explanation = Some(explanation(check, number, recording));
@@ -126,7 +126,7 @@ fn culprit(violation: &Violation, workload: &str) -> Option<u64> {
 /// Chooses the headline of a violation that no module recognises.
 fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis {
     let violation = &check.violations[number];
-    // The message of a check describes its first violation only. For transactions it only names the anomaly.
+    // A check's message describes only its first violation. For transactions, the message just names the anomaly.
     let has_message = number == 0 && check.name != "isolation";
     let row = |index| violation.operations.iter().find(|row| row.operation == index);
     Diagnosis::new(match (proof, &violation.sentences[..]) {
@@ -160,7 +160,7 @@ fn reasons(violation: &Violation, diagnosis: &Diagnosis) -> Vec<String> {
         let scope = "These states count only the operations shown; the whole history may have others in between.";
         return sentences.chain((!violation.steps.is_empty()).then(|| scope.to_owned())).collect();
     }
-    // Advice about mistakes of a recorder comes before the checker's proof, and is kept.
+    // Keep the checker's advice about possible recording mistakes, which precedes its proof.
     let openings = [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
     let advice = sentences.take_while(|one| !openings.iter().any(|words| one.contains(words)));
     advice.chain(diagnosis.reasons.iter().cloned()).collect()

@@ -12,7 +12,7 @@ pub struct Facts<'a> {
     pub requested: &'a [String],
     /// The number of nodes.
     pub nodes: u16,
-    /// Whether the harness's own clients wrote the history. Their errors describe the answers of the system.
+    /// Whether the harness's own clients wrote the history. If so, its errors describe the answers of the system.
     pub own_clients: bool,
     /// How long the system may take to recover after the last heal.
     pub recovery_limit: Duration,
@@ -22,16 +22,16 @@ pub struct Facts<'a> {
     pub functions: &'a [&'static str],
     /// The history.
     pub history: &'a History,
-    /// The injected faults, in the order of their starts.
+    /// The injected faults, sorted by start time.
     pub injections: &'a [Injection],
-    /// Observations of the nodes and the harness, in the order of their times.
+    /// Observations of the nodes and the harness, sorted by time.
     pub observations: &'a [Observation],
 }
 
 /// A fault that was injected, with the facts from its receipt and its events.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Injection {
-    /// The id that connects the start and the end of the fault.
+    /// The id that pairs the fault's start and end events.
     pub id: u64,
     /// The class of the fault.
     pub fault: String,
@@ -117,7 +117,7 @@ pub(crate) fn ok_operations(operations: &[Operation]) -> impl Iterator<Item = (&
     })
 }
 
-/// Returns whether a function only reads. All workloads use these names for such functions.
+/// Returns whether a function is read-only. All workloads use these names for their read-only functions.
 #[must_use]
 pub(crate) fn only_reads(f: &str) -> bool {
     matches!(f, "read" | "contains")

@@ -46,8 +46,8 @@ fn from_event(id: u64, event: &Event) -> Injection {
     }
 }
 
-/// Creates an injection from its receipt. The end comes from the receipt only, because a fault that could not be
-/// healed has an end event too.
+/// Creates an injection from its receipt. The end time comes from the receipt only, because the history has an end
+/// event even if healing failed.
 fn from_receipt(receipt: &Receipt) -> Injection {
     let cut: Vec<(NodeId, NodeId)> =
         receipt.cut.iter().map(|Link { from, to }| (*from, *to)).collect();

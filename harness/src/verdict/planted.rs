@@ -1,15 +1,15 @@
-//! The check `planted` of `--prove`: a history that would hide most violations is no pass.
+//! The check `planted` (`--prove`): a history that would hide most violations does not pass.
 
 use super::{Check, Ruling};
 use history::{History, Outcome};
 use serde_json::{Map, json};
 use workloads::{JudgeOptions, PlantedCounts, Workload};
 
-/// The fewest planted violations that show anything about a history.
+/// The minimum number of planted violations for a meaningful result.
 const LEAST_PLANTED: u64 = 20;
-/// If a smaller share is caught, the verdict is unknown.
+/// Below this detection rate, the verdict is unknown.
 const LEAST_PERCENT: u64 = 50;
-/// If a smaller share is caught, there is a warning.
+/// Below this detection rate, the check warns.
 const GOOD_PERCENT: u64 = 90;
 
 /// Plants violations into copies of a valid history, and judges how many of them the workload's check catches.

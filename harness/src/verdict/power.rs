@@ -4,9 +4,9 @@ use super::{Check, Facts, OutcomeCounts, Ruling};
 use history::Outcome;
 use std::collections::BTreeMap;
 
-/// Checks that every function that was invoked succeeded at least once, except a compare-and-set or delete that the
-/// system refuses as unsupported. The message says which functions are missing, how many operations overlapped on a
-/// key, how often a compare-and-set succeeded, and how many reads overlapped a change of leader.
+/// Checks that every invoked function succeeded at least once. Compare-and-set and delete are exempt if the system
+/// rejects them as unsupported. The message says which functions are missing, how many operations overlapped on a key,
+/// how often a compare-and-set succeeded, and how many reads overlapped a change of leader.
 #[must_use]
 pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     let power = workloads::workload_coverage(facts.history, facts.functions);
@@ -84,9 +84,9 @@ pub fn unsuccessful(facts: &Facts<'_>, counts: &BTreeMap<String, OutcomeCounts>)
     found.iter().filter(|one| is_expected(&one.f)).map(ToString::to_string).collect()
 }
 
-/// Counts the answers that do not fit their operations and cannot be attributed to the system with certainty. Such
-/// an answer proves nothing, so the run must not be valid. If the answer certainly comes from the system, it is a
-/// violation in the workload's own check instead.
+/// Counts the malformed answers that cannot be attributed to the system with certainty. Such an answer proves nothing,
+/// so the run must not be valid. If the answer certainly comes from the system, it is a violation in the workload's own
+/// check instead.
 fn meaningless_answers(facts: &Facts<'_>) -> usize {
     let protocol = |outcome: &Outcome| match outcome {
         Outcome::Info { error, .. } => error.as_deref() == Some(workloads::WRONG_ANSWER),

@@ -68,12 +68,12 @@ pub fn protocol(facts: &Facts<'_>) -> Check {
     check.fact("killed_lives", lost.killed_lives).fact("dropped", lost.dropped)
 }
 
-/// Returns what to write before a count, which is only a lower bound if some output was not read.
+/// Returns the prefix for a count: "at least " if some output was not read.
 fn count_prefix(is_complete: bool) -> &'static str {
     if is_complete { "" } else { "at least " }
 }
 
-/// Returns the part of the message that does not affect the verdict.
+/// Formats the notes on unread output and dropped messages. They do not affect the verdict.
 fn details(lost: &LostOutput, is_complete: bool) -> String {
     let killed = (lost.killed_lives > 0)
         .then(|| format!(" ({} killed lives were not read to their end)", lost.killed_lives));
@@ -98,8 +98,8 @@ mod tests {
         judge_all(&nodes)
     }
 
-    /// Judges a run with two nodes. `nodes` contains what was recorded about the messages of each
-    /// node, as (broken, unread, lines). It may lack the second node.
+    /// Judges a two-node run. `nodes` holds each node's protocol report as (broken, unread, lines). The second report
+    /// may be missing.
     fn judge_all(nodes: &[(u64, LostOutput, &[&str])]) -> (Ruling, String) {
         let history =
             History::from_events(Header::new("register"), Vec::new(), Order::Time).unwrap();

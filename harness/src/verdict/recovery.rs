@@ -1,8 +1,8 @@
-//! The check `recovery`: after the last heal, the whole system must serve requests again within its limit.
-//! Within the same limit, every node must catch up, and a change of members must complete.
+//! The check `recovery`: after the last heal, the whole system must serve requests again within its limit. Within the
+//! same limit, every node must catch up, and any membership change must complete.
 //!
-//! The limit starts at the first attempt after the heal. In a long run, minutes may pass after the
-//! heal before a client writes through a certain node. These minutes do not count as a delay.
+//! The limit is measured from the first attempt after the heal. In a long run, minutes may pass after the heal before a
+//! client writes through a given node. These minutes do not count as a delay.
 
 use super::facts::only_reads;
 use super::{Check, Facts, Ruling};
@@ -13,10 +13,10 @@ use crate::results::{ExitCause, Observed};
 use history::{Nanos, NodeId, Operation, Outcome};
 use std::time::Duration;
 
-/// Checks that a write and a read succeeded through every live node within the limit after the last
-/// heal. If the workload has only reads or only writes, those are enough. A missed limit is
-/// invalid. The verdict is unknown if the harness was starved, the run ended too soon, no operation
-/// was invoked, or the system states no limit.
+/// Checks that a write and a read succeeded through every live node within the limit after the last heal. A read-only
+/// or write-only workload needs only that kind of operation. Missing the limit makes the verdict invalid. The verdict
+/// is unknown if the harness was starved, the run ended too soon, no operation was invoked, or the system states no
+/// limit.
 #[must_use]
 pub fn recovery(facts: &Facts<'_>) -> Check {
     let limit = facts.recovery_limit;
@@ -143,8 +143,7 @@ fn served_after(facts: &Facts<'_>, live: &[NodeId], healed: Nanos) -> Vec<(Strin
         })
     };
     let mut served = Vec::new();
-    // If the workload has only reads, or only operations that change something, only these have to
-    // succeed.
+    // Require only the kinds of operation that the workload has: it may be read-only or write-only.
     let has = |reads: bool| facts.functions.iter().any(|f| only_reads(f) == reads);
     let kinds = [("write", false), ("read", true)].into_iter().filter(|(_, reads)| has(*reads));
     for node in live {
@@ -161,7 +160,7 @@ fn served_after(facts: &Facts<'_>, live: &[NodeId], healed: Nanos) -> Vec<(Strin
     served
 }
 
-/// Returns whether an operation is a watch, a poll, or a transaction of reads.
+/// Returns whether an operation is a watch, a poll, or a read-only transaction.
 fn changes_nothing(operation: &Operation) -> bool {
     match operation.f.as_str() {
         "txn" => operation.input.as_array().into_iter().flatten().all(|step| step[0] == "r"),
@@ -184,8 +183,8 @@ fn first_success<'a>(attempts: impl Iterator<Item = &'a Operation> + Clone) -> S
     }
 }
 
-/// Returns the nodes whose processes are running, and the nodes that are down because of a fault. A stop at the end
-/// of the run does not count. Processes that ended by themselves belong to the check `crashes`.
+/// Returns the nodes whose processes are running, and the nodes that are down because of a fault. A stop at the end of
+/// the run does not count. Unexpected exits are left to the check `crashes`.
 fn live_and_down(facts: &Facts<'_>) -> (Vec<NodeId>, Vec<NodeId>) {
     let mut down = std::collections::BTreeMap::new();
     for observation in facts.observations {

@@ -1,11 +1,11 @@
 //! The check `replicas`: nodes that have applied the same entries must hold the same state.
 //!
-//! As long as the leader answers all requests, clients cannot notice that a follower holds other
-//! data. This check compares the nodes directly and needs no history: two different digests at the
-//! same index are a violation. Nodes at different indexes are not compared.
+//! As long as the leader answers all requests, clients cannot notice that a follower has diverged. This check compares
+//! the nodes directly and needs no history: two different digests at the same index are a violation. Nodes at different
+//! indexes are not compared.
 //!
-//! The nodes are compared at the end of a run, and some systems also allow it while clients work.
-//! The check also reports if the observer has seen the nodes break a safety rule of Raft.
+//! The nodes are compared at the end of a run, and some systems also allow it while clients work. The check also
+//! reports any Raft safety violation that the observer saw.
 
 use super::{Check, Facts, Ruling};
 use crate::results::Observed;
@@ -81,7 +81,7 @@ pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
     Some(check)
 }
 
-/// Compares each node with the largest group of equal nodes, and describes those that differ.
+/// Compares each node with the largest group of nodes that agree, and describes those that differ.
 fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<String> {
     let equal_to = |one: &Replica<'_>| -> Vec<&Replica<'_>> {
         replicas.iter().filter(|other| other.digests == one.digests).collect()

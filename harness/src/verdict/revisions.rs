@@ -1,4 +1,4 @@
-//! The check `revisions`: revisions of the whole store never decrease.
+//! The check `revisions`: the store-wide revision never decreases.
 //!
 //! Some stores number their states and return the number with each answer. If the answers are linearizable, so are
 //! their revisions, even across keys. Three rules follow. An operation that was sent after another answer was read
@@ -12,11 +12,11 @@ use crate::results::Revision;
 use faults::Power;
 use std::collections::BTreeMap;
 
-/// The largest number of contradictions that are reported.
+/// The maximum number of contradictions to report.
 const MAX_REPORTED: usize = 10;
 
-/// Checks that the revisions are possible for a store whose revision never decreases. Operations that overlap in time
-/// are not compared. Without any revision, the verdict is unknown.
+/// Checks that revisions are monotonic in real time. Concurrent operations are not compared. If there are no revisions,
+/// the verdict is unknown.
 #[must_use]
 pub fn revisions(revisions: &[Revision]) -> Check {
     let found = contradictions(revisions);
@@ -44,9 +44,9 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         .fact("contradictions", contradictions)
 }
 
-/// Adds `bug`, a known bug of the tested version, to the messages of the invalid checks if stale reads after a pause
-/// explain the violations. That is the case if only reads have too low a revision, and a node was paused before the
-/// first such read. Lost writes would look different: later writes would create revisions that already existed.
+/// Attributes the invalid checks to `bug`, a known bug of the tested version, if stale reads after a pause explain the
+/// violations. They do if only reads have too low a revision, and a node was paused before the first such read. Lost
+/// writes would look different: later writes would reuse existing revisions.
 pub fn name_known_bug(
     checks: &mut [Check],
     revisions: &[Revision],
@@ -79,7 +79,7 @@ pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
     }
 }
 
-/// Finds all pairs of answers that contradict each other, in the order in which the later ones ended.
+/// Finds all pairs of answers that contradict each other, sorted by the end time of the later answer.
 fn contradictions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     let mut found = decreasing_revisions(revisions);
     found.extend(duplicate_revisions(revisions));
@@ -87,9 +87,8 @@ fn contradictions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     found
 }
 
-/// Finds pairs of answers whose revisions contradict their order. The request of the second answer
-/// was sent after the first answer was read. Its revision is lower than the first one, or equal
-/// although the request changed the store.
+/// Finds pairs of answers whose revisions contradict real-time order. The second request was sent after the first
+/// answer was read, yet its revision is lower, or equal although it changed the store.
 fn decreasing_revisions(revisions: &[Revision]) -> Vec<(&Revision, &Revision)> {
     let mut asked: Vec<&Revision> = revisions.iter().collect();
     asked.sort_by_key(|one| one.begin);

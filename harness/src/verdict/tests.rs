@@ -190,7 +190,7 @@ fn recovery_wants_a_write_and_a_read_through_every_live_node() {
     assert_eq!(judge(&SERVED, &dead), Ruling::Unknown, "n2 was never seen to serve again");
 }
 
-/// If a workload has only reads or only writes, those are enough for a recovery.
+/// A read-only or write-only workload needs only that kind of operation to count as recovered.
 #[test]
 fn recovery_wants_no_more_than_the_workload_has() {
     let faults = [kill(5, Some(10), None)];
@@ -205,8 +205,8 @@ fn recovery_wants_no_more_than_the_workload_has() {
     assert_eq!(judge(&["generate", "read"], Kind::Ok), Ruling::Unknown, "no read was tried");
 }
 
-/// In a long run, minutes may pass after the last heal before a client writes through a certain
-/// node. The node's recovery is not late because of that.
+/// In a long run, minutes may pass after the last heal before a client writes through a given node. That wait does not
+/// count as slow recovery.
 #[test]
 fn what_nobody_asked_for_is_not_late() {
     let faults = [kill(5, Some(10), None)];

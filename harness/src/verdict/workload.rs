@@ -1,4 +1,4 @@
-//! Judges a history by the specification of its workload. Only this check proves violations with a counterexample.
+//! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
 
 mod levels;
 mod wrong_answers;
@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use workloads::{Alternatives, DecodeError, IsolationJudgement, JudgeOptions, Workload};
 
-/// Judges a history by the specification of its workload. An answer of the system that does not fit its operation is a
-/// violation too, because no order of the operations explains it. If the checker panics, the verdict is unknown and
-/// never valid. The checker has no clock, so `stopped` provides the reason if the search was stopped.
+/// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
+/// because no order of the operations explains it. If the checker panics, the verdict is unknown and never valid. The
+/// checker has no clock, so `stopped` provides the reason if the search was stopped.
 ///
 /// # Errors
 /// When an operation does not belong to the workload.
@@ -64,7 +64,7 @@ pub fn workload(
     }
 }
 
-/// Converts a judgement by isolation levels to a check.
+/// Converts the result of the isolation checker to a [`Check`].
 pub fn isolation(
     workload: &dyn Workload,
     facts: &Facts<'_>,
@@ -97,7 +97,7 @@ enum Judged {
     Isolation(IsolationJudgement),
 }
 
-/// Replaces the checker's reason for a stopped search with the reason of the caller that stopped it.
+/// Replaces the checker's generic reason for a stopped search with the caller's reason.
 fn replace_stop_reason(judgement: &mut Judgement, stopped: &dyn Fn() -> String) {
     for one in judgement.unknown.iter_mut().filter(|one| one.halt == Some(Halt::Stopped)) {
         let why = stopped();

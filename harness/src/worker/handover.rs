@@ -1,7 +1,9 @@
-//! Tests each change of leader: writes through the new leader, and at once reads the same key through the old one.
+//! Probes each leader change for stale reads: writes through the new leader, then immediately reads the same key
+//! through the old one.
 //!
-//! A deposed leader can return old values only until it notices its successor, often for a few milliseconds. The
-//! ordinary clients seldom hit this moment, because most of them are then waiting for the old leader to time out.
+//! A deposed leader can return stale values only until it notices its successor, often for a few milliseconds. The
+//! ordinary clients seldom hit this window, because most of them are waiting for requests to the old leader to time
+//! out.
 
 use super::session::{Session, WorkerContext};
 use crate::observer::Leader;
@@ -11,7 +13,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 use workloads::{Completion, Invocation};
 
-/// Follows the changes of `leader` until `end` becomes true. The workload must be one of keys and values.
+/// Probes each change of `leader` until `end` becomes true. Requires a key-value workload.
 pub(crate) async fn follow(
     context: WorkerContext,
     mut leader: watch::Receiver<Option<Leader>>,
@@ -43,7 +45,7 @@ async fn write_and_read(
         Session::open(context.clone(), Some(new.node)).perform(&write).await?
     {
         let read = Invocation { f: "read", key, value: Value::Null };
-        // Only a reader may be answered by lease.
+        // Only a session with the reader role uses lease reads.
         let mut reader = Session::of(context.clone(), super::role::ClientRole::Reader(old));
         let mut other = Session::open(context.clone(), Some(old));
         tokio::try_join!(reader.perform(&read), other.perform(&read))?;

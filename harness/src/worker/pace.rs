@@ -1,10 +1,10 @@
 //! Decides when the next operation of the run starts.
 //!
-//! Operations arrive at random (exponential gaps, as from many independent users), so that operations of different
-//! clients overlap in every possible way. A fixed interval would test the same interleaving again and again. All
-//! workers share the arrivals, and the next free worker takes the next one. The planned rate is therefore kept even
-//! while a fault makes some clients wait for their deadlines. Arrivals that no worker was free to take are dropped
-//! and do not cause a burst later.
+//! Operations arrive as a Poisson process (exponential gaps, as from many independent users), so that operations of
+//! different clients overlap in every possible way. A fixed interval would test the same interleaving again and again.
+//! All workers share the arrivals, and the next free worker takes the next one. The planned rate is therefore kept even
+//! while a fault makes some clients wait for their deadlines. Arrivals that no worker was free to take are dropped and
+//! do not cause a burst later.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The longest gap, in multiples of the mean. One draw in 3,000 would be longer.
+/// The cap on a gap, as a multiple of the mean. One draw in 3,000 exceeds it.
 const MAX_GAP: f64 = 8.0;
 /// The mean number of operations in a burst.
 const BURST: u32 = 4;
@@ -21,7 +21,7 @@ const BURST: u32 = 4;
 #[derive(Debug)]
 pub struct Pace {
     mean_seconds: f64,
-    /// How many operations start together on average.
+    /// The mean burst size.
     burst: u32,
     state: Mutex<State>,
 }
@@ -42,8 +42,8 @@ impl Pace {
         Self { mean_seconds: mean, burst: 1, state: Mutex::new(State { rng, next: None }) }
     }
 
-    /// Lets operations start in groups of random size, at the same mean rate. More operations then overlap, and nodes
-    /// handle them in batches, which takes other paths through their code and less processor time.
+    /// Starts operations in bursts of random size, at the same mean rate. More operations then overlap, and nodes
+    /// handle them in batches, which exercises other code paths and uses less CPU.
     #[must_use]
     pub fn in_bursts(self) -> Self {
         Self { mean_seconds: self.mean_seconds * f64::from(BURST), burst: BURST, ..self }

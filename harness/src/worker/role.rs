@@ -4,9 +4,8 @@
 //! keep the cluster busy. Clients pinned to one node keep asking it after it was deposed or cut off, which reveals
 //! stale reads. Pinned clients that also write put entries into the log of a leader that has lost its majority.
 //!
-//! Every second client that writes makes a single attempt for each write. If a node applies a write and still answers
-//! that it did not, another attempt would hide this bug: the session recognises the repeated write and reports
-//! success.
+//! Every second writing client never retries a write. If a node applies a write but reports failure, a retry would hide
+//! the bug: the session would deduplicate the write and report success.
 
 use crate::plan::{ClientCounts, Plan};
 use history::NodeId;
@@ -15,11 +14,11 @@ use std::time::Duration;
 /// Which node a client asks during the whole run, and whether it only reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientRole {
-    /// Asks only this node, and only reads.
+    /// A read-only client pinned to this node.
     Reader(NodeId),
-    /// Asks only this node, with all operations.
+    /// A read-write client pinned to this node.
     Pinned(NodeId),
-    /// Asks the current leader, with all operations.
+    /// A read-write client that follows the leader.
     Follow,
 }
 
@@ -30,15 +29,14 @@ impl ClientRole {
         matches!(self, Self::Reader(_))
     }
 
-    /// Returns how long the client waits for an operation. A read proves a stale value only if it began after the
-    /// newer write had ended. In a run with rounds, a reader therefore soon gives up on a deposed leader, and begins a
-    /// new read.
+    /// Returns the client's operation timeout. A read is only provably stale if it began after the newer write
+    /// completed. In a run with rounds, a reader therefore gives up quickly on a deposed leader and starts a new read.
     #[must_use]
     pub fn deadline(self, plan: &Plan) -> Duration {
         if self.reads_only() && !plan.rounds.is_empty() { plan.attempt / 2 } else { plan.deadline }
     }
 
-    /// Returns the only node that the client asks, or `None` if the client follows the leader.
+    /// Returns the node that the client is pinned to, or `None` if the client follows the leader.
     #[must_use]
     pub fn node(self) -> Option<NodeId> {
         match self {
@@ -60,8 +58,7 @@ pub fn roles(clients: ClientCounts, nodes: &[NodeId]) -> Vec<ClientRole> {
         .collect()
 }
 
-/// Returns whether the client at index `number` of [`roles`] makes a single attempt for each operation that may change
-/// something.
+/// Returns whether the client at index `number` of [`roles`] never retries mutating operations.
 #[must_use]
 pub fn makes_single_attempts(clients: ClientCounts, number: usize) -> bool {
     let writes = number < clients.following + clients.pinned;

@@ -7,20 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 use workloads::{Completion, Invocation, KvClient, Workload};
 
-/// How long the harness waits for a client beyond the deadline that the client was given.
+/// How long the harness waits for a client past its deadline.
 const GRACE: Duration = Duration::from_millis(500);
 
 /// Creates clients for a system under test.
 pub trait Clients: Send + Sync {
-    /// Creates a client with its own session, either for `node` only or for the current leader. A client with
-    /// `reader` set only reads during the whole work phase, and may use reads by lease.
+    /// Creates a client with its own session. The client is pinned to `node`, or follows the leader if `node` is
+    /// `None`. With `reader` set, it is read-only for the whole work phase and may use lease reads.
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient>;
 }
 
 /// What all workers of a run share.
 #[derive(Clone)]
 pub struct WorkerContext {
-    /// Says how operations are performed.
+    /// The workload, which defines how to perform operations.
     pub workload: &'static dyn Workload,
     /// Records every event.
     pub recorder: Arc<Recorder>,
@@ -30,7 +30,7 @@ pub struct WorkerContext {
     pub deadline: Duration,
 }
 
-/// A client with its process number, which performs operations one after the other.
+/// A client and its current process number. Performs operations sequentially.
 pub struct Session {
     context: WorkerContext,
     node: Option<NodeId>,
@@ -41,7 +41,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Starts a new process with a new client, either for `node` only or for the current leader.
+    /// Starts a new process with a new client, which is pinned to `node` or else follows the leader.
     #[must_use]
     pub fn open(context: WorkerContext, node: Option<NodeId>) -> Self {
         Self::start(context, node, false)
@@ -59,7 +59,7 @@ impl Session {
         Self { context, node, reader, single_attempts: false, process, client }
     }
 
-    /// Makes a single attempt for each further operation that may change something.
+    /// Disables retries for subsequent mutating operations.
     #[must_use]
     pub fn with_single_attempts(mut self) -> Self {
         self.single_attempts = true;

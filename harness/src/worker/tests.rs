@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvOperation, Settings};
 use workloads::{Invocation, KvClient};
 
-/// A client that never answers every third operation, and answers the others at once.
+/// A client that hangs on every third operation, and answers the others immediately.
 struct Flaky {
     node: Option<NodeId>,
     asked: u64,

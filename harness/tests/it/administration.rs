@@ -1,10 +1,11 @@
-//! Changes members, the leader and snapshots of a real cluster under load, and replays the run.
+//! Runs membership changes, leader transfers and snapshots on a real cluster under load, and
+//! replays the run.
 
 use crate::command::Place;
 use serde_json::Value;
 
-/// Each administrative fault class once. The membership change waits for the change of leader that
-/// the transfer causes.
+/// A schedule with one fault of each administrative class. The membership change waits for the
+/// change of leader that the transfer causes.
 const SCHEDULE: &str = r#"
     [[entry]]
     at = "1s"

@@ -1,5 +1,5 @@
 //! Replays the certificates of valid histories independently. The replayer reads both files as plain JSON and
-//! implements a key-value store itself, without code of the harness.
+//! implements a key-value store itself, sharing no code with the harness.
 
 use crate::check::read_after_two_writes;
 use crate::command::Place;
@@ -58,14 +58,14 @@ fn replay(history: &str, certificate: &str) -> Result<(), String> {
     if due.is_empty() { Ok(()) } else { Err("an answered operation is missing".to_owned()) }
 }
 
-/// Generates a history of a correct store. Each operation takes effect at one moment within its interval.
+/// Generates a history of a correct store. Each operation takes effect atomically within its interval.
 fn drawn(seed: u64, operations: usize) -> String {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |bound: u64| random.next_u64() % bound;
     let mut store: BTreeMap<u64, Value> = BTreeMap::new();
     let mut processes: Vec<u64> = (0..5).collect();
     let mut free = vec![0_u64; processes.len()];
-    // The moments at which operations take effect are far enough apart for other operations to end in between.
+    // Space the linearization points far enough apart for other operations to complete in between.
     let mut events = Vec::new();
     for number in 1..=operations as u64 {
         let effect = number * 10;

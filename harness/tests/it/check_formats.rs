@@ -1,5 +1,5 @@
-//! Tests `harness check` on all formats, whole and damaged. The verdict must not depend on the format, and a file
-//! that is not a history is refused with a clear message.
+//! Tests `harness check` on all formats, intact and damaged. The verdict must not depend on the format, and a file that
+//! is not a history is refused with a clear message.
 
 use crate::check::read_after_two_writes;
 use crate::command::{Left, Place};
@@ -275,9 +275,9 @@ fn a_compressed_history_that_was_cut_is_refused() {
     }
 }
 
-/// Returns a history that is hard to judge. Thirty concurrent transactions append to two lists, and a read returns
-/// the lists in opposite orders. Each value is appended twice, so the transactions must be searched for an order, and
-/// there are as many states as orders.
+/// Returns a history that is hard to judge. Thirty concurrent transactions append to two lists, and a read returns the
+/// lists in opposite orders. Each value is appended twice, so the checker must search for an order, and every order
+/// leads to a different state.
 fn hard() -> String {
     let mut events = Vec::new();
     for process in 0..30_u64 {

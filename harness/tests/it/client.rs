@@ -1,4 +1,4 @@
-//! Tests `harness client` against a cluster of one node.
+//! Tests `harness client` against a single-node cluster.
 
 use crate::command::Place;
 use nix::sys::signal::{Signal, kill};
@@ -38,7 +38,7 @@ impl Drop for Background {
     }
 }
 
-/// Starts a node, and returns it with the leading arguments of a client command for that node.
+/// Starts a node. Returns it with the argument prefix for client commands against it.
 fn node(place: &Place) -> (Background, String) {
     let node =
         Background::start(place, "node --id 1 --data data --ready-fd 1 --parent-death-signal");

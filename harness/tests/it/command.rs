@@ -65,15 +65,14 @@ impl Place {
         Left::of(child.wait_with_output().unwrap())
     }
 
-    /// Returns the command that runs `harness` with `words` as its arguments. It is not started
-    /// yet.
+    /// Builds, but does not start, the command that runs `harness` with `words` as its arguments.
     pub(crate) fn command(&self, words: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_harness"));
         command
             .args(words.split_whitespace())
             .current_dir(self.directory.path())
             .stdin(Stdio::null())
-            // Tests search the output for sentences, so lines must not be broken.
+            // Disable line wrapping, because tests search the output for whole sentences.
             .env("COLUMNS", "10000")
             .env_remove("RUST_BACKTRACE");
         command
@@ -108,6 +107,6 @@ fn forbid_namespaces(command: &mut Command) {
         }
         Ok(())
     };
-    // SAFETY: only system calls run between fork and exec; the texts are allocated before.
+    // SAFETY: only system calls run between fork and exec; the strings are allocated beforehand.
     unsafe { command.pre_exec(forbid) };
 }

@@ -235,7 +235,7 @@ async fn an_exit_that_nobody_asked_for_is_unexplained() {
     assert!(exit.log.iter().any(|line| line.contains("listening")), "{:?}", exit.log);
 }
 
-/// Without a majority no operation has to succeed, but each must end by its deadline with a truthful outcome.
+/// Without a quorum, operations need not succeed, but each must end by its deadline with a truthful outcome.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
     let cluster = cluster(3);
@@ -264,7 +264,7 @@ async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
     assert!(after - before < 100, "{} connections for three operations", after - before);
 }
 
-/// A node that took a write before it was cut off may still perform it, so the outcome is unknown.
+/// A node that accepted a write before it was cut off may still apply it, so the outcome is unknown.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_into_a_minority_is_unknown_and_may_happen() {
     let cluster = cluster(3);

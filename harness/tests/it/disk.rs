@@ -41,8 +41,8 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
     ];
     place.file("schedule.json", schedule(&entries));
     let left = place.harness(
-        // At this rate the nodes write enough to have finished log files at the time of the bit
-        // flip, and they take few enough snapshots to keep these files.
+        // At this rate, the nodes have full log segments by the time of the bit flip, and snapshot rarely enough to
+        // keep them.
         "run --nodes 3 --rate 900 --time 10s --seed 5 --schedule schedule.json",
     );
     // A busy machine may make the verdict unknown, but nothing worse.

@@ -40,8 +40,7 @@ fn without_etcd_the_run_is_refused_with_what_to_install() {
     assert!(bad.code == 254 && bad.stderr.contains(refused), "{}", bad.stderr);
 }
 
-/// `harness check` judges the revisions from their file. It finds a revision that was changed to be lower
-/// than an earlier one.
+/// `harness check` reads the revisions from disk, and detects one that was edited to be lower than an earlier one.
 #[test]
 fn etcd_survives_and_its_revisions_are_judged_from_disk() {
     if !there_is_etcd() {
@@ -90,7 +89,7 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
     }
 }
 
-/// Without network namespaces the members share a network, and the proxies have to find out who is calling.
+/// Without network namespaces the members share a network, and the proxies have to identify their callers.
 #[test]
 fn etcd_survives_where_namespaces_are_forbidden() {
     if !there_is_etcd() {

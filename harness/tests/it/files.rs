@@ -5,7 +5,7 @@ use crate::check::read_after_two_writes;
 use crate::command::Place;
 use serde_json::Value;
 
-/// Returns a valid history, an invalid one, and a file that is not a history.
+/// Returns a directory with a valid history, an invalid one, and a file that is not a history.
 fn place() -> Place {
     let place = Place::new();
     place.file("good.jsonl", read_after_two_writes("7"));

@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 const LIMIT: Duration = Duration::from_secs(5);
 /// How long nodes may outlive a harness that is killed.
 const GONE_LIMIT: Duration = Duration::from_secs(2);
-/// A node that leaves one child in its process group and one in its own session, prints both pids and reports ready.
+/// A node script that forks two children, one in the node's process group and one in a new session. It prints both pids
+/// and reports ready.
 const FAMILY: &str = "sleep 600 & echo $!; setsid sleep 600 & echo $!; \
                       echo '{\"ok\":1}' > /proc/self/fd/200; wait";
 /// The environment variable that makes a copy of this test program act as a harness. Its value is a folder.
@@ -41,8 +42,8 @@ fn shell(folder: &Path, node: u16, script: &str) -> Spawn {
     }
 }
 
-/// Returns whether a process has ended. A zombie counts as ended: once the starter of the guardian is killed, another
-/// process inherits the guardian and may be slow to reap it.
+/// Returns whether a process has ended. A zombie counts as ended: once the guardian's parent is killed, the guardian is
+/// reparented, and the new parent may be slow to reap it.
 fn is_gone(pid: i32) -> bool {
     evidence::thread_states(pid).iter().all(|state| matches!(state, 'Z' | 'X'))
 }
@@ -73,7 +74,7 @@ fn family(folder: &Path, node: u16) -> Vec<i32> {
     }
 }
 
-/// Starts two families and pauses the second one. Returns the pids of all their processes.
+/// Starts two [`FAMILY`] nodes and pauses the second. Returns the pids of all their processes.
 fn two_families(guardian: &Guardian, folder: &Path) -> Vec<i32> {
     let mut pids = Vec::new();
     for node in [1, 2] {
@@ -345,7 +346,7 @@ fn a_harness_that_talks_nonsense_loses_its_nodes() {
         let reply = replies.next().unwrap().unwrap();
         let pid = reply.split_once("\"pid\":").unwrap().1.trim_end_matches('}').parse().unwrap();
         assert!(!is_gone(pid), "{reply}");
-        // The guardian closes the connection in the middle of the message that never ends.
+        // The guardian closes the connection partway through the unterminated message.
         let _ = ours.write_all(nonsense.as_bytes());
         let farewell = replies.map_while(Result::ok).last().unwrap_or_default();
         assert!(farewell.contains("broke the protocol"), "{farewell}");

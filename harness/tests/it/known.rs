@@ -19,7 +19,7 @@ fn histories() -> Option<PathBuf> {
     Some(folder)
 }
 
-/// Prints to stderr without the test runner capturing it.
+/// Prints to stderr, bypassing the test runner's output capture.
 pub(crate) fn say(text: &str) {
     let mut output = std::io::stderr().lock();
     writeln!(output, "{text}").unwrap();
@@ -71,7 +71,7 @@ fn the_logs_of_etcd() {
     say(&format!("52 logs of etcd: {:.1} ms of check time together", best * 1e3));
 }
 
-/// Files of Knossos in which no operation succeeded. Knossos calls them valid; here they are unknown.
+/// Knossos histories in which no operation succeeded. Knossos calls them valid; here they are unknown.
 const NOTHING_SUCCEEDED: [&str; 2] =
     ["mongodb-v0-ack-rollback-.edn", "mongodb-v0-ack-rollback-10.edn"];
 

@@ -1,6 +1,6 @@
 //! Tests Maelstrom nodes: the bridge alone, and whole runs with the nodes of `examples/`, with and without bugs.
 //!
-//! The nodes are this test program, started again by a script. The test framework writes to standard output, which a
+//! Each node is this test binary, re-executed by a script. The test framework writes to standard output, which a
 //! Maelstrom node must keep clean, so the script gives the node another descriptor for its messages.
 
 use crate::command::{Left, Place};
@@ -29,7 +29,7 @@ mod primary;
 const ARGUMENTS: &str = "MAELSTROM_TEST_ARGUMENTS";
 /// The variable that names the example to run.
 const WHICH: &str = "MAELSTROM_TEST_NODE";
-/// The file to which a node that runs in this test program writes its messages.
+/// The file to which the test nodes write their messages.
 const OUTPUT: &str = "/proc/self/fd/3";
 /// How long a process of a test may take.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -315,9 +315,8 @@ fn stopped(bridge: Child) -> Left {
     ended(bridge)
 }
 
-/// The bridge must not deliver what a node sends to itself, or a node that writes back its input
-/// would loop for ever. A node that forges the bridge's log lines must not be able to report
-/// violations.
+/// The bridge must not deliver a node's messages to itself, or a node that echoes its input would loop for ever. A node
+/// that forges the bridge's log lines must not be able to report violations.
 #[test]
 fn a_node_that_writes_back_what_it_reads_is_told_of_once() {
     let place = Place::new();
@@ -343,7 +342,7 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_once() {
     assert!(said.iter().any(|line| line == forged), "{said:?}");
 }
 
-/// At the end of a run the signal reaches the bridge and the node. The node may end first, or never.
+/// At the end of a run the signal reaches the bridge and the node. The node may exit first, or not at all.
 #[test]
 fn a_bridge_and_its_node_stop_in_good_order() {
     let place = Place::new();

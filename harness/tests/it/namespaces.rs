@@ -35,8 +35,8 @@ const STAND_IN: &str = "NAMESPACES_TEST_STAND_IN";
 
 /// The reference cluster as a system whose nodes have one address each.
 struct Housed {
-    /// Whether a node escapes its signals: its program runs in its own session, below a process that survives when
-    /// the node's process is killed.
+    /// Whether the node evades signals: its program runs in a separate session, under a process that survives when the
+    /// node is killed.
     escaping: bool,
 }
 
@@ -74,7 +74,7 @@ impl NodeProgram for Housed {
             };
         }
         if self.escaping {
-            // With this flag the program would end when nothing reads its ready line any more.
+            // With this flag, the program would exit once its ready pipe has no reader.
             command.args.retain(|argument| !argument.starts_with("--ready-fd"));
             let program = env!("CARGO_BIN_EXE_harness").to_owned();
             let line = r#"(setsid sh -c '"$@" & wait' sh "$@" &); sleep 600"#.to_owned();
@@ -328,7 +328,7 @@ fn users_of(networks: &BTreeSet<&str>) -> Vec<String> {
     named.map(|place| place.display().to_string()).collect()
 }
 
-/// Not a test, but a process that another test starts: deploys a cluster in namespaces and waits to be killed.
+/// Not a test: a subprocess of another test, which deploys a cluster in namespaces and waits to be killed.
 #[test]
 #[ignore = "a program that another test starts"]
 fn stand_in_for_a_harness() {

@@ -1,4 +1,4 @@
-//! Tests what a run says about a node that ends by itself, before it is ready and during the work.
+//! Tests how a run reports a node that exits unexpectedly, either before it is ready or during the work phase.
 
 use crate::command::{Left, Place};
 use serde_json::Value;
@@ -23,7 +23,8 @@ threading.Thread(target=fail, daemon=True).start()
 runpy.run_path(os.path.join(os.path.dirname(__file__), "tiny_node.py"), run_name="__main__")
 "#;
 
-/// Runs the example `tiny` after `change` was made to its file. If Python is missing, prints that and returns `None`.
+/// Runs the example `tiny` with `change` applied to its file. If Python is missing, prints a skip notice and returns
+/// `None`.
 fn run(place: &Place, change: [&str; 2], words: &str) -> Option<Left> {
     if let Err(why) = std::process::Command::new("python3").arg("--version").output() {
         writeln!(std::io::stderr().lock(), "skipped: no python3: {why}").unwrap();

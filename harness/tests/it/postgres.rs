@@ -1,4 +1,4 @@
-//! Tests the refusals of `--system postgres`, and one short run. The run is skipped if PostgreSQL is not installed.
+//! Tests the usage errors of `--system postgres`, and one short run. The run is skipped if PostgreSQL is not installed.
 
 use crate::command::Place;
 use serde_json::Value;

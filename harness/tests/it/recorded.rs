@@ -24,7 +24,7 @@ fn plan(faults: &str) -> String {
     serde_json::to_string_pretty(&Plan::resolve(&args, Seed(7)).unwrap()).unwrap()
 }
 
-/// Returns a run folder as a harness leaves it when it is killed during the work phase.
+/// Returns the run folder that a harness leaves behind when killed during the work phase.
 pub(crate) fn killed(history: &str) -> Place {
     let place = Place::new();
     let provisional = VerdictDocument::provisional("20261120-152419-register-7");
@@ -78,7 +78,7 @@ fn a_violation_in_a_killed_run_gets_its_counterexample() {
     assert!(left.stdout.contains("Recheck harness check"), "{}", left.stdout);
 }
 
-/// Returns a history of many adds, each followed by a read of another client, and finally a stale
+/// Returns a history of many adds, each followed by a read by another client, and finally a stale
 /// read.
 fn stale_counter() -> String {
     let mut lines = vec!["{\"history\":1,\"workload\":\"counter\",\"initial\":null}".to_owned()];
@@ -109,7 +109,7 @@ fn a_counterexample_that_begins_later_tells_the_same_story() {
         assert_eq!(left.code, 1, "{left:?}");
         let document: VerdictDocument = serde_json::from_str(&left.stdout).unwrap();
         let mut violation = document.violations().next().expect("it is invalid").clone();
-        // Only the run knows its faults.
+        // Only the run folder records the faults; the counterexample file does not.
         violation.explanation.as_mut().unwrap().circumstances.clear();
         violation
     };
@@ -180,7 +180,7 @@ fn a_plan_of_another_version_is_refused() {
     assert!(left.stderr.contains("its format version is 9, known are 1 to 3"), "{left:?}");
 }
 
-/// A counterexample must be invalid without the flags with which it was found.
+/// A counterexample must stay invalid when checked without the flags that found it.
 #[test]
 fn a_counterexample_needs_no_flags() {
     let null_first = history(&[(0, "read", "null", "ok", "null", 0, 10)]);
@@ -221,7 +221,7 @@ fn of_a_file_nothing_is_written() {
 }
 
 /// A run with an old plan can still be judged, but not replayed, because the old plan leaves some
-/// settings open.
+/// settings unspecified.
 #[test]
 fn a_run_with_a_plan_of_another_version_is_judged_and_not_played() {
     let place = killed(&read_after_two_writes("7"));

@@ -114,7 +114,7 @@ fn a_trace_has_every_operation() {
     assert_eq!((read["ts"].as_u64(), read["dur"].as_u64()), (Some(2_897_666), Some(2_400)));
 }
 
-/// Ends the server even if the test fails.
+/// Kills the server on drop, even if the test fails.
 struct Server(Child);
 
 impl Drop for Server {

@@ -1,12 +1,13 @@
-//! Tests `harness check` on transactions: what it prints, which promise decides, and published histories.
+//! Tests `harness check` on transactions: its output, which promised level decides the verdict, and published
+//! histories.
 
 use crate::command::{Left, Place};
 use crate::recorded::{RUN, killed};
 use serde_json::Value;
 use std::path::Path;
 
-/// Two transactions that each read what the other then wrote, and one that reads both keys. Only levels below
-/// serializable allow this write skew.
+/// A write skew: two transactions that each read the key that the other then writes, and a third that reads both keys.
+/// Only levels below serializable allow it.
 const WRITE_SKEW: &str = r#"{"history":1,"workload":"append"}
 {"index":0,"time":1000000,"process":0,"type":"invoke","f":"txn","value":[["r","x",null],["append","y",1]],"node":"n1"}
 {"index":1,"time":2000000,"process":1,"type":"invoke","f":"txn","value":[["r","y",null],["append","x",2]],"node":"n2"}
@@ -54,7 +55,7 @@ fn the_promise_decides_the_exit_code() {
     assert!(left.stderr.contains("no such consistency model; there are strict-"), "{left:?}");
 }
 
-/// The counterexample is invalid without the flag with which it was found, and shows the same cycle.
+/// The counterexample stays invalid without the flag that found it, and shows the same cycle.
 #[test]
 fn a_counterexample_holds_only_the_transactions_of_the_cycle() {
     let place = killed(WRITE_SKEW);
@@ -124,7 +125,7 @@ fn a_bank_shows_the_read_that_is_wrong() {
     assert_eq!(place.harness("check h.edn --workload bank-overdraft").code, 0);
 }
 
-/// If all reads of unwritten values show one value, the registers may have held it at first.
+/// If all reads of unwritten values return the same value, that may be the registers' initial value.
 #[test]
 fn the_first_value_of_registers_may_be_open() {
     let place = Place::new();

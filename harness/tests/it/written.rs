@@ -12,8 +12,8 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().into()
 }
 
-/// Returns a directory with the examples, so that their processes can be found by its path. If the smallest example
-/// cannot run, prints why and returns `None`.
+/// Returns a directory with a copy of the examples. Its path identifies their processes. If the smallest example cannot
+/// run, prints why and returns `None`.
 fn place_to_run() -> Option<Place> {
     let has_python = std::process::Command::new("python3").arg("--version").output();
     let reason = match (has_python, faults::netns::probe()) {
@@ -66,7 +66,7 @@ fn the_examples_can_be_read() {
     }
 }
 
-/// Without network namespaces, the file of the system decides whether its nodes can run.
+/// Without network namespaces, the system file decides whether its nodes can run.
 #[test]
 fn nodes_share_a_network_if_their_file_says_that_they_can() {
     let has_python = std::process::Command::new("python3").arg("--version").output();

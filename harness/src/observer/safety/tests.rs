@@ -9,7 +9,7 @@ fn n(node: u16) -> Member {
     Member { node: NodeId(node), life: 0 }
 }
 
-/// Returns the answer of one of three nodes that have elected n1 in term 2, and committed `index` entries.
+/// Returns a node's status in a three-node cluster that has elected n1 in term 2 and committed `index` entries.
 fn at(node: u16, index: u64) -> RaftState {
     RaftState {
         member: n(node),
@@ -44,7 +44,7 @@ fn successor(index: u64) -> RaftState {
     }
 }
 
-/// Returns the first violation, or "", if each node is asked after the previous one has answered.
+/// Feeds the answers to a monitor as if the nodes were polled sequentially. Returns the first violation, or "".
 fn violation(answers: &[RaftState]) -> String {
     let mut monitor = SafetyMonitor::default();
     answers.iter().find_map(|state| monitor.add(state, monitor.answers())).unwrap_or_default()

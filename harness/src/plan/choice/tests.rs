@@ -1,4 +1,4 @@
-//! Tests which classes and sizes the seeds choose, and which schedules follow from that.
+//! Tests which classes and sizes the seeds choose, and the resulting schedules.
 
 use super::{deal, nodes, some_of_all};
 use crate::plan::budget;

@@ -1,4 +1,4 @@
-//! Tests which plan a command line gives.
+//! Tests how command lines resolve to plans.
 
 use crate::cli::RunArgs;
 use crate::plan::Plan;
@@ -38,7 +38,7 @@ fn the_order_of_names_does_not_matter() {
     assert_eq!(one.faults, ["kill", "pause"]);
 }
 
-/// A system file that survives two failures is meant for clusters of at least five nodes.
+/// A system file that claims to survive two failures needs at least five nodes.
 #[test]
 fn the_size_of_the_cluster_fits_the_budget_of_the_system() {
     let folder = tempfile::tempdir().unwrap();
@@ -111,7 +111,7 @@ fn nodes_turn_to_new_files_every_second_or_so_under_faults_of_the_disk() {
     }
 }
 
-/// Bugs of leases only show if clients read by lease, so such a bug turns lease reads on.
+/// Lease bugs only show under lease reads, so seeding such a bug enables lease reads.
 #[test]
 fn leases_are_declared_by_a_flag_or_by_a_bug_that_needs_them() {
     let drift = |words: &str| {
@@ -160,7 +160,7 @@ fn clients_ask_only_for_operations_that_the_system_has() {
     assert_eq!(plan.operations, ["read", "write"]);
     let workload = workloads::by_name("kv").unwrap();
     assert_eq!(plan.functions(workload), ["read", "write"]);
-    // An older plan: it was written before the system's file listed its operations.
+    // Simulate an older plan, written before the system file listed its operations.
     plan.operations.clear();
     plan.check().unwrap();
     assert_eq!(plan.operations, ["read", "write"]);

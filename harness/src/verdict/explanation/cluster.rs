@@ -8,9 +8,9 @@ use crate::verdict::document::{NodeRole, OperationRow, Violation};
 use crate::verdict::facts::Injection;
 use history::{Nanos, NodeId};
 
-/// The largest number of operations that get a role. They are the last ones of the counterexample.
+/// How many operations to annotate with a role, counted from the end of the counterexample.
 const ROLES_LIMIT: usize = 60;
-/// The largest number of faults that are named.
+/// The maximum number of faults to name.
 const FAULTS_LIMIT: usize = 6;
 /// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
 const NEXT_POLL_NANOS: u64 = 300_000_000;
@@ -54,7 +54,7 @@ fn status(observation: &Observation) -> Option<(NodeId, &str, u64)> {
     }
 }
 
-/// Returns the role of a node when it answered. If the node was a deposed leader at the invocation but no longer at the
+/// Returns the role of a node when it answered. If the node was a deposed leader at the invocation but not at the
 /// answer, returns both roles.
 fn role(row: &OperationRow, observations: &[Observation]) -> Option<(String, Option<String>)> {
     let answered = role_at(row.node?, row.completed.unwrap_or(row.invoked), observations)?;

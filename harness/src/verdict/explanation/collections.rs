@@ -35,7 +35,7 @@ fn repeated(proof: &Proof<'_>, item: &Value) -> Option<Diagnosis> {
     })
 }
 
-/// Recognises a dequeue that found nothing, or a later item, while an item was waiting.
+/// Recognises a dequeue that skipped a waiting item, returning either nothing or a later item.
 fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
     let own = proof.others.iter().find(|one| enqueues(one, seen));
     let is_earlier = |one| seen.is_null() || own.is_some_and(|own| precedes(one, own));
@@ -52,7 +52,7 @@ fn skipped(proof: &Proof<'_>, seen: &Value) -> Option<Diagnosis> {
     Some(Diagnosis { objection, ..Diagnosis::new(format!("{did} before the older item {item}")) })
 }
 
-/// Recognises a list of all items that lacks an acknowledged one.
+/// Recognises a read of the whole collection that lacks an acknowledged item.
 fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
     let mut adds =
         proof.before().filter(|one| matches!(one.f.as_str(), "add" | "broadcast" | "enqueue"));
@@ -72,7 +72,8 @@ fn missing(proof: &Proof<'_>, items: &[Value]) -> Option<Diagnosis> {
     Some(absence(proof, lost, headline))
 }
 
-/// Returns whether no operation of the counterexample can have removed an item before the culprit ended.
+/// Returns whether `item` must still be present: no operation of the counterexample can have removed it before the
+/// culprit ended.
 fn stays(proof: &Proof<'_>, item: &Value) -> bool {
     let mut in_time = proof.others.iter().filter(|one| !precedes(proof.culprit, one));
     !in_time.any(|one| match one.f.as_str() {

@@ -2,7 +2,7 @@
 
 use crate::verdict::document::Check;
 
-/// Returns the promise that a system has broken if this check is invalid.
+/// Returns the promise that an invalid verdict of this check shows to be broken.
 pub(crate) fn promise(check: &Check, workload: &str) -> String {
     let sentence = match (check.name.as_str(), workload) {
         ("isolation", _) => {

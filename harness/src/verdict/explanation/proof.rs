@@ -5,9 +5,9 @@ use crate::verdict::document::Violation;
 use history::{Operation, Outcome};
 use serde_json::Value;
 
-/// The longest key or value in a sentence, in characters.
+/// The maximum length of a key or value in a sentence, in characters.
 const VALUE_LIMIT: usize = 36;
-/// The largest counterexample that is searched for a common violation.
+/// The maximum size of a counterexample to match against common violation patterns.
 const OPERATIONS_LIMIT: usize = 200;
 
 /// What is wrong in a counterexample.

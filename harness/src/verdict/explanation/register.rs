@@ -31,7 +31,7 @@ pub(super) fn diagnose(proof: &Proof<'_>) -> Option<Diagnosis> {
     conflict.or_else(|| stale(proof, seen, &sources, &did))
 }
 
-/// Recognises an answer with a value that had been replaced. `sources` are the writes of that value.
+/// Recognises a stale read of `seen`. `sources` are the writes of that value.
 fn stale(proof: &Proof<'_>, seen: &Value, sources: &[&Operation], did: &str) -> Option<Diagnosis> {
     let (newer, value) = proof.before().find_map(|one| {
         let value = written(one).or_else(|| observed(one)).filter(|value| *value != seen)?;
@@ -100,7 +100,7 @@ pub(super) fn latest_value(proof: &Proof<'_>, all: &[Operation]) -> Option<Strin
     })
 }
 
-/// Returns the value that a successful operation found.
+/// Returns the value that a successful operation observed.
 fn observed(operation: &Operation) -> Option<&Value> {
     match operation.f.as_str() {
         "read" => answer(operation),

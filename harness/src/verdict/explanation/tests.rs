@@ -4,9 +4,8 @@ use crate::check::{CheckInput, CheckOptions, judge};
 use crate::verdict::Explanation;
 use serde_json::{Value, json};
 
-/// Explains operations that run one after the other, each written as `function argument answer`. Operation `i` is sent
-/// at `10 i` ms. Reads go to n2, and other operations to n1. Each poll is the time in ms, the node, its role and its
-/// term.
+/// Explains a sequential history. Each operation is written as `function argument answer`, and operation `i` is invoked
+/// at `10 * i` ms. Reads go to n2, and other operations to n1. Each poll is (time in ms, node, role, term).
 fn explain(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> Explanation {
     let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
     for (process, operation) in operations.split("; ").enumerate() {

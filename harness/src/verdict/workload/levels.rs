@@ -1,4 +1,4 @@
-//! Adds the isolation levels that a history satisfies to the check of its transactions.
+//! Adds the results for each isolation level to the check of a transactional history.
 
 use crate::verdict::{Check, Dependency};
 use serde_json::{Value, json};

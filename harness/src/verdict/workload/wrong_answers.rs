@@ -1,7 +1,7 @@
-//! Answers of the system that do not fit their operations, such as a text where a number was stored.
+//! Malformed answers: those that do not fit their operation, such as a string where a number was stored.
 //!
-//! The harness's own clients describe such an answer in the error of the operation. Clients that are separate programs
-//! choose the texts of their errors freely, so the check `clients` reports their mistakes instead.
+//! The harness's own clients describe such an answer in the error of the operation. External client programs can write
+//! any error text, so the check `clients` reports their mistakes instead.
 
 use crate::verdict::{Check, Facts, Ruling};
 use history::{Operation, Outcome};
@@ -10,8 +10,8 @@ use workloads::Workload;
 /// The maximum number of wrong answers that are listed.
 const LISTED: usize = 10;
 
-/// Makes the check invalid if the system gave an answer that does not fit its operation. This only applies to the
-/// history of the harness's own clients, because other errors need not describe answers of the system.
+/// Marks the check invalid if the system gave a malformed answer. This applies only to histories from the harness's own
+/// clients, because other clients' errors need not describe the system's answers.
 pub(super) fn accuse(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
     if !facts.own_clients {
         return check;
