@@ -1,5 +1,4 @@
-//! Measures how fast histories in this project's format are read, with different numbers of
-//! threads.
+//! Measures the read throughput of the native history format with different thread counts.
 //!
 //! Run with `cargo bench -p history`. The file is in memory and is generated from a fixed seed: ten
 //! clients, a hundred keys, and an answer to each call. Throughput is in bytes of the file.

@@ -1,5 +1,5 @@
-//! Converts text as saved by editors, spreadsheets and web pages into the text that the readers
-//! expect.
+//! Normalises text that was saved by an editor, a spreadsheet or a web page, so that the readers
+//! can parse it.
 //!
 //! | as it was saved | as it is read |
 //! |---|---|
@@ -16,14 +16,14 @@ use std::borrow::Cow;
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 const FENCE: &[u8] = b"```";
 
-/// Returns whether a text that starts with these bytes can be read as it is, without [`to_plain`].
+/// Returns whether text that starts with these bytes can be read directly, without [`to_plain`].
 #[must_use]
 pub fn is_plain(start: &[u8]) -> bool {
     !is_utf16(start) && !has_returns_alone(start) && Preamble::of(start).length == 0
 }
 
-/// Converts a text to UTF-8 with lines that end in `\n`. Replaces everything before the history by
-/// blank lines. A text counts as UTF-16 only if it starts with the byte order mark of UTF-16.
+/// Converts text to UTF-8 with `\n` line endings, and blanks out everything before the history.
+/// UTF-16 is only recognised by its byte order mark.
 ///
 /// # Errors
 /// [`HistoryError::Event`] at the first character that is not UTF-16, or at text that follows the
@@ -44,8 +44,7 @@ pub fn to_plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, HistoryError> {
     Ok(text)
 }
 
-/// Converts the start of a text to UTF-8. The bytes may end in the middle of a character, which is
-/// then left out.
+/// Converts a prefix of the text to UTF-8. A truncated last character is dropped.
 pub(crate) fn start_to_utf8(start: &[u8]) -> Cow<'_, [u8]> {
     if !is_utf16(start) {
         return Cow::Borrowed(start);
@@ -59,7 +58,7 @@ pub(crate) fn without_preamble(text: &[u8]) -> &[u8] {
     without_mark(&text[Preamble::of(text).length..])
 }
 
-/// Returns the bytes after the byte order mark of UTF-8, if there is one.
+/// Strips the UTF-8 byte order mark, if there is one.
 pub(crate) fn without_mark(bytes: &[u8]) -> &[u8] {
     bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
 }
@@ -113,8 +112,8 @@ fn closes_fence(line: &[u8]) -> bool {
     line.starts_with(FENCE) && line.iter().all(|byte| *byte == b'`')
 }
 
-/// Replaces the closing code fence by blanks. The search starts after the first `at` bytes. The
-/// fence may be missing, for example at the end of a page.
+/// Blanks out the closing code fence, searching from the offset `at`. The fence may be missing, for
+/// example at the end of a page.
 fn close_fence(text: &mut [u8], mut at: usize) -> Result<(), HistoryError> {
     let mut lines = text[at..].split_inclusive(|byte| *byte == b'\n');
     let fence = lines.find(|line| {
@@ -137,16 +136,16 @@ fn blank(lines: &mut [u8]) {
     lines.iter_mut().filter(|byte| !byte.is_ascii_whitespace()).for_each(|byte| *byte = b' ');
 }
 
-/// Returns whether the lines of the text end in a carriage return without a newline. The last line
-/// may end in a newline. A single carriage return before that newline does not count: it may belong
-/// to an error text that overwrites its own line, such as a progress bar.
+/// Returns whether the text uses bare carriage returns as line endings. The last line may still end
+/// in a newline. In that case one carriage return is not enough, because it may come from an error
+/// message that overwrites its own line, such as a progress bar.
 fn has_returns_alone(text: &[u8]) -> bool {
     let lines = text.trim_ascii_end();
     let fewest = if text.ends_with(b"\n") { 2 } else { 1 };
     !lines.contains(&b'\n') && lines.iter().filter(|byte| **byte == b'\r').count() >= fewest
 }
 
-/// Returns whether the text begins with the byte order mark of UTF-16.
+/// Returns whether the text begins with a UTF-16 byte order mark.
 fn is_utf16(start: &[u8]) -> bool {
     start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff")
 }
@@ -178,7 +177,7 @@ fn units(bytes: &[u8]) -> impl Iterator<Item = u16> {
     })
 }
 
-/// Returns the error for bytes that are not UTF-16. `before` is the text before them.
+/// Returns the error for invalid UTF-16. `before` is the text decoded so far.
 fn not_utf16(before: &str) -> HistoryError {
     let line = before.rsplit('\n').next().unwrap_or_default();
     HistoryError::Event {

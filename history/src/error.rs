@@ -1,4 +1,4 @@
-//! The errors for invalid histories. Each one names the location, and what was expected there.
+//! Errors for malformed histories. Each error gives the location and what was expected there.
 
 use std::io;
 
@@ -13,7 +13,7 @@ pub enum HistoryError {
     Read {
         /// The line that could not be read.
         line: u64,
-        /// The error of the input.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The input was empty.
@@ -43,7 +43,7 @@ pub enum HistoryError {
         /// What was found, and what was expected.
         problem: String,
     },
-    /// The history does not name its workload, and its contents do not determine it.
+    /// The history does not name its workload, and the workload cannot be inferred.
     #[error("line {line}: cannot tell the workload: {problem}; name it with --workload")]
     Workload {
         /// The line of the first client event.

@@ -62,8 +62,8 @@ impl<'de> Deserialize<'de> for NodeId {
 /// The process of an event: a logical single-threaded caller, or the nemesis that injects faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Process {
-    /// A client process. After an operation with an unknown outcome (`info`), its number is not
-    /// used again, and its worker continues with a new number.
+    /// A client process. After an unknown outcome (`info`), the process number is retired and the
+    /// worker continues under a new one.
     Client(u64),
     /// The process that injects and heals faults.
     Nemesis,
@@ -127,7 +127,7 @@ pub struct Event {
     pub index: u64,
     /// The time on the recorder's clock.
     pub time: Nanos,
-    /// The process of the operation.
+    /// The process that invoked the operation.
     pub process: Process,
     /// Whether the operation started, happened, did not happen, or may have happened.
     #[serde(rename = "type")]
@@ -138,8 +138,8 @@ pub struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// The argument of an invocation, or the answer of a completion. Null if there is none. Print
-    /// the value with [`value_text`](crate::value_text), because it may contain a number with more
-    /// digits than JSON values support.
+    /// it with [`value_text`](crate::value_text), because it may contain numbers that `serde_json`
+    /// cannot represent exactly.
     pub value: serde_json::Value,
     /// The node that received the request, or the node that answered last.
     #[serde(skip_serializing_if = "Option::is_none")]

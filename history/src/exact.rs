@@ -1,21 +1,21 @@
-//! Numbers that fit neither into 64 bits nor into a double.
+//! Lossless handling of numbers that neither a 64-bit integer nor a double can represent.
 //!
 //! [`serde_json::Value`] rounds an integer beyond 64 bits, and a decimal with more than about 17
-//! digits, to the nearest double. So two different values could become equal, and a wrong answer
+//! digits, to the nearest double. Two different values could then compare equal, and a wrong answer
 //! would look right. To prevent this, such a number is stored as an object with the single field
 //! `$number`, which contains the digits as text. Every other number is an ordinary JSON number.
 //!
-//! [`parse_value`] reads JSON in this way, [`value_text`] prints it, and the writer of history
-//! files writes the original digits. Ratios and `##NaN` from EDN have no JSON notation, so they
-//! stay objects in files too.
+//! [`parse_value`] parses JSON into this representation and [`value_text`] prints it. History files
+//! are written with the original digits. EDN ratios and `##NaN` have no JSON notation, so they
+//! remain objects in files too.
 
 use serde_json::{Map, Number, Value};
 
-/// The only field of an object that represents a number.
+/// The only field of an object that wraps a number.
 const NUMBER_FIELD: &str = "$number";
 
-/// The start of an object that represents a number, in compact JSON. It never occurs inside a
-/// string, because the quotes would be escaped there.
+/// The prefix of a `$number` object in compact JSON. It never occurs inside a string, where the
+/// quotes would be escaped.
 const OPENING: &str = "{\"$number\":\"";
 const CLOSING: &str = "\"}";
 
@@ -65,7 +65,8 @@ pub(crate) fn is_exact_number(fields: &Map<String, Value>) -> bool {
         && matches!(fields.get(NUMBER_FIELD), Some(Value::String(text)) if is_exact_number_text(text))
 }
 
-/// Returns whether this text is the printed form of a number that does not fit into a JSON number.
+/// Returns whether `text` is the canonical form of a number that `serde_json` cannot represent
+/// exactly.
 pub(crate) fn is_exact_number_text(text: &str) -> bool {
     match text.split_once('/') {
         Some((above, below)) => is_integer(above) && is_digits(below),
@@ -74,7 +75,7 @@ pub(crate) fn is_exact_number_text(text: &str) -> bool {
     }
 }
 
-/// Replaces each object that represents a number with its digits, in compact JSON.
+/// Replaces each `$number` object in compact JSON with the bare number.
 pub(crate) fn exact_numbers_to_digits(json: &str) -> String {
     unwrapped(json, is_number)
 }
@@ -98,14 +99,13 @@ fn unwrapped(json: &str, wanted: impl Fn(&str) -> bool) -> String {
     found + rest
 }
 
-/// Returns the object that represents a number that JSON values cannot hold exactly, such as `1/3`.
+/// Wraps a number that `serde_json` cannot represent exactly, such as `1/3`, in a `$number` object.
 pub(crate) fn exact_number(text: &str) -> Value {
     Value::Object(Map::from_iter([(NUMBER_FIELD.to_owned(), Value::String(text.to_owned()))]))
 }
 
-/// Converts a number in JSON notation to a value. Equal numbers become equal values, even if they
-/// are written with different numbers of zeros. An integer and a decimal stay different, as in
-/// JSON.
+/// Converts a JSON number literal to a value. Literals that differ only in redundant zeros become
+/// equal values. An integer and a decimal remain distinct, as in JSON.
 pub(crate) fn number(token: &str) -> Value {
     if is_integer(token) {
         return match (token.parse::<i64>(), token.parse::<u64>()) {
@@ -116,8 +116,7 @@ pub(crate) fn number(token: &str) -> Value {
     }
     let Some(decimal) = Decimal::of(token) else { return exact_number(token) };
     let double = token.parse::<f64>().ok().and_then(Number::from_f64);
-    // Use the double only if its shortest text has the same digits as the number. Otherwise the
-    // number was rounded.
+    // Use the double only if it round-trips to the same digits. Otherwise the number was rounded.
     let kept = double.filter(|double| Decimal::of(&double.to_string()).as_ref() == Some(&decimal));
     kept.map_or_else(|| exact_number(&decimal.text()), Value::Number)
 }
@@ -171,9 +170,9 @@ impl Decimal {
     }
 }
 
-/// Wraps a number in an object wherever serde may round or refuse the number. Returns `None` if
-/// there is no such number. [`unwrap_numbers`] converts the objects back into numbers. Invalid JSON
-/// stays as it is, so that serde refuses it.
+/// Wraps every number that serde might round or reject in a `$number` object. Returns `None` if
+/// there are no such numbers. [`unwrap_numbers`] reverses this. Invalid JSON is left unchanged, so
+/// that serde rejects it.
 pub(crate) fn wrap_inexact_numbers(json: &str) -> Option<String> {
     let bytes = json.as_bytes();
     let mut found = String::new();

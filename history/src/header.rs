@@ -47,8 +47,8 @@ pub const CONSISTENCY_MODELS: [&str; 25] = [
 /// The first line of a history file. It contains what is known before the first event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// The format version of this type, always [`VERSION`]. When a header is written, it gets the
-    /// lowest version that has all of its fields.
+    /// The format version, always [`VERSION`] in memory. A header is written with the lowest
+    /// version that supports the fields in use.
     pub history: u32,
     /// The workload that produced the history. It determines the specification.
     pub workload: String,
@@ -61,12 +61,12 @@ pub struct Header {
     /// The consistency model that the system promises, one of [`CONSISTENCY_MODELS`]. `None` if it
     /// was not stated.
     pub consistency: Option<String>,
-    /// The initial values of single keys. They override `initial`.
+    /// Per-key initial values, which override `initial`.
     pub initial_values: BTreeMap<String, Value>,
     /// The functions that the system supports, if they were stated.
     pub operations: Option<Vec<String>>,
-    /// The number of earlier operations that are left out. The initial value includes their
-    /// effects. This is used for a counterexample that starts later than its history.
+    /// The number of omitted earlier operations, whose effects are included in the initial value.
+    /// Used for counterexamples that start in the middle of a history.
     pub earlier_operations: u64,
 }
 
@@ -88,8 +88,8 @@ impl Header {
         }
     }
 
-    /// Returns the header for a part of this history that leaves out the first operations.
-    /// `earlier_operations` is their number, and `value` is the value of the key after them.
+    /// Returns the header for a suffix of this history. `earlier_operations` is the number of
+    /// omitted operations, and `value` is the value of the key after them.
     #[must_use]
     pub fn for_remainder(&self, key: Option<&str>, value: Value, earlier_operations: u64) -> Self {
         let mut header = Self { earlier_operations, ..self.clone() };

@@ -1,52 +1,51 @@
-//! A whole history. Its events are checked and paired into operations.
+//! A complete history, with its events validated and paired into operations.
 //!
-//! A history stores operations and not events, because the rest of the project works with
-//! operations. Each operation can be converted back into the events that were recorded. The
-//! `pairing` module refuses events that do not fit together.
+//! A history stores operations rather than events, because the rest of the project works with
+//! operations. Each operation can be converted back into its recorded events. The `pairing` module
+//! refuses inconsistent events.
 
 use crate::pairing::{BorrowedEvent, Pairing};
 use crate::{Event, Header, HistoryError, Operation};
 use std::collections::BTreeSet;
 
-/// How it is decided which of two events came first.
+/// How the events of a history are ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// By their times. This is used for histories that this project recorded with one clock. Events
-    /// with equal times are concurrent.
+    /// By timestamp. Used for native histories, which are recorded with a single clock. Events with
+    /// equal times are concurrent.
     Time,
-    /// By their position in the file. This is used for histories from other tools, because their
-    /// clocks are not reliable.
+    /// By position in the file. Used for histories from other tools, whose clocks are unreliable.
     Position,
 }
 
-/// A history whose events are consistent.
+/// A validated history.
 #[derive(Clone, Debug, PartialEq)]
 pub struct History {
     /// The first line of the file, or a header with the same information.
     pub header: Header,
-    /// Whether times or positions decide the order of the events. `Operation::start` and `end` are
-    /// times or positions accordingly.
+    /// Whether events are ordered by time or by position. This is also the unit of
+    /// `Operation::start` and `end`.
     pub order: Order,
     /// All client operations, in the order of their invocations.
     pub operations: Vec<Operation>,
     /// All events of the nemesis, in order.
     pub nemesis: Vec<Event>,
-    /// Whether a read that answered null counts as a read without an answer. This is the case for
-    /// histories from other tools in which keys never hold null.
+    /// Whether a read that returned null counts as unanswered. Set for foreign histories in which
+    /// no key can hold null.
     pub null_reads_are_unknown: bool,
-    /// Warnings about unusual things in the file, as sentences. They do not change the verdict.
+    /// Warnings about oddities in the file, as full sentences. They do not affect the verdict.
     pub warnings: Vec<String>,
     /// Whether the workload was deduced from the functions, because neither the file nor the caller
     /// named it.
     pub workload_assumed: bool,
-    /// Whether neither the file nor the caller stated the initial value of the keys. The header
-    /// then contains null.
+    /// Whether the initial value defaulted to null, because neither the file nor the caller stated
+    /// one.
     pub initial_assumed: bool,
-    /// Whether the last line was left out, because it may have been cut off. That line was not
-    /// checked, so the history must not get the verdict valid.
+    /// Whether the last line was dropped as possibly truncated. That line was not checked, so the
+    /// history must not be reported as valid.
     pub left_out: bool,
-    /// Whether a process started an operation at the same time at which its previous one ended.
-    /// Then only the order of the events says which came first.
+    /// Whether some process invoked an operation at the same timestamp as its previous completion.
+    /// Only the event order then says which came first.
     pub has_equal_times: bool,
 }
 
@@ -86,8 +85,7 @@ impl History {
         }
     }
 
-    /// Returns all events in order, as they were recorded. They are created from the operations
-    /// each time.
+    /// Returns all recorded events in order. Each call rebuilds them from the operations.
     #[must_use]
     pub fn events(&self) -> Vec<Event> {
         in_order(&mut self.operations.iter(), self.nemesis.clone())

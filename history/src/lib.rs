@@ -25,20 +25,20 @@
 //!
 //! - Indexes increase, but need not be consecutive: a counterexample is a subset of the events with
 //!   their original indexes.
-//! - If times decide the order ([`Order::Time`]), they never decrease as the indexes increase.
+//! - In a history ordered by time ([`Order::Time`]), times never decrease as the indexes increase.
 //!   Events with equal times are concurrent.
-//! - A process is sequential, also at equal times: it has at most one open operation, and a
-//!   completion names the function and the key of its invocation. After `info` the number of the
-//!   process is not used again.
+//! - A process is sequential, even at equal times: it has at most one open operation, and a
+//!   completion repeats the function and the key of its invocation. A process number is never
+//!   reused after `info`.
 //! - An operation without a completion has an unknown outcome.
 //!
 //! A sequence of events that violates one of these invariants is refused, and the error names the
 //! event. Nothing is guessed or repaired, with one exception. If a writer was killed, the last line
 //! may be cut off. Such a line is left out, and [`History::left_out`] is set.
 //!
-//! [`read_foreign`] reads histories that were recorded by Jepsen and related tools. In these, the
-//! order of the lines usually decides which event came first. If a process continues after `info`,
-//! it gets a new number, and the history gets a warning.
+//! [`read_foreign`] reads histories recorded by Jepsen and related tools, which are usually ordered
+//! by line. If a process continues after `info`, it gets a new number and the history gets a
+//! warning.
 //!
 //! # Limits
 //!

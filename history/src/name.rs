@@ -1,11 +1,11 @@
-//! Texts that a history repeats on almost every line, such as functions, keys and error codes.
+//! Interned strings for the functions, keys and error codes that repeat on almost every line.
 //!
 //! A history of a million operations has few distinct names. Each name is allocated once and
-//! shared, so an operation is small and copying a name only increments a counter.
+//! shared, so an operation is small and copying a name only increments a reference count.
 //!
-//! Invariant: two names are shared only if their whole texts are equal. A small table in front of
-//! the hash map (`memo`) only saves hashing. If two names need the same slot of this table, the
-//! hash map decides. The hash map resists names that were chosen to collide.
+//! Invariant: two names share an allocation only if their full texts are equal. A small
+//! direct-mapped cache (`memo`) in front of the hash map only saves hashing. On a cache collision,
+//! the lookup falls back to the hash map, which is resistant to hash flooding.
 
 use crate::exact::{is_exact_number_text, parse_value, value_text};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -16,7 +16,7 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::Arc;
 
-/// A short text that is shared by all equal names. It can be used as a `str`.
+/// An interned string. Dereferences to `str`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(Arc<str>);
 
@@ -37,11 +37,11 @@ impl Name {
     }
 }
 
-/// The number of bytes that are compared as one number.
+/// The number of bytes that are compared as one word.
 const WORD_BYTES: usize = size_of::<u64>();
 
-/// Returns the last eight bytes, because keys usually differ there. Returns all bytes of a shorter
-/// text. So for texts of up to eight bytes, the length and this result identify the text.
+/// Packs the last eight bytes into a word, because keys usually differ at the end. Shorter texts
+/// are packed whole, so the word and the length uniquely identify a text of up to eight bytes.
 #[inline]
 fn last_bytes(text: &[u8]) -> u64 {
     if let Some(last) = text.last_chunk() {
@@ -55,9 +55,8 @@ fn last_bytes(text: &[u8]) -> u64 {
     }
 }
 
-/// Returns the text for a key that is given as a JSON value. For a string, this is the string
-/// itself. But if another value has the same text, the string keeps its quotes, so that the keys
-/// `1` and `"1"` stay different.
+/// Returns the text of a key that is given as a JSON value. A string loses its quotes, unless it
+/// could then be mistaken for another value. This keeps the keys `1` and `"1"` distinct.
 #[must_use]
 pub fn key_text(value: &Value) -> String {
     match value {
@@ -67,8 +66,8 @@ pub fn key_text(value: &Value) -> String {
 }
 
 fn is_text_of_another(text: &str) -> bool {
-    // Only these characters can start the text of a JSON value that is not a string. Few names
-    // start with them.
+    // A cheap pre-check: other JSON values always start with one of these characters, and few names
+    // do.
     text.starts_with(|first: char| first.is_ascii_digit() || "-#[{\"tfn".contains(first))
         && (is_exact_number_text(text) || parse_value(text).is_ok())
 }
@@ -87,7 +86,7 @@ impl AsRef<str> for Name {
     }
 }
 
-// `Borrow` is valid because `Arc<str>` has the hash and the order of its text.
+// `Borrow` is correct because `Arc<str>` hashes and compares like `str`.
 impl Borrow<str> for Name {
     fn borrow(&self) -> &str {
         &self.0
@@ -148,8 +147,7 @@ impl<'de> Deserialize<'de> for Name {
     }
 }
 
-/// The number of slots in the memo, a power of two. In a run of the workload `kv`, some hundred
-/// keys are in use at a time.
+/// The number of slots in the memo, a power of two. A `kv` run uses a few hundred keys at a time.
 const MEMO_SLOTS: usize = 4096;
 
 /// All distinct names so far.
@@ -185,7 +183,7 @@ impl NameInterner {
     }
 }
 
-/// Returns the slot of a text, from its length and its last bytes.
+/// Hashes the length and the last bytes of a text to a memo slot.
 fn slot(text: &[u8]) -> usize {
     let mixed = (last_bytes(text) ^ text.len() as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed >> (u64::BITS - MEMO_SLOTS.trailing_zeros())) as usize
@@ -232,7 +230,7 @@ mod tests {
     #[test]
     fn equal_texts_share_and_different_texts_never_do() {
         let mut names = NameInterner::new();
-        // There are far more names than slots, so most names find a slot that another name uses.
+        // There are far more names than slots, so most names collide in the memo.
         let texts: Vec<String> = (0..5 * MEMO_SLOTS).map(|number| format!("key{number}")).collect();
         let first: Vec<Name> = texts.iter().map(|text| names.intern(text)).collect();
         for (text, name) in texts.iter().zip(&first) {

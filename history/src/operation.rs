@@ -1,9 +1,8 @@
 //! An invocation paired with its completion.
 //!
-//! An operation replaces its two events. It can be converted back into them without loss, because
-//! counterexamples are written from operations. Some events contain data that has no field in
-//! [`Operation`]. This is rare, so the data is stored in a separate box, which keeps a million
-//! operations small.
+//! An operation replaces its two events. The conversion is lossless, because counterexamples are
+//! written from operations. A few events carry data that has no field in [`Operation`]. That data
+//! is boxed separately, to keep operations small.
 
 use crate::{Event, Kind, Name, Nanos, NodeId, Process};
 use serde_json::Value;
@@ -25,18 +24,18 @@ pub struct Operation {
     pub node: Option<NodeId>,
     /// The time of the invocation.
     pub invoked: Nanos,
-    /// When the operation started. This is a time in files of this project, and usually a line in
-    /// other files (see [`Order`](crate::Order)).
+    /// When the operation started: a timestamp in native histories, and usually a position in
+    /// foreign ones (see [`Order`](crate::Order)).
     pub start: u64,
     /// When the operation ended, in the same unit as `start`. `None` if the outcome is unknown.
     pub end: Option<u64>,
     /// How the operation ended.
     pub outcome: Outcome,
-    /// Rare data of the two events. Most operations have none.
+    /// Rarely needed event data. `None` for most operations.
     pub unusual: Option<Box<Unusual>>,
 }
 
-/// Data of the events that has no field in [`Operation`]. It does not affect the verdict.
+/// Event data that has no field in [`Operation`]. It does not affect the verdict.
 ///
 /// Most operations do not need this. Usually both events have the node [`Operation::node`], a fail
 /// or info repeats the argument, and only a fail or info has an error.
@@ -61,7 +60,7 @@ pub enum Outcome {
     Ok {
         /// The index of the completion.
         index: u64,
-        /// The time at which the client had read the answer.
+        /// When the client received the answer.
         time: Nanos,
         /// The answer.
         value: Value,
@@ -70,10 +69,10 @@ pub enum Outcome {
     Fail {
         /// The index of the completion.
         index: u64,
-        /// The time at which the client had read the answer.
+        /// When the client received the answer.
         time: Nanos,
-        /// The error code. `mismatch` means that a compare-and-set found another value. With all
-        /// other codes, nothing is known about the state.
+        /// The error code. `mismatch` means that a compare-and-set found another value. Other codes
+        /// say nothing about the state.
         error: Option<Name>,
     },
     /// The operation may or may not have happened. An operation without a completion has this

@@ -1,11 +1,11 @@
 //! Pairs each completion with its invocation, and refuses impossible sequences of events.
 //!
-//! The module never repairs anything. If an event cannot follow the previous ones, it is refused
-//! with the reason. The program that wrote such an event may have made other mistakes too.
+//! This module never repairs a history. An event that cannot follow the previous ones is refused
+//! with a reason, because the program that wrote it may have made other mistakes too.
 //!
-//! Histories may be long, and this is the one part of reading that cannot run in parallel. So for
-//! each event, the module does little more than look up its process. Names are only interned for
-//! the invocation, because a completion must repeat them.
+//! Pairing is the only part of reading that cannot run in parallel, so it does little more per
+//! event than look up the process. Names are interned only for invocations, because a completion
+//! must repeat them.
 
 use crate::name::NameInterner;
 use crate::operation::Unusual;
@@ -13,7 +13,7 @@ use crate::{Event, Kind, Nanos, NodeId, Operation, Order, Outcome, Process};
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// An event that borrows its texts.
+/// An event that borrows its strings.
 #[derive(Debug)]
 pub(crate) struct BorrowedEvent<'a> {
     pub(crate) index: u64,
@@ -28,7 +28,7 @@ pub(crate) struct BorrowedEvent<'a> {
 }
 
 impl<'a> BorrowedEvent<'a> {
-    /// Borrows the texts of an event and takes its value, which becomes null.
+    /// Borrows the strings of an event and takes its value, leaving null.
     pub(crate) fn of(event: &'a mut Event) -> Self {
         Self {
             index: event.index,
@@ -75,15 +75,15 @@ pub(crate) struct Pairing {
 enum ClientState {
     /// No operation is open. The last one ended at this time or position.
     Idle(u64),
-    /// An operation is open. It has this index in the list of operations.
+    /// An operation is open. Holds its position in the list of operations.
     Open(usize),
     /// The operation with this event index ended with an unknown outcome. The process must not
     /// invoke another one.
     Retired(u64),
 }
 
-/// The state of a process that has no operation yet. No operation starts at the time `u64::MAX`, so
-/// `has_equal_times` stays false.
+/// The initial state of a process. No operation starts at `u64::MAX`, so this never sets
+/// `has_equal_times`.
 const NEW_CLIENT: ClientState = ClientState::Idle(u64::MAX);
 
 impl Pairing {
@@ -119,8 +119,8 @@ impl Pairing {
         }
     }
 
-    /// Returns whether a process started an operation at the same time at which its previous one
-    /// ended.
+    /// Returns whether some process invoked an operation at the same timestamp as its previous
+    /// completion.
     pub(crate) fn has_equal_times(&self) -> bool {
         self.has_equal_times
     }
@@ -280,12 +280,11 @@ fn explain_mismatch(process: u64, operation: &Operation, line: &BorrowedEvent<'_
     }
 }
 
-/// The states of processes with numbers below this limit are stored in a vector, with sixteen bytes
-/// each.
+/// Processes numbered below this limit are stored in a vector, at sixteen bytes each.
 const DENSE_LIMIT: u64 = 1 << 16;
 
-/// The state of each process. Processes in files of this project are numbered from 0. Processes in
-/// other files may have any number.
+/// The state of each process. Native histories number their processes from 0, but foreign histories
+/// may use any numbers.
 #[derive(Default)]
 struct ClientStates {
     dense: Vec<ClientState>,

@@ -1,5 +1,4 @@
-//! Tests history files. Written files are read back, incomplete files are read up to the cut, and
-//! errors name the place.
+//! Tests history files: round trips, truncated files, and error locations.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 

@@ -1,5 +1,5 @@
-//! Tests histories from other tools: small samples for each rule, the place of each error, and real
-//! files if they are available.
+//! Tests histories from other tools: a small sample for each rule, error locations, and real files
+//! if they are available.
 
 #![expect(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 

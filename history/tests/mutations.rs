@@ -1,9 +1,9 @@
-//! Tests damaged histories of every format. For any bytes, a reader must return a history, or an
-//! error that names a line. It must never use more memory than the size of the input justifies.
+//! Fuzzes every reader with corrupted histories. For any input, a reader must return a history or
+//! an error that names a line. Its memory use must be proportional to the input.
 //!
-//! The test makes random changes to samples of each format. It tries 20,000 inputs, or as many as
-//! fit into the number of seconds in FUZZ_SECONDS. It fails if a format accepts no input or refuses
-//! none, because otherwise a reader that does nothing would pass.
+//! The test mutates samples of each format at random. It tries 20,000 inputs, or runs for
+//! FUZZ_SECONDS if that is set. Each format must accept some inputs and refuse others, so that a
+//! trivial reader cannot pass.
 
 use history::{ForeignOptions, Format, History, HistoryError, read_foreign};
 use rand_chacha::ChaCha8Rng;
@@ -95,7 +95,7 @@ const SAMPLES: [(Format, &str); 13] = [
     (Format::IsoVista, ISOVISTA),
 ];
 
-/// Byte strings that are inserted into samples. Most of them are parts of the notations.
+/// The dictionary of byte strings to insert into samples. Most are syntax tokens.
 const WORDS: [&[u8]; 30] = [
     b"{",
     b"}",

@@ -1,5 +1,5 @@
-//! Detects the format of arbitrary bytes. If the first half of the bytes is enough to detect a
-//! format, all bytes together must give the same format.
+//! Fuzzes format detection. If a format is detected in the first half of the input, the same format
+//! must be detected in the whole input.
 
 #![no_main]
 

@@ -1,21 +1,21 @@
 //! Converts recorded events into a [`History`].
 //!
-//! The formats leave some questions open. This module answers them in the same way for all formats:
+//! The formats leave some details unspecified. This module applies the same rules to all of them:
 //!
-//! - **Order.** The clocks are not reliable, so the order of the lines decides. `:index` is kept if
-//!   every event has one and the indexes increase. Otherwise events are counted from 0.
-//! - **Processes.** An operation that ended as info may still be in progress. So Jepsen does not
-//!   use the number of its process again. If a history does use it again, the operation stays open
-//!   forever, and the later operations of the process get a new number.
-//!   Some histories of transactions name no process. If each completion directly follows its
-//!   invocation, every transaction gets a process of its own.
-//! - **Keys.** Jepsen's independent tests print a key and its value as a pair. This looks the same
-//!   as a value that is a pair. So only the caller can say that the pairs contain keys.
+//! - **Order.** Clocks are unreliable, so events are ordered by line. `:index` is kept if every
+//!   event has one and the indexes increase. Otherwise events are numbered from 0.
+//! - **Processes.** An operation that ended as info may still be in progress, so Jepsen retires its
+//!   process number. If a history reuses the number, the operation stays open forever and the later
+//!   operations get a new process number. Some transaction histories have no processes. If each
+//!   completion directly follows its invocation, every transaction gets its own process.
+//! - **Keys.** Jepsen's independent tests print a key and its value as a pair. This is
+//!   indistinguishable from a value that is a pair, so the caller must say whether pairs contain
+//!   keys.
 //! - **Names.** `r` and `get` become `read`. `w` and `put` become `write`. If no event has a
 //!   function and every value is a list of micro-operations, the function is `txn`.
 //! - **Final reads.** Jepsen marks the reads at the end of a run with `:final? true`. Some
-//!   workloads promise something only about these reads. In histories of such workloads, the
-//!   argument of a marked read becomes `"final"`, as in files of this project.
+//!   workloads make guarantees only about these reads. In histories of such workloads, the argument
+//!   of a marked read becomes `"final"`, as in files of this project.
 //! - **Nemesis.** All events of the nemesis become info, whatever type was recorded.
 
 use super::raw::{self, RawEvent, RecordedEvents, RecordedProcess};
@@ -26,10 +26,10 @@ use crate::{
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// The argument of a read at the end of a run, which must show everything.
+/// The argument that marks a final read, which must observe every acknowledged change.
 const FINAL: &str = "final";
 
-/// The warning for a process number that is used again after an operation that ended as info.
+/// The warning for a process number that is reused after an info.
 const REUSED: &str = "operations were invoked by a process whose last one ended as info";
 
 /// Converts the events that a reader found into a history.
@@ -85,7 +85,7 @@ pub(super) fn assemble(
     Ok(history)
 }
 
-/// Puts the events into the order in which they happened, and returns what defines that order.
+/// Sorts the events chronologically. Returns whether they are ordered by time or by position.
 fn sort(raw: &mut [RawEvent], format: Format, warnings: &mut Vec<String>) -> Order {
     match format {
         Format::Elle => times::order(raw, warnings),
@@ -116,10 +116,10 @@ fn mark_final(events: &mut [Event], positions: &[usize]) {
     }
 }
 
-/// Treats reads that answered null as reads without an answer, provided that keys never hold null.
-/// Keys never hold null if the initial value is not null and no operation writes null or deletes a
-/// key. Then a read that answered null did not see the value. Some histories of Knossos contain
-/// such reads, and Knossos treats their answers as unknown too. The history gets a warning.
+/// Treats null reads as unanswered if no key can ever hold null, that is, if the initial value is
+/// not null and no operation writes null or deletes a key. Such a read cannot have observed the
+/// value. Some Knossos histories contain these reads, and Knossos treats their answers as unknown
+/// too. Adds a warning to the history.
 fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
     let prints_them = matches!(options.format, Format::Edn | Format::Txt | Format::Elle);
     let empties = |operation: &Operation| match operation.f.as_str() {
@@ -208,12 +208,12 @@ struct ClientProcess {
 struct ClientProcesses<'a> {
     options: &'a ForeignOptions,
     clients: HashMap<u64, ClientProcess>,
-    /// The next new process number. No recorded process has it.
+    /// The next unused process number, greater than all recorded ones.
     next_number: u64,
-    /// The number of the open transaction that has no process.
+    /// The process number assigned to the open transaction, if it was recorded without a process.
     unnamed: Option<u64>,
     reused: u64,
-    /// Whether no client event contains a function.
+    /// Whether all client events lack a function.
     has_no_functions: bool,
 }
 
@@ -245,7 +245,7 @@ impl<'a> ClientProcesses<'a> {
         }
     }
 
-    /// Returns the number of a transaction without a process.
+    /// Assigns a process number to a transaction that was recorded without one.
     fn unnamed_process(&mut self, kind: Kind) -> Result<u64, String> {
         let open = self.unnamed.take();
         match (kind, open) {
@@ -304,9 +304,8 @@ impl<'a> ClientProcesses<'a> {
     }
 }
 
-/// Renames the error `mismatch` of other tools to `:mismatch`. In histories of this project,
-/// `mismatch` means that a compare-and-set found another value. In other histories it may mean
-/// anything.
+/// Renames another tool's `mismatch` error to `:mismatch`. In native histories, `mismatch` means
+/// that a compare-and-set found another value. In foreign histories it may mean anything.
 fn error_code(error: String, format: Format) -> String {
     match format {
         Format::Log => error,
@@ -329,7 +328,7 @@ fn of_nemesis(event: RawEvent, index: u64) -> Event {
     }
 }
 
-/// Returns the key for a completion that does not contain one: the key of its invocation.
+/// Returns the key of the invocation, for a completion that was recorded without a key.
 fn key_of_invocation(kind: Kind, client: &ClientProcess) -> Option<String> {
     client.key.clone().filter(|_| kind != Kind::Invoke)
 }
@@ -377,8 +376,8 @@ fn normalized_function(f: String) -> String {
     }
 }
 
-/// Returns whether the argument of a read is `[x nil]`. This is how a read of the key x is printed
-/// if the values contain keys.
+/// Returns whether the argument of a read is `[x nil]`, which is how independent tests print a read
+/// of key x.
 fn asks_for_key(value: &Value) -> bool {
     matches!(value.as_array().map(Vec::as_slice), Some([key, Value::Null]) if !key.is_null())
 }

@@ -1,4 +1,4 @@
-//! Reads EDN, the notation in which Clojure programs print values, as JSON values.
+//! Parses EDN, Clojure's data notation, into JSON values.
 //!
 //! The result preserves everything that JSON can express. Nothing is evaluated.
 //!
@@ -15,8 +15,8 @@
 //! | regular expression `#"a+"` | the string `a+` |
 //! | tagged value `#tag x` | `x` |
 //!
-//! Commas count as blanks, and `; …` and `#_ x` are comments. The nesting depth is limited, so that
-//! a malicious file cannot exhaust the stack. A map with two equal keys is refused, because JSON
+//! Commas are whitespace, and `; …` and `#_ x` are comments. The nesting depth is limited, so that
+//! a malicious file cannot exhaust the stack. A map with duplicate keys is refused, because JSON
 //! would keep only one of them.
 
 use super::scalar;
@@ -34,12 +34,12 @@ pub(super) struct Reader<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
-    /// How many of the map keys read so far were collections.
+    /// How many map keys so far were collections.
     collections_as_keys: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// Creates a reader that starts at the offset `at`, which must be the start of a character.
+    /// Creates a reader that starts at the offset `at`, which must be a character boundary.
     pub(super) fn new(text: &'a str, at: usize) -> Self {
         Self { text, at, depth: 0, collections_as_keys: 0 }
     }
@@ -49,7 +49,8 @@ impl<'a> Reader<'a> {
         self.at
     }
 
-    /// Skips blanks and comments. Returns the next byte without consuming it, or `None` at the end.
+    /// Skips whitespace and comments. Returns the next byte without consuming it, or `None` at the
+    /// end.
     pub(super) fn skip_to_next(&mut self) -> Read<Option<u8>> {
         loop {
             match self.peek() {
@@ -174,8 +175,8 @@ impl<'a> Reader<'a> {
             Value::Array(_) | Value::Object(_) => {}
         }
         self.collections_as_keys += 1;
-        // A collection that is a key becomes text. If such keys are nested, the escapes of the
-        // quotes would double at each level. So the original text is used in that case.
+        // A collection used as a key is converted to text. With nested keys, the quote escapes
+        // would double at each level, so the source text is used instead.
         let is_flat = self.collections_as_keys == nested + 1;
         Ok(if is_flat { value_text(&key) } else { self.text[at..self.at].to_owned() })
     }
@@ -227,7 +228,7 @@ impl<'a> Reader<'a> {
         Err(self.unclosed(open, b'"'))
     }
 
-    /// Reads `#:name{:a 1}`. This is how a map is printed if all its keys have the same namespace.
+    /// Reads a namespaced map, `#:name{:a 1}`, in which all keys share a namespace.
     fn qualified(&mut self, start: usize, namespace: &str) -> Read<Value> {
         if self.skip_to_next()? != Some(b'{') {
             return Err(SyntaxError::new(start, "expected a map after `#:` and a namespace"));

@@ -1,8 +1,7 @@
 //! Reads the JSON of elle-cli: Jepsen's maps as JSON objects, in one array or one per line.
 //!
-//! If an object has two fields with the same name, JSON readers usually keep the last one. Here
-//! such an object is refused, because an answer could be lost. Numbers keep all their digits (see
-//! `exact`).
+//! JSON parsers usually keep the last of two duplicate fields. This reader refuses duplicates,
+//! because an answer could be lost. Numbers keep all their digits (see `exact`).
 
 use super::raw::{RawEvent, RecordedEvents};
 use super::text::{SyntaxError, Text};
@@ -46,7 +45,7 @@ fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
     }
 }
 
-/// Returns the offset of the first byte from `at` on that is not blank.
+/// Returns the offset of the first non-whitespace byte at or after `at`.
 fn blanks(input: &str, at: usize) -> usize {
     let blank = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\n' | b'\r');
     at + input.as_bytes()[at..].iter().take_while(|byte| blank(byte)).count()
@@ -89,7 +88,8 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
     }
 }
 
-/// Converts an error of serde in the text that starts at `at`.
+/// Converts a serde error to a syntax error. `text` is the parsed text, and `at` is its offset in
+/// the input.
 pub(super) fn json_error(at: usize, text: &str, error: &serde_json::Error) -> SyntaxError {
     let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     let place = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
@@ -99,7 +99,7 @@ pub(super) fn json_error(at: usize, text: &str, error: &serde_json::Error) -> Sy
     SyntaxError::new(at + place.min(text.len()), problem)
 }
 
-/// A JSON value. Deserializing it fails if an object has two fields with the same name.
+/// A JSON value that fails to deserialize if an object has duplicate fields.
 struct Unique(Value);
 
 impl<'de> Deserialize<'de> for Unique {

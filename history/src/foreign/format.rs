@@ -1,8 +1,7 @@
-//! The names of the formats, and how the format of a file is detected.
+//! History formats and format detection.
 //!
-//! The format is detected from the first operation in the file, never from the file's name, and
-//! only if it is certain. If the first operation is incomplete or fits several formats, no format
-//! is detected.
+//! The format is detected from the first operation in the file, never from the file name. Detection
+//! does not guess: it fails if the first operation is incomplete or fits several formats.
 
 use super::edn::Reader;
 use super::{log, raw, sessions, txt};
@@ -14,11 +13,11 @@ use std::str::FromStr;
 /// The format of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// The format of this project: JSON Lines with a header.
+    /// The native format: JSON Lines with a header.
     Jsonl,
     /// Jepsen's `history.edn`, also as a single vector or list.
     Edn,
-    /// Jepsen's `history.txt`: cells between tabs.
+    /// Jepsen's tab-separated `history.txt`.
     Txt,
     /// A log of Jepsen or Maelstrom, in which some lines contain operations.
     Log,
@@ -26,10 +25,10 @@ pub enum Format {
     Porcupine,
     /// The JSON of elle-cli: Jepsen's maps as objects, in an array or one per line.
     Elle,
-    /// The text of AWDIT: one access per line, with separator lines between transactions and
+    /// AWDIT's text format: one access per line, with separator lines between transactions and
     /// sessions.
     Awdit,
-    /// The text of IsoVista and PolySI: `r(key,value,session,transaction)`.
+    /// The text format of IsoVista and PolySI: `r(key,value,session,transaction)`.
     IsoVista,
 }
 
@@ -61,13 +60,13 @@ impl Format {
         }
     }
 
-    /// Detects the format of a history from its first bytes. Returns `None` if they are not enough
-    /// to be certain.
+    /// Detects the format of a history from its first bytes. Returns `None` if they are
+    /// inconclusive.
     #[must_use]
     pub fn detect(start: &[u8]) -> Option<Self> {
         let start = start_to_utf8(start);
         let start = without_preamble(&start);
-        // Looks at the first line only, because a history of this project may be long.
+        // Check only the first line, because a native history may be long.
         if begins_with_header(start) {
             return Some(Self::Jsonl);
         }
@@ -76,8 +75,8 @@ impl Format {
     }
 }
 
-/// Returns the text up to the first byte that is not UTF-8. The bytes may end in the middle of a
-/// character. Invalid text further on is refused by the reader of the format.
+/// Returns the longest prefix that is valid UTF-8. The bytes may end in the middle of a character.
+/// The format's reader refuses any invalid text later on.
 pub(super) fn valid_text(start: &[u8]) -> &str {
     start.utf8_chunks().next().map_or("", |chunk| chunk.valid())
 }
@@ -119,18 +118,17 @@ fn edn(text: &str) -> Option<Format> {
     }
 }
 
-/// Returns whether a map has a `:key` and a function that only Porcupine's logs use. Operations of
-/// other formats may have a `:key` too, but the initial value of their keys is not the empty
-/// string.
+/// Returns whether a map has a `:key` and a function that only Porcupine's logs use. A `:key` alone
+/// is not enough: other formats may have one too, and their keys do not start as the empty string.
 fn is_porcupine(map: &Map<String, Value>) -> bool {
     let f = map.get("f").and_then(Value::as_str);
     map.contains_key("key") && matches!(f, Some("get" | "put" | "append"))
 }
 
-/// Detects a format in which all or some lines contain operations.
+/// Detects the line-oriented formats.
 fn lines(text: &str) -> Option<Format> {
-    // If the text starts with a value or a comment, its lines may be part of that value or comment,
-    // whatever they look like.
+    // If the text starts with a value or a comment, a line that looks like an operation may just be
+    // part of that value or comment.
     if text.trim_start().starts_with(['{', '[', '(', '#', ';', ',', '"']) {
         return None;
     }
@@ -160,7 +158,7 @@ impl fmt::Display for Format {
     }
 }
 
-/// The error for a text that is not the name of a format.
+/// The error for an unknown format name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a format; expected jsonl, edn, txt, log, porcupine, elle, awdit or isovista")]
 pub struct ParseFormatError(pub String);

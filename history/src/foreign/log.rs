@@ -8,12 +8,11 @@
 //! Lines without an operation are skipped. A line that looks like an operation but is not valid is
 //! refused, because skipping it would lose evidence.
 //!
-//! The second line of the example is from the first versions of Jepsen. In those versions, a
-//! compare-and-set is recorded as `:fail` if the value was different, and as `:info :timed-out` if
-//! the outcome is unknown. So if a failed compare-and-set repeats its argument and has no error, it
-//! found another value. It gets the error `mismatch`. A read that timed out is a `:fail` in these
-//! logs. It stays a `:fail`, because neither a failed read nor one without an answer shows
-//! anything.
+//! The second example line is from early versions of Jepsen. They record a compare-and-set as
+//! `:fail` if the value was different, and as `:info :timed-out` if the outcome is unknown. So a
+//! failed compare-and-set that repeats its argument and has no error gets the error `mismatch`.
+//! These logs also record a timed-out read as `:fail`. It stays a `:fail`, because failed and
+//! unanswered reads are equally uninformative.
 
 use super::MISMATCH;
 use super::raw::{RawEvent, RecordedEvents, RecordedProcess, kind};
@@ -22,11 +21,11 @@ use super::txt;
 use crate::{HistoryError, Kind};
 use serde_json::Value;
 
-/// The text before each operation in logs of the first versions of Jepsen.
+/// The prefix of each operation in logs of early Jepsen versions.
 const FIRST_LOGGER: &str = "jepsen.util - ";
 
-/// The text before each operation in logs of later versions. In these logs, a failed
-/// compare-and-set did not necessarily find another value.
+/// The prefixes of operations in logs of later versions. In these logs, a failed compare-and-set is
+/// not necessarily a mismatch.
 const LOGGERS: [&str; 4] = ["- jepsen.util ", "jepsen.util: ", "- jepsen.print ", "jepsen.print: "];
 
 /// Returns all operations in the order in which they were written.
@@ -37,8 +36,8 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             continue;
         };
         let event = event(&line, operation_text);
-        // In logs of the first versions, the error of a failed compare-and-set may be cut off. The
-        // operation would then seem to have found another value.
+        // In logs of early versions, a failed compare-and-set would look like a mismatch if its
+        // error were cut off.
         let is_whole = || {
             !line.text.contains(FIRST_LOGGER)
                 && event.as_ref().is_ok_and(|event| txt::is_whole(event, operation_text, &events))

@@ -8,12 +8,11 @@
 //!
 //! All readers follow these rules:
 //!
-//! - A reader never guesses. Input that does not have its format is refused, with the line, the
-//!   column and what was expected there. Harmless oddities become warnings of the history.
-//! - Clocks of other tools are not reliable, so the order of the lines decides
-//!   ([`Order::Position`]).
-//! - The size of the input limits the memory: a reader uses at most a fixed multiple of it, and
-//!   refuses values that are nested too deeply.
+//! - A reader never guesses. It refuses malformed input, and reports the line, the column and what
+//!   was expected. Harmless oddities become warnings on the history.
+//! - The clocks of other tools are unreliable, so events are ordered by line ([`Order::Position`]).
+//! - Memory use is linear in the size of the input, and values that are nested too deeply are
+//!   refused.
 //!
 //! The readers do not decompress files, do not open files, and do not interpret operations.
 //!
@@ -45,13 +44,13 @@ pub use unrecognised::Unrecognised;
 /// The error of a compare-and-set that found another value.
 const MISMATCH: &str = "mismatch";
 
-/// What the caller knows about a history from another tool, in addition to its bytes.
+/// Options for reading a history that another tool recorded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ForeignOptions {
     /// The format of the history. [`Format::detect`] can find it.
     pub format: Format,
-    /// The workload of the history. If `None`, it is deduced from the functions, provided that only
-    /// one workload fits them.
+    /// The workload of the history. If `None`, the workload is inferred from the functions, which
+    /// must fit exactly one workload.
     pub workload: Option<String>,
     /// Whether each value is a pair of a key and a value, as Jepsen's independent tests print it.
     pub independent: bool,
@@ -61,7 +60,7 @@ pub struct ForeignOptions {
 }
 
 impl ForeignOptions {
-    /// Creates options that only name the format. Everything else is deduced from the history.
+    /// Creates options for a format. Everything else is inferred from the history.
     #[must_use]
     pub fn new(format: Format) -> Self {
         Self { format, workload: None, independent: false, initial: None }
@@ -70,8 +69,8 @@ impl ForeignOptions {
 
 /// Reads a history in any format.
 ///
-/// A history of this project is read as by [`read_jsonl`]. If the options contain a workload or an
-/// initial value, these replace the ones in its header.
+/// A native history is read as by [`read_jsonl`]. A workload or initial value in the options
+/// overrides the header.
 ///
 /// # Errors
 /// [`HistoryError`] names the line, the column if it is known, and what was expected.
@@ -89,8 +88,8 @@ pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, H
     assemble::assemble(recorded, options)
 }
 
-/// Returns the line of the event with this index, counted from 1. A history does not keep the lines
-/// of its events, so this function reads the input again.
+/// Returns the 1-based line number of the event with this index. A history does not store line
+/// numbers, so this parses the input again.
 #[must_use]
 pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
     let bytes = to_plain(bytes).ok()?;

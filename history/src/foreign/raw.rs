@@ -1,9 +1,8 @@
 //! An event as another tool recorded it, before it is converted to an [`Event`](crate::Event).
 //!
-//! The formats differ in notation, but all of them contain the same fields: a process, a type, a
-//! function and a value. Other fields are ignored. If a required field is missing, the event is
-//! refused. To accept an operation without a process, or an answer without a value, the reader
-//! would have to guess.
+//! The formats differ in notation, but all have the same fields: a process, a type, a function and
+//! a value. Other fields are ignored. An event that lacks a required field is refused, because the
+//! reader would have to guess the missing process or answer.
 
 use super::scalar::shortened;
 use crate::{Kind, Nanos, value_text};
@@ -47,8 +46,8 @@ pub(super) struct RecordedEvents {
 }
 
 impl RawEvent {
-    /// Converts a map into an event. The error says what is missing or wrong. It does not say in
-    /// which column, so the caller reports where the map starts.
+    /// Converts a map into an event. The error says what is missing or wrong. It has no column, so
+    /// the caller reports the start of the map.
     pub(super) fn from_map(mut map: Map<String, Value>, line: u64) -> Result<Self, String> {
         let process = match map.remove("process") {
             None | Some(Value::Null) if map.get("value").is_some_and(is_transaction) => {
@@ -122,8 +121,7 @@ pub(super) fn kind(name: &str) -> Result<Kind, String> {
 pub(super) fn parse_process(process: &Value) -> Result<RecordedProcess, String> {
     let named = |name: &String| name.starts_with(|first: char| first.is_alphabetic());
     match process {
-        // With a number above this limit, there might be no new number for a process that continues
-        // after an info.
+        // The limit leaves room to renumber processes that continue after an info.
         Value::Number(number) => number
             .as_u64()
             .filter(|number| *number <= u64::MAX / 2)

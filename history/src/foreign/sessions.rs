@@ -1,11 +1,12 @@
-//! Reads the text formats in which checkers of isolation levels exchange histories.
+//! Reads the text formats that isolation checkers use to exchange histories.
 //!
 //! AWDIT writes one read or write of a register on each line, `r KEY VALUE` or `w KEY VALUE`. A line of hyphens
 //! separates two transactions, and a line of equals signs separates two sessions. IsoVista and PolySI write
 //! `r(KEY,VALUE,SESSION,TRANSACTION)`.
 //!
-//! These formats have no times, and all transactions committed. A session becomes a process. The order of transactions
-//! in different sessions is unknown, so all events get the same time, which makes the sessions concurrent.
+//! These formats have no times, and all transactions committed. Each session becomes a process. The
+//! order of transactions in different sessions is unknown, so all events get the same time, which
+//! makes the sessions concurrent.
 
 use super::raw::{RawEvent, RecordedEvents, RecordedProcess};
 use super::text::{Line, SyntaxError, Text};

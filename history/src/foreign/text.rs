@@ -1,4 +1,4 @@
-//! The input as text with line numbers. The readers of the foreign formats use it.
+//! The input text with a line index, shared by the readers of all foreign formats.
 //!
 //! The readers work with byte offsets. Only errors need a line and a column, so these are computed
 //! when an error occurs. Lines end in `\n` or `\r\n`. A byte order mark at the start is skipped.

@@ -1,16 +1,16 @@
 //! Decides whether a JSON history is ordered by its times or by its lines.
 //!
-//! In histories of elle-cli, the order of the lines decides. A file of this project without its
-//! header looks the same, but there the times decide. Jepsen also used to write an invocation
-//! slightly late. So if every event has a time and some time is earlier than the one before it, the
-//! times decide, and the history gets a warning. Events with equal times are concurrent, as in
-//! files of this project, because a clock with a low resolution proves no order.
+//! Histories of elle-cli are ordered by line. But a native file without its header looks the same
+//! and is ordered by time, and older versions of Jepsen wrote invocations slightly late. So if
+//! every event has a time and the times ever decrease, the history is ordered by time and gets a
+//! warning. Events with equal times are concurrent, as in native files, because a coarse clock
+//! cannot order them.
 
 use super::raw::RawEvent;
 use crate::header::EXAMPLE;
 use crate::{Nanos, Order};
 
-/// Sorts the events. Returns whether times or lines decide their order.
+/// Sorts the events. Returns whether they are ordered by time or by line.
 pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Order {
     let Some(times) = events.iter().map(|event| event.time).collect::<Option<Vec<Nanos>>>() else {
         return Order::Position;
@@ -22,7 +22,7 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
             events[at + 1].line
         ));
         events.sort_by_key(|event| event.time);
-        // The indexes count the lines. They no longer increase after the events are sorted by time.
+        // The indexes follow the line order, so they no longer increase after sorting by time.
         events.iter_mut().for_each(|event| event.index = None);
         return Order::Time;
     }

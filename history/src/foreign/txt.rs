@@ -5,12 +5,12 @@
 //! 0    :invoke    :read    nil
 //! ```
 //!
-//! Text that was copied from a terminal has blanks instead of tabs. The end of the value is then
-//! found by parsing it, and the text after it is the error.
+//! Text copied from a terminal has spaces instead of tabs. In that case the reader parses the value
+//! to find its end, and treats the rest of the line as the error.
 //!
-//! The text of an error may continue over several lines, for example with a stack trace. These
-//! lines belong to the operation above them. However, a line that begins like an operation is never
-//! part of an error. If it is not a valid operation, it is damaged and is refused.
+//! An error may span several lines, for example with a stack trace. These lines belong to the
+//! preceding operation. However, a line that begins like an operation is never a continuation: if
+//! it does not parse, it is refused as corrupt.
 //!
 //! A number at the end of the file may be cut off: `12` may be the start of `123`. So a last line
 //! without a newline is left out, unless the earlier lines show that it is complete. The history
@@ -84,9 +84,9 @@ pub(super) fn is_whole(event: &RawEvent, operation_text: &str, earlier: &[RawEve
         || has_whole_number(event, earlier)
 }
 
-/// Returns whether the value is a number that can be treated as complete. This requires that no
-/// correct system could have answered with a longer number that has the same first digits.
-/// Accepting such a number cannot cause a false alarm.
+/// Returns whether the value is a number that can safely be treated as untruncated. This holds if
+/// no correct system could have answered with a longer number that starts with the same digits.
+/// Accepting the number then cannot cause a false alarm.
 fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
     let Some(number) = event.value.as_i64() else { return false };
     let invocation = earlier.iter().rfind(|other| other.process == event.process);

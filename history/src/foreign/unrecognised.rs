@@ -1,8 +1,8 @@
-//! Explains why [`Format::detect`] does not detect the format of a file. The file may not be a
-//! history, or a program may have saved the history in another form.
+//! Explains why [`Format::detect`] failed on a file. The file may not be a history at all, or
+//! another program may have converted it.
 //!
-//! This module does not affect how a history is read. If it guesses wrong, the user only gets a
-//! hint that does not help.
+//! This module does not affect how a history is read. A wrong guess only produces an unhelpful
+//! hint.
 
 use super::edn::Reader;
 use super::elle::json_error;
@@ -23,7 +23,7 @@ pub struct Unrecognised {
     pub advice: String,
 }
 
-/// The first bytes of binary formats. Each entry also has the problem and the advice to show.
+/// The magic numbers of binary formats, each with the problem and the advice to show.
 const BINARY: [(&[u8], &str, &str); 6] = [
     (
         b"PK\x03\x04",
@@ -63,7 +63,7 @@ const RUN_FILES: [(&str, &str); 6] = [
     ("revisions", "revisions.jsonl"),
 ];
 
-/// How many lines are searched for the first operation.
+/// How many lines to search for the first operation.
 const SEARCHED_LINES: usize = 20;
 
 impl Unrecognised {
@@ -102,7 +102,7 @@ fn binary(start: &[u8]) -> Option<Unrecognised> {
         let advice = "extract it, and give the history or the folder of the run";
         return Some(Unrecognised::new("is a tar archive", advice));
     }
-    // In UTF-16, every other byte of plain text is zero.
+    // In UTF-16, every other byte of ASCII text is zero.
     let is_zero = |half| start.iter().skip(half).step_by(2).take(8).all(|byte| *byte == 0);
     (start.len() >= 4 && is_zero(0) != is_zero(1)).then(|| {
         let advice = "if it is UTF-16, save it as UTF-8 or with a byte order mark";
@@ -196,8 +196,8 @@ fn edn(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
     }
 }
 
-/// Explains a text file. It may be a table with separators other than tabs, or contain a history
-/// after other text.
+/// Explains a text file. It may be a table that is not tab-separated, or a history preceded by
+/// other text.
 fn lines(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
     let is_text = |line: &Line<'_>| line.at + line.text.len() > at && !line.text.trim().is_empty();
     let searched: Vec<Line<'_>> = text.lines().filter(is_text).take(SEARCHED_LINES).collect();

@@ -1,4 +1,4 @@
-//! Deduces the workload of a history, if only one workload fits its functions.
+//! Infers the workload of a history from its functions.
 //!
 //! With the wrong workload, the verdict would be meaningless. So if no workload fits, or more than
 //! one, the caller must name the workload.
@@ -10,12 +10,12 @@ use std::collections::BTreeSet;
 
 /// The reason why the workload cannot be determined.
 pub(super) struct UnclearWorkload {
-    /// The event that shows the problem, counted from 0. `None` if there is no client event.
+    /// The 0-based position of the event to blame. `None` if there are no client events.
     pub(super) position: Option<usize>,
     pub(super) problem: String,
 }
 
-/// Workloads in which a read may show an old state, except for the reads at the end of the run.
+/// Eventually consistent workloads, in which only the final reads must be up to date.
 pub(super) const EVENTUAL: [&str; 4] = ["broadcast", "g-set", "g-counter", "pn-counter"];
 
 /// The workloads that can be deduced, with their functions.
@@ -37,16 +37,16 @@ const WORKLOADS: [(&str, &[&str]); 15] = [
     ("echo", &["echo"]),
 ];
 
-/// Deduces the workload from the functions and the answers. `has_final_reads` says whether some
-/// reads are marked as final. If so, the workload promises nothing about the other reads.
+/// Infers the workload from the functions and the answers. `has_final_reads` says whether any reads
+/// are marked as final. If so, the workload allows the other reads to be stale.
 pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, UnclearWorkload> {
     let clients = || events.iter().filter(|event| event.process != Process::Nemesis);
     let invoked: BTreeSet<&str> =
         clients().filter(|event| event.kind == Kind::Invoke).map(|event| &*event.f).collect();
     let reads = || clients().filter(|event| event.f == "read");
     let answers = || reads().filter(|event| event.kind == Kind::Ok).map(|event| &event.value);
-    // The most common type of answer decides. An answer of another type is a violation, which the
-    // checker must get to see.
+    // Go by the most common answer type. An answer of another type is a violation, and must reach
+    // the checker.
     let lists = answers().filter(|value| value.is_array()).count();
     let numbers = answers().filter(|value| is_number(value)).count();
     // If every read failed, the verdict is unknown for sets and counters alike.
@@ -92,8 +92,8 @@ fn is_number(value: &Value) -> bool {
     value.is_number() || value.as_object().is_some_and(is_exact_number)
 }
 
-/// Explains why these functions do not determine the workload. `possible` contains the workloads
-/// that have all of these functions.
+/// Explains why the invoked functions do not determine the workload. `possible` yields the
+/// workloads that support all of them.
 fn unclear(
     events: &[Event],
     invoked: &BTreeSet<&str>,

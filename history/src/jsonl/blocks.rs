@@ -1,9 +1,8 @@
 //! Splits the input into blocks of whole lines.
 //!
-//! A thread parses one block at a time. A block ends after a newline, and the bytes after that
-//! newline begin the next block. A line can have at most [`LONGEST_LINE_BYTES`], so a block is not
-//! much longer than that. This also means that a file without newlines is refused before all of it
-//! is in memory.
+//! Each thread parses one block at a time. Blocks are split at newlines. Lines are limited to
+//! [`LONGEST_LINE_BYTES`], which also bounds the size of a block. A file without newlines is
+//! therefore refused before it is fully in memory.
 
 use super::LONGEST_LINE_BYTES;
 use std::io::{self, Read};
@@ -11,9 +10,9 @@ use std::io::{self, Read};
 /// The reason why there are no more lines.
 #[derive(Debug)]
 pub(super) enum InputEnd {
-    /// The input ended. The bytes are a last line without a newline, if there is one.
+    /// The end of the input. Holds the last line if it has no newline.
     Input(Vec<u8>),
-    /// The input could not be read any further.
+    /// Reading the input failed.
     Failed(io::Error),
     /// The next line exceeds the maximum length.
     LongLine,
@@ -21,7 +20,7 @@ pub(super) enum InputEnd {
 
 /// A block of whole lines.
 pub(super) struct Block {
-    /// The buffer that contains the lines. Bytes after `whole` have no meaning.
+    /// The buffer that holds the lines. Bytes after `whole` are unspecified.
     pub(super) bytes: Vec<u8>,
     /// The offset of the first line.
     pub(super) start: usize,
@@ -37,11 +36,11 @@ impl Block {
     }
 }
 
-/// The input that is not returned in blocks yet.
+/// The remaining input, to be split into blocks.
 pub(super) struct Blocks<R> {
     input: R,
     size: usize,
-    /// The start of a line whose end was not read yet.
+    /// The incomplete line carried over from the previous block.
     incomplete_line: Vec<u8>,
     returned: Option<Block>,
     ended: bool,
@@ -102,8 +101,8 @@ impl<R: Read> Blocks<R> {
     }
 }
 
-/// Reads until `bytes` is full or the input ends. Returns the number of bytes read, and the error
-/// that ended the reading.
+/// Reads until `bytes` is full or the input ends. Returns the number of bytes read, and the I/O
+/// error if there was one.
 fn fill(input: &mut impl Read, bytes: &mut [u8]) -> (usize, Option<io::Error>) {
     let mut length = 0;
     while length < bytes.len() {

@@ -31,8 +31,8 @@ pub(super) fn event(line: &[u8]) -> Result<Event, (u64, String)> {
         .map_err(|(column, problem)| (column, format!("{problem}; expected an event")))
 }
 
-/// Parses an object without rounding any number. `resolve` restores the numbers that were wrapped
-/// so that serde would not round them.
+/// Parses an object without rounding any number. Numbers that serde would round are wrapped first,
+/// and `resolve` unwraps them.
 fn exactly<T>(line: &[u8], resolve: impl Fn(&mut T)) -> Result<T, (u64, String)>
 where
     T: for<'a> Deserialize<'a>,

@@ -1,13 +1,12 @@
 //! Reads a history from bytes, on as many threads as the caller allows.
 //!
-//! Each block of lines is parsed by one thread. But completions can only be paired with invocations
-//! in order, so the state of the pairing is passed from block to block. For each block there is a
-//! channel from the previous block and one to the next. After parsing a block, a thread waits for
-//! the state, adds its lines and passes the state on. Each thread holds one block at a time, which
-//! limits the memory in use. If several lines are invalid, the first of them is reported, whichever
-//! thread finds its error first. After that, no more blocks are read.
+//! Blocks of lines are parsed in parallel, but completions must be paired with invocations in
+//! order. So the pairing state is passed from block to block through a chain of channels. After
+//! parsing a block, a thread waits for the state, adds its events and passes the state on. Each
+//! thread holds one block at a time, which bounds memory use. If several lines are invalid, the
+//! earliest one is reported, regardless of thread timing. No more blocks are read after that.
 //!
-//! A single thread uses the same code, so there is only one way to read a file.
+//! Single-threaded reading uses the same code path.
 
 use super::blocks::{Block, Blocks, InputEnd};
 use super::{LONGEST_LINE_BYTES, parse, scan};
@@ -18,13 +17,13 @@ use std::io::{BufRead, Read};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// The size of a block, in bytes. The parsed block still fits into the cache of one core.
+/// The size of a block, in bytes. Small enough that a parsed block fits in one core's cache.
 const BLOCK_BYTES: usize = 256 << 10;
 
 /// The byte order mark that some editors put before UTF-8 text.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Reads a history in which the times decide the order.
+/// Reads a history whose events are ordered by time.
 ///
 /// # Errors
 /// [`HistoryError`] names the line, the column and what was expected.
@@ -34,8 +33,8 @@ pub fn read_jsonl(input: impl BufRead) -> Result<History, HistoryError> {
     into_history(shared, header)
 }
 
-/// Reads a history in which the times decide the order, on this thread and `threads - 1` others.
-/// The result is the same as that of [`read_jsonl`]. `input` needs no buffer.
+/// Like [`read_jsonl`], but uses this thread and `threads - 1` others. `input` need not be
+/// buffered.
 ///
 /// # Errors
 /// [`HistoryError`] names the line, the column and what was expected.
@@ -61,14 +60,14 @@ pub(super) fn read_in_blocks(
     into_history(shared, header)
 }
 
-/// What the threads share: the unread input, and a channel. The channel delivers the pairing state
-/// after the block that was handed out last.
+/// The state shared by all threads: the unread input, and the channel that will deliver the pairing
+/// state after the most recently claimed block.
 struct SharedInput<R> {
     blocks: Blocks<R>,
     previous: Receiver<Box<PairingState>>,
 }
 
-/// The state after some of the lines. It is passed from block to block.
+/// The pairing state for the lines so far, passed from block to block.
 struct PairingState {
     pairing: Pairing,
     /// The number of lines so far, including the header.
@@ -79,7 +78,7 @@ struct PairingState {
     failure: Option<HistoryError>,
 }
 
-/// The header. The flag says whether it states the initial value of the keys.
+/// The header, and whether it states an initial value.
 type HeaderAndFlag = (Header, bool);
 
 /// Reads the header. Returns it, and the rest of the input for the threads.
@@ -142,7 +141,7 @@ fn first_text<R: Read>(blocks: &mut Blocks<R>) -> Result<(Block, u64), HistoryEr
     Err(HistoryError::Empty)
 }
 
-/// Corrects the line in an error about the header, if blank lines come before it.
+/// Adjusts the line number of a header error for leading blank lines.
 fn after_blank_lines(error: HistoryError, blank_lines: u64) -> HistoryError {
     match error {
         HistoryError::Header { column, problem } if blank_lines > 0 => HistoryError::Event {
@@ -186,7 +185,7 @@ fn process_blocks<R: Read>(shared: &Mutex<SharedInput<R>>) {
         if state.failure.is_some() {
             lock(shared).blocks.stop();
         }
-        // If the reading was stopped, there is no receiver.
+        // There is no receiver if reading was stopped.
         let _ = after.send(state);
         buffer = block.bytes;
     }
@@ -202,7 +201,7 @@ fn next<R: Read>(shared: &Mutex<SharedInput<R>>, buffer: Vec<u8>) -> Option<Bloc
     Some((block, before, sender))
 }
 
-/// Locks the mutex and ignores poisoning. If a thread panics, the reading ends anyway.
+/// Locks the mutex, ignoring poisoning. A panic in any thread aborts the read anyway.
 fn lock<R>(shared: &Mutex<SharedInput<R>>) -> MutexGuard<'_, SharedInput<R>> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -276,7 +275,8 @@ fn parse_lines(bytes: &[u8]) -> ParsedLines<'_> {
     (lines, None)
 }
 
-/// Returns the text up to the first byte that is not UTF-8. After that, serde reports the error.
+/// Returns the longest prefix that is valid UTF-8. The rest is left to serde, which reports the
+/// error.
 pub(super) fn utf8(bytes: &[u8]) -> &str {
     let valid = match std::str::from_utf8(bytes) {
         Ok(text) => return text,
@@ -300,10 +300,10 @@ impl PairingState {
         if is_blank(&last) {
             return Ok(());
         }
-        // A complete object cannot be the start of a longer one, so this line is complete except
-        // for its newline.
+        // A complete JSON object is never a prefix of a longer one, so a line that parses lacks
+        // only its newline.
         match parse::event(&last) {
-            // This calls `add` again, so that `push` has one caller and can be inlined into its
+            // Recurse into `add`, so that `push` has a single call site and is inlined into the
             // loop.
             Ok(event) => self.add((vec![Parsed::Event(Box::new(event))], None), None),
             Err(_) => {

@@ -1,11 +1,11 @@
 //! A fast parser for lines in the form that recorders write.
 //!
-//! This parser reads a history of a million operations in a tenth of the time that a general parser
-//! needs. It supports the nine fields in any order, natural numbers and small negative integers,
-//! text without escapes, and lists of these. **It returns `None` for everything else**, and the
-//! caller then uses serde. So only serde defines the format and produces errors. Every event that
-//! this module returns is the same as the one that serde would return. A test compares the two on
-//! mutated lines. Texts and numbers are examined eight bytes at a time (`swar`).
+//! This parser reads a history of a million operations ten times as fast as a general parser. It
+//! supports the nine fields in any order, unsigned and small negative integers, strings without
+//! escapes, and lists of these. **It returns `None` for everything else**, and the caller falls
+//! back to serde. So serde alone defines the format and produces errors. Any event that this parser
+//! returns is identical to serde's, which a test checks on mutated lines. Strings and numbers are
+//! scanned eight bytes at a time (`swar`).
 
 mod swar;
 
@@ -23,8 +23,8 @@ pub(super) fn line(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
     parse_usual(text).or_else(|| parse_any(text))
 }
 
-/// Parses a line that has exactly the form that this project writes: the fields in their usual
-/// order, without blanks. This needs only one comparison per field.
+/// Parses a line exactly as this project writes it: with the usual field order and no whitespace.
+/// This takes one comparison per field.
 pub(super) fn parse_usual(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
     let mut cursor = Cursor { text, at: 0 };
     cursor.expect_bytes(b"{\"index\":")?;
@@ -100,7 +100,7 @@ impl<'a> Fields<'a> {
         Self { seen: 0, line }
     }
 
-    /// Reads one field. The first letters of its name say which one it is.
+    /// Reads one field, dispatching on the first bytes of its name.
     fn read(&mut self, cursor: &mut Cursor<'a>) -> Option<()> {
         let bit = match cursor.text.as_bytes().get(cursor.at + 1..cursor.at + 3)? {
             b"in" => {
@@ -189,7 +189,7 @@ impl<'a> Cursor<'a> {
         Some(byte)
     }
 
-    /// Skips blanks within a line.
+    /// Skips whitespace other than newlines.
     #[inline]
     fn skip_blank(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\r')) {
@@ -197,14 +197,14 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Skips blanks and reads one byte. Returns `None` if it is not the byte `wanted`.
+    /// Skips whitespace and consumes one byte. Returns `None` unless it is `wanted`.
     #[inline]
     fn token(&mut self, wanted: u8) -> Option<()> {
         self.skip_blank();
         (self.next()? == wanted).then_some(())
     }
 
-    /// Reads several bytes. Returns `None` if they are not the bytes `wanted`.
+    /// Consumes the literal `wanted`. Returns `None` if the input differs.
     #[inline]
     fn expect_bytes<const LENGTH: usize>(&mut self, wanted: &[u8; LENGTH]) -> Option<()> {
         let found = self.rest()?.first_chunk::<LENGTH>()? == wanted;
@@ -212,7 +212,7 @@ impl<'a> Cursor<'a> {
         found.then_some(())
     }
 
-    /// Reads the bytes `wanted` if they come next. Returns whether they did.
+    /// Consumes the literal `wanted` if it comes next. Returns whether it did.
     #[inline]
     fn skip_if<const LENGTH: usize>(&mut self, wanted: &[u8; LENGTH]) -> bool {
         let rest = self.rest().unwrap_or_default();
@@ -280,7 +280,7 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     fn node(&mut self) -> Option<Option<NodeId>> {
-        // The short form for nodes with a single digit.
+        // Fast path for single-digit node numbers.
         if let Some([b'"', b'n', digit @ b'0'..=b'9', b'"']) = self.rest()?.first_chunk() {
             self.at += 4;
             return Some(Some(NodeId(u16::from(digit - b'0'))));
@@ -288,9 +288,9 @@ impl<'a> Cursor<'a> {
         self.text_or_null()?.map_or(Some(None), |name| name.parse().ok().map(Some))
     }
 
-    /// Reads a natural number of at most nineteen digits, which always fits into 64 bits. The next
-    /// character is not checked here. If the number has a fraction or an exponent, the caller finds
-    /// an unexpected byte and leaves the line to serde.
+    /// Reads an unsigned integer of at most nineteen digits, which always fits into 64 bits. The
+    /// next character is not checked here. If the number has a fraction or an exponent, the caller
+    /// finds an unexpected byte and leaves the line to serde.
     #[inline(always)]
     fn natural(&mut self) -> Option<u64> {
         let rest = self.rest()?;
@@ -337,7 +337,7 @@ impl<'a> Cursor<'a> {
             self.at += 1;
             return Some(Vec::new());
         }
-        // Two values are enough for a compare-and-set. Longer lists grow.
+        // Reserve space for the two values of a compare-and-set.
         let mut values = Vec::with_capacity(2);
         loop {
             self.skip_blank();

@@ -1,5 +1,5 @@
-//! Compares the fast reader with a plain one: `scan` must read the same events as serde, and blocks
-//! and threads must give the same result as reading line by line.
+//! Differential tests of the fast reader: `scan` must agree with serde, and reading blocks in
+//! parallel must agree with reading line by line.
 
 use super::blocks::{Blocks, InputEnd};
 use super::read::{read_in_blocks, utf8};
@@ -224,7 +224,7 @@ fn the_scan_declines_nothing_that_our_recorders_write() {
     }
 }
 
-/// Reads a history in a slow and simple way: serde parses all lines, then all events are paired.
+/// The reference reader: parses every line with serde, then pairs all events.
 fn plainly(file: &[u8]) -> Result<History, String> {
     let file = file.strip_prefix(b"\xef\xbb\xbf").unwrap_or(file);
     let mut lines = file.split_inclusive(|byte| *byte == b'\n');

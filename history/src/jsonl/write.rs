@@ -1,14 +1,13 @@
-//! Writes history files line by line. After a failed line nothing more is written.
+//! Writes history files line by line, and stops at the first write error.
 
 use crate::{Event, Header, History, Nanos, Order, exact};
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
-/// Writes a history file with one `write` call per line. So if the process is killed, the file
-/// contains whole lines and at most one incomplete line at the end.
+/// Writes a history file with one `write` call per line. If the process is killed, only the last
+/// line can be incomplete.
 ///
-/// After a failed write nothing more is written. So a line that was only partly written stays the
-/// last line.
+/// Nothing is written after a failed write, so a partial line is always the last one.
 #[derive(Debug)]
 pub struct Writer<W: Write> {
     output: W,
@@ -68,11 +67,11 @@ impl<W: Write> Writer<W> {
     }
 }
 
-/// Writes some operations of a history as a history of their own, with the original header, indexes
-/// and events. `invocations` contains the indexes of the operations. Returns the output.
+/// Writes a subset of the operations as a standalone history, with the original header, indexes and
+/// events. `invocations` contains the indexes of the operations. Returns the output.
 ///
-/// If the history is ordered by positions and not by times, the index of each event is written as
-/// its time. A reader of the file recognises from this that no clock was used.
+/// If the history is ordered by position, each event's index is written as its time. This tells
+/// readers that there was no clock.
 ///
 /// # Errors
 /// Returns the error of the output.

@@ -143,7 +143,7 @@ fn pairs_are_keys_only_where_the_caller_says_so() {
     }
 }
 
-/// If an event contains a key, the key is never dropped. Otherwise two keys would become one.
+/// A recorded key is never dropped, because that would merge two keys into one.
 #[test]
 fn a_key_field_is_kept_in_every_format() {
     let text = "{:process 0, :type :invoke, :f :write, :key 3, :value 1}\n\
@@ -243,7 +243,7 @@ fn a_compare_and_set_may_have_its_key_beside_its_values() {
     assert!(read(&text.replace("[1 2]", "1 2").replace("cas", "write")).is_err());
 }
 
-/// Returns how the explanation must begin if these functions do not determine the workload.
+/// Returns the text expected in the error when these functions do not determine the workload.
 fn why_not(lines: &[(&str, &str, &str)]) -> &'static str {
     let has = |f: &str| lines.iter().any(|line| line.0 == f);
     match (has("jump"), has("withdraw")) {

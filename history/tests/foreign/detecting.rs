@@ -69,7 +69,7 @@ fn what_does_not_tell_is_nothing() {
     assert_eq!(Format::detect("[".repeat(1_000_000).as_bytes()), None);
 }
 
-/// With more bytes, an unknown format may become known, but a known format never changes.
+/// A longer prefix may make the format detectable, but never changes a detected format.
 #[test]
 fn a_longer_start_never_changes_the_answer() {
     for text in [JSONL, EDN, TXT, LOG, PORCUPINE, ELLE] {

@@ -1,4 +1,4 @@
-//! Tests the result of each EDN notation, and the place of each error.
+//! Tests how each EDN form is parsed, and where errors are reported.
 
 use super::{refused, written};
 use history::{ForeignOptions, Format, parse_value, read_foreign};

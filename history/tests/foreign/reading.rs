@@ -1,4 +1,4 @@
-//! Tests for each format how its operations are found, and how invalid ones are refused.
+//! Tests how each format's operations are parsed, and how malformed ones are refused.
 
 use super::{all_said, options, read, refused};
 use history::{Format, Order, read_foreign};
@@ -181,8 +181,8 @@ fn log_keeps_operations_and_skips_the_rest() {
     assert_eq!((history.nemesis.len(), &*history.header.workload), (1, "register"));
 }
 
-/// In logs of later versions, a failed compare-and-set without an error did not necessarily find
-/// another value.
+/// In logs of later versions, a failed compare-and-set without an error is not necessarily a
+/// mismatch.
 #[test]
 fn log_knows_the_lines_of_later_versions() {
     let text = "INFO [2019-04-01 11:25:23,790] jepsen test runner - jepsen.core Relative time begins now\n\
@@ -278,8 +278,8 @@ fn elle_keeps_numbers_beyond_64_bits() {
     }
 }
 
-/// If the times decrease somewhere, the file may be a history of this project that lost its header.
-/// In such files the times decide the order.
+/// If the times ever decrease, the file may be a native history that lost its header, so it is
+/// ordered by time.
 #[test]
 fn elle_goes_by_times_where_they_go_back() {
     let text = |times: [u64; 4]| {

@@ -1,5 +1,5 @@
-//! Tests files that are not histories, or that have an unsupported form. The message must say what
-//! the file is, and where the problem is.
+//! Tests files that are not histories, or are in an unsupported form. The message must say what the
+//! file is and where the problem is.
 
 use history::{Format, Unrecognised};
 
@@ -8,8 +8,8 @@ const HEADER: &str = r#"{"history":1,"workload":"kv"}"#;
 const EVENT: &str =
     r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"read","key":"a","value":null}"#;
 
-/// Asserts that the explanation of each file has exactly this problem, and advice that contains
-/// these words.
+/// Asserts that each file is explained with exactly the given problem, and with advice that
+/// contains the given text.
 #[track_caller]
 fn explained(files: &[(&str, &str, &str)]) {
     for (text, problem, advice) in files {

@@ -1,13 +1,11 @@
-//! Examines eight bytes at once: how many of them are plain text, or which digits they are.
+//! Scans strings and digits eight bytes at a time, using SWAR (SIMD within a register).
 //!
-//! Most texts and numbers in a line are shorter than eight bytes. So one step is enough for them,
-//! and the processor does not have to predict the end of a loop. The eight bytes are one number,
-//! with the first byte in the lowest bits. Bytes after the end of the input count as zero, which is
-//! neither text nor a digit.
+//! Most strings and numbers in a line are shorter than eight bytes, so they take a single step and
+//! there is no loop exit to mispredict. The bytes are loaded as one little-endian word. The input
+//! is padded with zeros, which are neither text nor digits.
 //!
-//! In the masks below, the highest bit of a byte is set if the byte matches. The arithmetic for a
-//! matching byte may change the bytes after it. So only the first match is reliable, and only that
-//! one is used.
+//! In the masks below, the high bit of a byte is set if the byte matches. A carry or borrow from a
+//! matching byte may corrupt the following bytes, so only the first match is used.
 
 /// The number of bytes examined at once.
 pub(super) const BYTES: usize = 8;
@@ -32,7 +30,7 @@ pub(super) fn plain(bytes: &[u8]) -> usize {
     first(below(b' ') | is(b'"') | is(b'\\') | is(0x7f) | word)
 }
 
-/// Returns how many digits come first, at most eight, and their value.
+/// Returns the number of leading digits, at most eight, and their value.
 #[inline]
 pub(super) fn digits(bytes: &[u8]) -> (usize, u64) {
     let word = word(bytes) ^ (u64::from(b'0') * EACH);
@@ -40,8 +38,8 @@ pub(super) fn digits(bytes: &[u8]) -> (usize, u64) {
     if digits == 0 {
         return (0, 0);
     }
-    // Shift the digits to the end, with zeros before them. Then combine them into pairs, groups of
-    // four, and all eight.
+    // Right-align the digits with leading zeros. Then combine them into groups of two, four and
+    // eight.
     let ones = word << (8 * (BYTES - digits));
     let twos = (ones.wrapping_mul(10)).wrapping_add(ones >> 8);
     const TWO: u64 = 0x0000_00ff_0000_00ff;
@@ -68,8 +66,8 @@ fn word(bytes: &[u8]) -> u64 {
 mod tests {
     use super::*;
 
-    /// Compares the result with a check of one byte at a time. Tries every byte value at every
-    /// position, after digits and before various other bytes.
+    /// Compares against a byte-by-byte implementation, for every byte value at every position,
+    /// preceded by digits and followed by various fillers.
     #[test]
     fn eight_bytes_are_what_they_are_one_by_one() {
         let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\');
