@@ -1,16 +1,18 @@
 //! Judges an invalid history again under other assumptions.
 //!
-//! Many files state neither what the system promises nor its initial state. Such a file is judged by the strictest
-//! consistency model that fits its functions, and as if the system had been empty at first. If the history is invalid
-//! under these assumptions, the system may still be correct: the user may have meant other assumptions, under which the
-//! history is valid. This module tries the following:
+//! Many files state neither the consistency model nor the initial state. Such a file is judged by
+//! the strictest model that fits its functions, starting from an empty state. If the history is
+//! invalid under these defaults, the system may still be correct, because the user may have assumed
+//! something else. This module tries the following:
 //!
 //! - **Another initial value** (`initial_values`): for example a register that held 0, or a set that was not empty.
-//! - **A weaker promise** (`eventual`): a set or counter whose nodes only agree in the end, or a queue without order.
+//! - **A weaker promise** (`eventual`): an eventually consistent set or counter, or an unordered
+//!   queue.
 //! - **A weaker consistency model**, if the header names one.
 //!
-//! If neither of the first two is enough, both are tried together. Anything that the file or the caller states is taken
-//! as given. Transactions are always judged by the promised isolation level, and locks are always free at first.
+//! If neither of the first two is enough, both are tried together. Anything that the file or the
+//! caller states is taken as given. Transactions are always judged by the promised isolation level,
+//! and locks always start out free.
 //!
 //! This module only runs after an invalid verdict, and under the same limits.
 
@@ -28,16 +30,15 @@ use initial_values::{InitialValues, KeyValues};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The largest number of operations or keys that a message names.
+/// The maximum number of operations or keys to name in a message.
 const MAX_NAMED: usize = 4;
 
 /// The assumptions under which an invalid history would be valid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alternatives {
-    /// One line that says under which assumptions the history is valid and under which it is not.
+    /// A one-line summary of the assumptions that make the history valid or invalid.
     pub message: String,
-    /// The command-line flags that state one of these assumptions, each with the verdict that it
-    /// leads to.
+    /// The command-line flags that select each assumption, with the resulting verdict.
     pub hints: Vec<String>,
     /// The operations that contradict each other under the strictest assumptions.
     pub conflict: String,
@@ -45,7 +46,7 @@ pub struct Alternatives {
 
 /// An assumption under which the history may be valid.
 struct Assumption {
-    /// The assumption, in words that can follow "if": `every key held 0 at first`.
+    /// The assumption as a clause that can follow "if": `every key held 0 at first`.
     condition: String,
     /// The command-line flag that states the assumption, or `None` if there is no such flag.
     hint: Option<String>,
@@ -100,9 +101,9 @@ pub fn alternatives(
     })
 }
 
-/// Checks whether an invalid history may still satisfy a weaker consistency model that its header names. Histories are
-/// only judged by linearizability and strict serializability. A weaker model may allow the history, unless one of its
-/// operations is impossible by itself.
+/// Checks whether an invalid history may still satisfy the weaker consistency model named in its
+/// header. Only linearizability and strict serializability are checked, so the weaker model may
+/// allow the history, unless some operation is impossible on its own.
 fn weaker_model(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<Alternatives> {
     let judged = match case.workload.name() {
         "unordered-queue" => return None,
@@ -132,9 +133,9 @@ fn weaker_model(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<Alte
     })
 }
 
-/// Returns whether the violation consists of one operation that is illegal in every order of the
-/// operations, such as a read of a value that was never written. To find out, judges the history of
-/// its key again with all operations concurrent.
+/// Returns whether the violation is a single operation that is illegal in every order, such as a
+/// read of a value that was never written. Tests this by judging the key again with all operations
+/// concurrent.
 fn is_illegal_in_any_order(case: &InvalidHistory<'_>, found: &Violation) -> bool {
     if found.operations.len() != 1 || found.earlier.is_some() {
         return false;
@@ -157,8 +158,8 @@ struct InvalidHistory<'a> {
     options: JudgeOptions<'a>,
     /// The positions of the operations of each key. The key is `None` for operations without a key.
     keys: BTreeMap<Option<&'a Name>, Vec<usize>>,
-    /// Whether a read of null means "answer unknown" once an initial value is stated. This is the case for histories
-    /// from other tools in which no operation makes a key empty.
+    /// Whether a null read would count as unanswered if an initial value were stated. True for
+    /// foreign histories in which no operation clears a key.
     null_may_be_unknown: bool,
 }
 
@@ -262,8 +263,8 @@ fn other_initial_values(
     Some((legal, strict))
 }
 
-/// Checks whether the whole history can be valid with these initial values. Each key is valid by
-/// itself, but the keys may contradict each other if a process used several keys at the same time.
+/// Checks whether the whole history can be valid with these initial values. Each key is valid on
+/// its own, but keys may still conflict if a process used several of them at the same timestamp.
 fn is_legal_from(case: &InvalidHistory<'_>, values: &KeyValues) -> bool {
     let mut history = case.history.clone();
     match values {
@@ -294,8 +295,8 @@ fn other_start_and_promise(
     })
 }
 
-/// Finds a weaker promise that the history keeps. Returns the assumption that the system only makes
-/// this promise, and the default assumption. `flags` are added to the hint.
+/// Finds a weaker promise that the history satisfies. Returns that assumption and the default one.
+/// `flags` are added to the hint.
 fn weaker_promise(
     case: &InvalidHistory<'_>,
     flags: &str,
@@ -350,7 +351,7 @@ fn conflict(case: &InvalidHistory<'_>, judgement: &Judgement, strict: &str) -> S
     format!("if {strict}, these contradict each other: {}{more}{mistake}", named.join(", "))
 }
 
-/// Names a mistake of the recorder that would also explain the answer of an operation.
+/// Describes a recording mistake that would also explain the answer of an operation.
 fn likely_mistake(case: &InvalidHistory<'_>, index: u64) -> Option<String> {
     let read = case.operation(index)?;
     let (answer, _) = answer_and_end(read)?;

@@ -1,8 +1,9 @@
 //! `bank` and `bank-overdraft`: transfers move money between accounts, and reads return all balances.
 //!
-//! Transfers neither create nor destroy money. So every read must return the same accounts with the same total, and in
-//! `bank` no balance below zero. The initial value of the history has the first balances, such as `{"a":10,"b":10}`. If
-//! the history does not state it, the reads are compared with each other: reads that differ from most others are wrong.
+//! Transfers neither create nor destroy money, so every read must return the same accounts with the
+//! same total. In `bank`, no balance may be negative. The history's initial value gives the opening
+//! balances, such as `{"a":10,"b":10}`. Without it, the reads are compared with each other, and
+//! those that disagree with the majority are wrong.
 
 mod clients;
 
@@ -143,7 +144,7 @@ impl Bank {
         let all: Vec<&Read<'_>> = reads.iter().collect();
         let (wrong, right) = different(&all, &|read| names(&read.balances), initial.map(names));
         findings.extend(wrong.map(|(count, read, other)| accounts(count, read, other, initial)));
-        // A read that misses an account also has a different total, so such reads are not compared again.
+        // A read that lacks an account also has a different total, so leave those reads out here.
         let total = initial.map(|initial| initial.values().sum::<i128>());
         let (wrong, _) = different(&right, &|read| read.total(), total);
         findings.extend(wrong.map(|(count, read, other)| totals(count, read, other, total)));
@@ -163,8 +164,8 @@ impl Bank {
 /// How many reads are wrong, the first of them, and a read to compare it with.
 type Different<'a> = (usize, &'a Read<'a>, Option<&'a Read<'a>>);
 
-/// Finds the reads in which a property differs from the expected value, or from its value in most reads if `expected`
-/// is `None`. Also returns the other reads.
+/// Finds the reads whose `property` differs from `expected`, or from the most common value if
+/// `expected` is `None`. Also returns the remaining reads.
 fn different<'a, T: Clone + Eq + std::hash::Hash>(
     reads: &[&'a Read<'a>],
     property: &dyn Fn(&Read<'_>) -> T,
@@ -262,7 +263,8 @@ fn in_order<'a>(one: &'a Read<'a>, other: &'a Read<'a>) -> (&'a Read<'a>, &'a Re
     if one.operation.index < other.operation.index { (one, other) } else { (other, one) }
 }
 
-/// Converts the balances of all accounts. The error continues a sentence about the balances.
+/// Parses the balances of all accounts. The error is a sentence fragment whose subject is the
+/// balances.
 fn balances(value: &Value) -> Result<Balances, String> {
     let Some(accounts) = value.as_object() else {
         return Err("does not map accounts to balances".to_owned());

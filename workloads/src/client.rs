@@ -22,7 +22,7 @@ pub const OPTIONAL_FUNCTIONS: [&str; 2] = ["cas", "delete"];
 /// The maximum length of the description of a wrong answer, in characters.
 const WRONG_ANSWER_LIMIT: usize = 200;
 
-/// Returns the description of a wrong answer of the system, if `error` is one.
+/// Returns the description in a wrong-answer error, or `None` for any other error.
 #[must_use]
 pub fn wrong_answer(error: &str) -> Option<&str> {
     error.strip_prefix(WRONG_ANSWER)?.strip_prefix(": ")
@@ -54,7 +54,7 @@ pub enum KvOperation {
     Cas {
         /// The key compared and perhaps written.
         key: String,
-        /// What the key must hold.
+        /// The expected value.
         from: i64,
         /// Its new value.
         to: i64,
@@ -111,7 +111,7 @@ pub enum KvAnswer {
 
 /// A client of a key-value system, with its own connection.
 pub trait KvClient: Send {
-    /// Performs `operation`. Returns within the duration `deadline`, apart from scheduling delays.
+    /// Performs `operation`. Returns within `deadline`, apart from scheduling delays.
     ///
     /// # Errors
     /// A [`ClientError`]. Its class is definite only if the system itself refused the operation, never for a timeout,
@@ -122,8 +122,9 @@ pub trait KvClient: Send {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<KvAnswer, ClientError>>;
 
-    /// Performs an operation of a workload that is not a key-value workload. The answer has the form that
-    /// `history.jsonl` uses. The default implementation sends nothing and returns the error `unsupported`.
+    /// Performs an operation of a workload other than key-value. The answer has the same form as in
+    /// `history.jsonl`. The default implementation sends nothing and returns the error
+    /// `unsupported`.
     ///
     /// # Errors
     /// As for [`Self::call`].
@@ -138,15 +139,15 @@ pub trait KvClient: Send {
         Box::pin(async move { Err(ClientError { class, code, message }) })
     }
 
-    /// Returns the client as a [`Store`], if the system is one. All its calls together must end within `deadline`.
+    /// Returns the client as a [`Store`], if the system supports that interface. `deadline` covers
+    /// all calls to the store together.
     fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
         let _ = deadline;
         None
     }
 
-    /// From now on, makes a single attempt for each operation that may change something. The outcome then shows what
-    /// the system answered, which another attempt could hide. Clients that never repeat an attempt need not implement
-    /// this.
+    /// Disables retries for operations that may change the state, because a retry could mask the
+    /// system's first answer. Clients that never retry need not implement this.
     fn stop_retrying(&mut self) {}
 
     /// Returns the node that answered last, or the node that was asked last if none has answered.
@@ -199,8 +200,8 @@ fn completion_of_error(ClientError { class, code, message }: ClientError) -> Com
     }
 }
 
-/// Returns the error of an operation with an unknown outcome. Only a wrong answer is described, because only that is a
-/// violation.
+/// Returns the error to record for an unknown outcome. Only wrong answers include the message,
+/// because only they are violations.
 fn indefinite_error(code: &str, message: &str) -> String {
     if code != WRONG_ANSWER || message.is_empty() {
         return code.to_owned();

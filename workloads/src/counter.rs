@@ -1,6 +1,6 @@
 //! `counter`: clients add to counters and read them. Every counter must be linearizable.
 //!
-//! On a store, an add reads the counter and writes the sum if the counter has not changed since.
+//! On a store, an add is an optimistic read-modify-write.
 
 use crate::decode::counter::{CounterDecoder, FUNCTIONS, number};
 use crate::mix::{Argument, MixGenerator};

@@ -1,19 +1,19 @@
-//! Measures how much a run could have revealed.
+//! Measures how thoroughly a run exercised the system.
 //!
-//! A history in which nothing succeeded, or in which no two operations on a key overlapped, is valid but proves
-//! nothing. This module only collects the facts. The verdict draws the conclusions from them.
+//! A history in which nothing succeeded, or no two operations on a key overlapped, is valid but
+//! proves nothing. This module only collects the statistics. The verdict interprets them.
 
 use crate::client::{OPTIONAL_FUNCTIONS, is_unsupported};
 use history::{History, Operation, Outcome};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Facts that show how much the clients of one history tested.
+/// Statistics on how thoroughly the clients exercised the system.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WorkloadCoverage {
     /// The outcomes of each function. Includes every function of the workload, and every function in the history.
     pub functions: BTreeMap<String, FunctionCounts>,
-    /// Functions that were invoked and never succeeded, except those that the system does not support.
+    /// Functions that were invoked but never succeeded, excluding unsupported ones.
     pub never_ok: Vec<String>,
     /// Optional functions that the system does not support: at least one operation was refused as unsupported, and
     /// none succeeded.
@@ -22,7 +22,7 @@ pub struct WorkloadCoverage {
     pub never_issued: Vec<String>,
     /// How many operations overlapped on a key.
     pub concurrency: Concurrency,
-    /// The outcomes of compare-and-sets, or `None` if no compare-and-set was decided.
+    /// The outcomes of compare-and-sets, or `None` if none swapped or mismatched.
     pub cas: Option<CasCounts>,
 }
 
@@ -37,8 +37,8 @@ pub struct FunctionCounts {
     pub info: u64,
 }
 
-/// How many operations on the same key are open at the same time. They are counted whenever an operation is invoked,
-/// including that operation. An operation with an unknown outcome counts until its client gave up.
+/// The number of concurrent operations on a key. It is sampled at each invocation and includes the
+/// new operation. An operation with an unknown outcome counts as open until its client gives up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Concurrency {
     /// The mean over all operations. 1 means that operations never overlapped.
@@ -47,18 +47,18 @@ pub struct Concurrency {
     pub max: u64,
 }
 
-/// Compare-and-sets that the system decided.
+/// Counts of the compare-and-sets that swapped or mismatched.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct CasCounts {
     /// Compare-and-sets that found the expected value.
     pub swapped: u64,
     /// Compare-and-sets that found another value.
     pub mismatched: u64,
-    /// The share of swapped compare-and-sets, from 0 to 1.
+    /// The fraction of compare-and-sets that swapped, from 0 to 1.
     pub success_rate: f64,
 }
 
-/// Collects the facts about `history`. `functions` are the functions that the workload may invoke.
+/// Computes the coverage of `history`. `functions` are the functions that the workload may invoke.
 #[must_use]
 pub fn workload_coverage(history: &History, functions: &[&str]) -> WorkloadCoverage {
     let counts = count_functions(&history.operations, functions);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// histories and are compared by their canonical text.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Datum {
-    /// A whole number.
+    /// An integer.
     Integer(i64),
     /// Any other JSON value, as compact text with sorted keys.
     Text(Arc<str>),

@@ -1,16 +1,18 @@
 //! Converts the operations of a history to calls of a spec, and judges them.
 //!
-//! This module decides what an outcome means. An `ok` is an answer. A `fail` of a compare-and-set with the error
-//! `mismatch` is an answer too: it shows that the key held another value than expected. An operation with any other
-//! `fail` did not happen and is left out. An `info` may have happened at any time after its invocation, or never.
+//! This module defines what each outcome means. An `ok` is an answer. So is a compare-and-set that
+//! fails with `mismatch`: it shows that the key did not hold the expected value. Any other `fail`
+//! did not happen and is left out. An `info` may have happened at any time after its invocation, or
+//! never.
 //!
-//! If the input of an operation is invalid, the file is not a history of this workload. This is an error, even if the
-//! check has already found a violation. Some answers are impossible for every correct system, such as a set that
-//! shows an element twice. Such an answer is a violation by itself. The outcome of its operation then counts as
-//! unknown when the other operations are judged, so that it does not hide other violations.
+//! A malformed input means that the file is not a history of this workload. That is an error, even
+//! if the check has already found a violation. Some answers are impossible for any correct system,
+//! such as a set that contains an element twice. An impossible answer is a violation by itself. Its
+//! operation is then treated as having an unknown outcome, so that it does not mask other
+//! violations.
 //!
-//! The [`Decode`] implementation of a workload converts single operations and assigns them to keys. The rest is the
-//! same for all workloads: `keys` judges a history key by key.
+//! Each workload implements [`Decode`] to convert operations and assign them to keys. The rest is
+//! shared: `keys` judges a history key by key.
 
 #[cfg(test)]
 mod answers;
@@ -91,7 +93,8 @@ pub(crate) trait Decode: Sync {
         op: &<Self::Spec as SequentialSpec>::Op,
     ) -> Result<ResponseOf<Self::Spec>, String>;
 
-    /// Returns the initial state of a key that starts with this value. The error says why the value is invalid.
+    /// Converts a key's initial value to its initial state. The error says why the value is
+    /// invalid.
     fn initial_state(&self, _value: &Value) -> Result<Self::Spec, String> {
         Err("keys of this workload have no start values of their own".to_owned())
     }
@@ -129,8 +132,8 @@ pub(crate) type ResponseOf<S> = Response<<S as SequentialSpec>::Ret>;
 /// What the outcome of an operation means for the spec.
 pub(crate) enum Response<R> {
     Answer(R),
-    /// No correct system gives this answer. The text says why. It continues a sentence about the answer, as in `is not
-    /// a whole number`.
+    /// No correct system gives this answer. The reason is a sentence fragment, such as
+    /// `is not a whole number`.
     Impossible(String),
     /// The operation may have happened.
     Unknown,
@@ -138,12 +141,12 @@ pub(crate) enum Response<R> {
     DidNotHappen,
 }
 
-/// Converts the `ok` of an operation whose answer shows nothing about the state. The value must repeat the input, be
-/// null or be an acknowledgement.
+/// Converts the outcome of an operation whose answer does not depend on the state. The value of an
+/// `ok` must be the input, null or an acknowledgement.
 ///
-/// Any other value is impossible as the answer to a write. For other functions it may have a meaning, such as how many
-/// elements were added, the new sum, or whether a comparison succeeded. A wrong guess could cause a false alarm, so
-/// such a value is an error.
+/// For a write, any other value is an impossible answer. For other functions the value may mean
+/// something, such as the number of elements added, the new sum, or whether a comparison succeeded.
+/// A wrong guess could cause a false alarm, so the value is refused with an error.
 pub(crate) fn acknowledged<R>(operation: &Operation, ret: R) -> Result<Response<R>, String> {
     let Outcome::Ok { value, .. } = &operation.outcome else {
         return Ok(response_without_answer(operation));
@@ -248,8 +251,8 @@ pub(crate) fn call<D: Decode>(
         (Response::DidNotHappen, _) => return Ok(Decoded::DidNotHappen),
         (Response::Unknown, _) => None,
         (Response::Impossible(why), _) => {
-            // The process invokes further operations, which the checker does not allow after an open call. So the call
-            // gets a process number that no client has.
+            // The checker does not allow a process to continue after an open call, so move this
+            // call to an unused process number.
             let process = u64::MAX - index;
             return Ok(Decoded::Impossible(Call { index, process, start, op, answer: None }, why));
         }

@@ -1,9 +1,10 @@
-//! The errors of clients, and what they prove about an operation.
+//! Client errors, classified by whether the operation may have happened.
 
 use std::pin::Pin;
 
-/// The error code for an answer that does not fit its operation, such as a value for a write. If the answer certainly
-/// came from the system, the history records `: ` and a description of the answer after this code.
+/// The error code for an answer that does not fit its operation, such as a value in reply to a
+/// write. If the answer certainly came from the system, the history appends `: ` and a description
+/// of it.
 pub const WRONG_ANSWER: &str = "protocol";
 
 /// A boxed future, so that the traits here can be used as `dyn`.
@@ -26,8 +27,8 @@ pub struct ClientError {
     pub class: ErrorClass,
     /// A short code for the history, such as `timeout`, or [`WRONG_ANSWER`].
     pub code: &'static str,
-    /// The error in words. With [`WRONG_ANSWER`], a description of the system's answer, or empty if the answer may not
-    /// be the system's.
+    /// A human-readable message. For [`WRONG_ANSWER`], it describes the answer, or is empty if the
+    /// answer may not have come from the system.
     pub message: String,
 }
 

@@ -1,10 +1,10 @@
-//! `g-counter` and `pn-counter`: a counter that includes all adds in the end.
+//! `g-counter` and `pn-counter`: eventually consistent counters.
 //!
-//! A read during the work proves nothing, because the nodes only promise to agree in the end, as in Maelstrom. At the
-//! end, after a quiet period, a read through each node is marked as final. It must show the sum of all acknowledged
-//! adds, plus any of the adds with unknown outcomes. The possible sums are stored as a set of intervals. If there are
-//! too many intervals ([`MAX_INTERVALS`]), the verdict is unknown. Operations with equal times may have happened in
-//! either order.
+//! As in Maelstrom, the nodes only promise to converge, so reads during the run prove nothing.
+//! After a quiet period, each node gets a final read. It must return the sum of all acknowledged
+//! adds, plus any subset of the adds with unknown outcomes. The possible sums are stored as a set
+//! of intervals. With more than [`MAX_INTERVALS`] intervals, the verdict is unknown. Operations
+//! with equal times may have happened in either order.
 
 use crate::decode::{counter::number, counter::sum, unknown_function};
 use crate::promise::{
@@ -27,7 +27,7 @@ const FUNCTIONS: &[&str] = &["add", "read"];
 const MAX_AMOUNT: i64 = 4;
 /// The smallest amount of an add. For `g-counter` it is 0 instead.
 const MIN_AMOUNT: i64 = -5;
-/// The most intervals of possible sums that are stored.
+/// The maximum number of intervals in a set of possible sums.
 const MAX_INTERVALS: usize = 10_000;
 
 /// The workloads of this module.
@@ -272,8 +272,9 @@ fn verdict(
     }
 }
 
-/// Returns what a read must show and what it may show. It must show the sum of all adds that were acknowledged when it
-/// began. It may also show each add that began before the read ended and was not acknowledged when the read began.
+/// Returns the sum that a read must include, and the amounts that it may include. It must include
+/// every add that was acknowledged before it began, and may include any add that is concurrent with
+/// it.
 pub(crate) fn visible_adds(read: &Operation, adds: &[(&Operation, i128)]) -> (i128, Vec<i128>) {
     let (mut certain, mut open) = (0, Vec::new());
     for (add, amount) in adds {
@@ -296,13 +297,12 @@ fn summarize_sums(last: &[(&Operation, i128)]) -> String {
     }
 }
 
-/// A set of possible sums, stored as intervals with gaps between them. Each entry maps the first sum of an interval to
-/// the last.
+/// A set of possible sums, stored as disjoint, non-adjacent intervals. Each entry maps the first
+/// sum of an interval to the last.
 pub(crate) struct PossibleSums(BTreeMap<i128, i128>);
 
 impl PossibleSums {
-    /// Returns every sum that results from adding some, all or none of the amounts in `open` to
-    /// `certain`.
+    /// Returns the sums of `certain` and every subset of `open`.
     ///
     /// # Errors
     /// Says why the sums are unknown, as the beginning of a sentence: there are too many intervals,
@@ -316,7 +316,7 @@ impl PossibleSums {
         open.iter().try_fold(sums, |sums, amount| sums.with(*amount, stop))
     }
 
-    /// Adds the sums that become possible if this amount may be included too.
+    /// Extends the set with an amount that may or may not have been added.
     ///
     /// # Errors
     /// As for [`PossibleSums::of`].
@@ -462,7 +462,7 @@ mod tests {
         assert_eq!(judged((1, 5, 6), (1, 0, 5), "3").as_deref(), Some("invalid"));
     }
 
-    /// Compares the possible sums with those that result from trying every selection of a few amounts.
+    /// Compares the possible sums with a brute-force enumeration of all subsets.
     #[test]
     fn possible_sums_are_exactly_those_that_some_choice_makes() {
         let mut draw = Random::new(3, 0);

@@ -10,11 +10,11 @@ use serde_json::Value;
 /// The worker that asks for an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Caller {
-    /// The number of the worker, from 0. It stays the same when the worker continues under a new
-    /// process number, as it does after each unknown outcome.
+    /// The worker number, from 0. Unlike the process number, it does not change after an unknown
+    /// outcome.
     pub worker: usize,
-    /// Whether the worker only reads. Such workers keep asking the same node, even a deposed
-    /// leader, which reveals stale reads.
+    /// Whether the worker only reads. Read-only workers stick to one node, even a deposed leader,
+    /// to expose stale reads.
     pub reads_only: bool,
 }
 

@@ -1,10 +1,10 @@
-//! `g-set` and `broadcast`: a set that only grows and that all nodes agree on in the end.
+//! `g-set` and `broadcast`: an eventually consistent grow-only set.
 //!
-//! Reads may be stale, and nodes may show different elements for some time. But a read must never show an element
-//! before its add started. At the end, after a quiet period as long as Maelstrom's ([`QUIET_PERIOD`]), a read through
-//! each node must show everything that was acknowledged. These reads are marked ([`FINAL`]). Without them, lost
-//! elements cannot be detected. An element that is shown twice is not a violation, as in Maelstrom. Operations with
-//! equal times may have happened in either order.
+//! Reads may be stale, and nodes may disagree for a while. But a read must never show an element
+//! before its add has started. After the same quiet period as in Maelstrom ([`QUIET_PERIOD`]), each
+//! node gets a final read ([`FINAL`]), which must show every acknowledged element. Only final reads
+//! can detect lost elements. As in Maelstrom, duplicate elements are not a violation. Operations
+//! with equal times may have happened in either order.
 //!
 //! Reads of a large set are long, so reads become rarer as the set grows. In this workload, even the read-only clients
 //! add elements.
@@ -29,13 +29,13 @@ use std::time::Duration;
 pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(10);
 /// While the set is small, one in this many operations is a read.
 const READ_EVERY: u64 = 2;
-/// The number of elements that all reads together show, divided by the number of operations. To
-/// keep it constant, reads become rarer as the set grows.
+/// The average number of elements read per operation. Reads become rarer as the set grows, to keep
+/// this constant.
 const SHOWN_PER_OPERATION: u64 = 50;
-/// The first of the elements that test whether a node has recovered from a fault. A run adds fewer
-/// ordinary elements than this, and the number fits into 32 bits.
+/// The first element used for recovery checks. It is greater than any ordinary element of a run,
+/// and fits in 32 bits.
 const RECOVERY_ELEMENTS: u64 = 1_000_000_000;
-/// How many recovery elements are reserved for each node. A run has no time for more attempts.
+/// How many recovery elements to reserve per node. No run is long enough to make more attempts.
 const RECOVERY_ATTEMPTS: u64 = 100_000;
 
 /// The set and broadcast workloads. They differ only in the name of the operation that adds an
@@ -246,7 +246,7 @@ impl SetHistory<'_> {
         }
     }
 
-    /// Finds elements that were acknowledged before a final read that does not show them.
+    /// Finds acknowledged elements that are missing from a later final read.
     fn lost(&self) -> LostElements {
         let mut acknowledged: Vec<(&Datum, &Operation, u64)> = Vec::new();
         for (element, adds) in &self.adds {
@@ -320,8 +320,9 @@ impl SetHistory<'_> {
         };
         self.reads.iter().find_map(|read| {
             let stranger = read.shown.iter().find(|element| !may_show(element, read.operation))?;
-            // Include the adds of all other elements that the read shows. Otherwise the counterexample would report
-            // these elements, because nothing in it added them. Include all adds of this element too.
+            // Include the adds of every element that the read shows, this one too. Otherwise the
+            // other elements would look as if they had never been added when the counterexample is
+            // judged alone.
             let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
             let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
             operations.push(read.operation.index);

@@ -1,8 +1,8 @@
 //! Judges a history by its workload, even if its final reads are not marked.
 //!
-//! Some workloads only promise that the nodes agree in the end. They need reads that are marked as final, but most
-//! histories from other tools mark none. Then the last reads count as final: they began after every acknowledged
-//! operation had ended, and no other read began after them.
+//! Eventually consistent workloads need final reads, but most foreign histories do not mark any. In
+//! that case a read counts as final if it began after every acknowledged change had ended, and no
+//! other read began after it.
 
 use crate::promise::{FINAL, answer_and_end};
 use crate::{DecodeError, JudgeOptions, Workload};
@@ -29,8 +29,9 @@ pub fn judge(
     workload.judge(history, options)
 }
 
-/// Returns the history with its last reads marked as final. Returns `None` if some reads are marked already. Also
-/// returns `None` if the harness recorded the history: then final reads are only missing if the run ended early.
+/// Returns the history with its last reads marked as final. Returns `None` if some reads are
+/// already marked. Also returns `None` for native histories, which only lack final reads if the run
+/// ended early.
 fn with_final_reads(history: &History) -> Option<History> {
     let operations = &history.operations;
     let is_marked = |operation: &Operation| operation.input == FINAL;

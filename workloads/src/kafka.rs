@@ -1,8 +1,8 @@
 //! `kafka`: append-only logs with offsets, as in Maelstrom's workload of that name.
 //!
-//! Clients `send` unique messages to logs and `poll` them from an offset. They record their progress with
-//! `commit_offsets`, and resume from the result of `list_committed_offsets`. `generate` draws the operations, `decode`
-//! reads them from a history, and `rules` judges them.
+//! Clients `send` unique messages to logs and `poll` them from an offset. They record their
+//! progress with `commit_offsets`, and resume from the result of `list_committed_offsets`.
+//! `generate` produces the operations, `decode` reads them from a history, and `rules` judges them.
 
 mod decode;
 mod generate;
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The first key of the logs that the recovery phase uses. All other keys are smaller numbers.
+/// The first log key reserved for the recovery phase. All other keys are smaller.
 const RECOVERY_KEYS: u64 = 1_000_000_000;
 
 /// The workload `kafka`.

@@ -1,13 +1,14 @@
-//! The generator of workloads with keys: a mix of functions on changing keys.
+//! The generator for key-value workloads: a mix of functions over a rotating set of keys.
 //!
-//! Each worker has its own random stream. A compare-and-set expects the value that its worker last read, wrote or
-//! swapped in, on the same key. The worker forgets this value when one of its later operations shows that the key no
-//! longer holds it. So a good share of the compare-and-sets succeed. A worker that knows no value reads instead.
+//! Each worker has its own random stream. A compare-and-set expects the value that its worker last
+//! read or wrote on the same key, so a good share of them succeed. The worker forgets the value
+//! once a later operation shows that it was replaced. A worker that knows no value reads instead.
 //!
-//! Some compare-and-sets expect a value that their worker has seen being replaced. If every value is written only once,
-//! these operations must fail, so a store that reports a wrong success is found at once.
+//! Some compare-and-sets expect a value that the worker knows to be overwritten. If values are
+//! unique, these must fail, so a false success is detected at once.
 //!
-//! Workers that only read prefer the key that was changed last, because a node that lags lacks the newest change first.
+//! Read-only workers prefer the most recently changed key, because that is where a lagging node is
+//! most likely to be stale.
 //!
 //! If the system does not support compare-and-set or delete, the generator stops using it. The other functions keep
 //! their proportions.
@@ -43,7 +44,7 @@ struct Worker {
     draw: Random,
     /// The latest value that the worker knows, and its key.
     known_value: Option<(String, i64)>,
-    /// A value that the worker has seen being replaced, and its key.
+    /// A value that the worker knows to be overwritten, and its key.
     old_value: Option<(String, i64)>,
 }
 
@@ -54,9 +55,9 @@ pub(crate) struct KeyedGenerator {
     shared: SharedState,
 }
 
-/// How many compare-and-sets expect a value that is certainly gone, in percent.
+/// The percentage of compare-and-sets that expect an overwritten value.
 const OLD_VALUE_PERCENT: u64 = 15;
-/// How often a worker that only reads chooses the key that was changed last.
+/// The percentage of a read-only worker's reads that go to the most recently changed key.
 const LAST_CHANGE_PERCENT: u64 = 75;
 
 /// The state that all workers share.
@@ -83,7 +84,7 @@ impl KeyedGenerator {
 }
 
 impl Worker {
-    /// Creates a worker whose random stream has the worker's number.
+    /// Creates a worker, using its number as the id of its random stream.
     fn new(seed: u64, caller: &Caller) -> Self {
         Self { draw: Random::new(seed, caller.worker as u64), known_value: None, old_value: None }
     }
@@ -221,7 +222,7 @@ mod tests {
         Caller { worker, reads_only: worker == 0 }
     }
 
-    /// Runs a generator. The operations get random answers, and there is no store behind them.
+    /// Runs a generator against random answers instead of a store.
     fn play(generator: &mut dyn Generator, seed: u64, count: usize) -> Vec<Invocation> {
         let mut draw = Random::new(seed, 1 << 40);
         let mut made = Vec::new();
@@ -250,7 +251,7 @@ mod tests {
         assert_ne!(one, other);
     }
 
-    /// The random choices of a worker do not depend on how often the other workers choose.
+    /// A worker's random choices do not depend on how many operations the other workers generate.
     #[test]
     fn a_worker_draws_the_same_whatever_the_others_do() {
         let mut alone = generator(5, Values::Small(5));

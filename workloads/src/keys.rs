@@ -8,9 +8,9 @@ use crate::Settings;
 use crate::random::Random;
 use std::collections::HashMap;
 
-/// How often the first key is used compared with each other key. With five keys, half of the operations are on the
-/// first key, so that operations overlap there. The other keys get so few operations that they stay active during
-/// several faults.
+/// The weight of the first key relative to each other key. With five keys, the first gets half of
+/// the operations, so they overlap there. The other keys get few enough operations to stay active
+/// across several faults.
 const FIRST_KEY_WEIGHT: u64 = 4;
 
 /// The active keys and all keys used before.

@@ -1,9 +1,9 @@
 //! Workloads: what clients do, and which histories are correct.
 //!
-//! A [`Workload`] consists of a set of functions, a [`Generator`] that chooses the operations of each client, and a
-//! specification that every history must satisfy. This crate also defines the trait that the clients of a system
-//! implement and the classes of their errors ([`KvClient`], [`ErrorClass`]). Workloads therefore do not depend on the
-//! system under test.
+//! A [`Workload`] consists of a set of functions, a [`Generator`] that chooses each client's
+//! operations, and a specification that every history must satisfy. This crate also defines the
+//! client interface ([`KvClient`]) and its error classes ([`ErrorClass`]), so workloads do not
+//! depend on the system under test.
 //!
 //! A new workload needs one file and one line in the registry ([`all`]). This crate does no I/O and reads no clock,
 //! and all its random choices follow from the seed.

@@ -1,4 +1,4 @@
-//! `lock`: clients acquire locks with leases, and write with the fencing token as a condition.
+//! `lock`: clients acquire leased locks, and make writes that are guarded by fencing tokens.
 //!
 //! | file | question |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | `tenures` | did each lock have one holder at a time, for as long as its lease promised? |
 //! | `fencing` | did every token come from an acquire, and did it keep old holders from writing? |
 //!
-//! The values that the locks guard are judged as registers. Histories of other tools have only `acquire` and `release`,
-//! without leases. Such a lock never changes hands by itself, so it is judged as a linearizable object.
+//! The guarded values are judged as registers. Foreign histories have only `acquire` and `release`,
+//! without leases. Such a lock never expires, so it is judged as a linearizable object.
 
 mod fencing;
 mod generate;

@@ -1,16 +1,16 @@
 //! Explains violations that are probably caused by mistakes in a client or recorder.
 //!
-//! Many violations are not bugs of the system, but mistakes in how the client recorded the history: a timeout recorded
-//! as a failure, a number read as a string, mixed-up keys, or clocks that differ. [`explain`] looks for such a mistake
-//! in the whole history. It puts the explanation before the sentences of the violation.
+//! Many violations are recording mistakes rather than bugs in the system: a timeout recorded as a
+//! failure, a number read as a string, mixed-up keys, or clock skew. [`explain`] searches the whole
+//! history for such a mistake, and prepends the explanation to the violation's sentences.
 //!
 //! The operations that the explanation names are added to the violation, so that they are printed, drawn and written to
 //! `counterexample.jsonl`. The write that a stale read saw is added too. Without it, the counterexample would seem to
 //! show a value that was never written.
 //!
-//! Invariant: if the counterexample is judged alone, the result has the same sentences. To achieve this, the
-//! sentences are taken from the verdict on the counterexample, not from that on the whole history. If the explanation
-//! names more operations, they are added and the counterexample is judged again
+//! Invariant: judging the counterexample alone gives the same sentences. The sentences are
+//! therefore taken from the verdict on the counterexample, not on the whole history. If the
+//! explanation names more operations, they are added and the counterexample is judged again
 //! ([`Explainer::explain_until_stable`]).
 
 mod missing_element;
@@ -31,26 +31,27 @@ use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use values::micros;
 
-/// How many violations are explained. Users only read the first ones.
+/// How many violations to explain. Users only read the first few.
 const MAX_EXPLAINED: usize = 64;
-/// How many times a counterexample may change before the explanation is given up.
+/// How many times a counterexample may change before giving up on a stable explanation.
 const MAX_ROUNDS: usize = 6;
-/// How many failed operations are tested as the cause of a violation.
+/// How many failed operations to try as the cause of a violation.
 const MAX_FAILURES: usize = 24;
 /// The largest number of failed operations that one explanation may name.
 const MAX_NAMED: usize = 2;
-/// How many compare-and-sets are followed back to find the write of a value.
+/// The maximum length of a compare-and-set chain to follow back to the write of a value.
 const MAX_CHAIN: usize = 8;
-/// The maximum number of values per answer whose writers are looked up.
+/// How many values per answer to look up writers for.
 const MAX_VALUES: usize = 16;
 /// A history with more operations than this gets at most [`MAX_SEARCHES`] searches for values.
 const MANY_OPERATIONS: usize = 50_000;
 const MAX_SEARCHES: usize = 8;
-/// The step limit for judging a counterexample once, which takes less than a tenth of a second.
+/// The step limit for judging a counterexample. Reaching it takes less than a tenth of a second.
 const STEPS: u64 = 1_000_000;
 
-/// Explains each violation by a common mistake if there is one. Adds the operations that the explanation names. Then
-/// sorts the violations: those with an explanation first, then by size.
+/// Explains each violation by a common mistake where possible, and adds the operations that the
+/// explanation names. Then moves the explained violations to the front. Within each group, they
+/// stay sorted by size.
 pub fn explain(
     workload: &dyn Workload,
     history: &History,
@@ -107,7 +108,7 @@ struct Explanation {
     operations: BTreeSet<u64>,
 }
 
-/// A value. If an operation can use several lists, the value comes with the name of its list.
+/// A written value, with the name of its list if an operation can use several lists.
 type WrittenValue<'a> = (Option<&'a Value>, &'a Value);
 
 impl Explainer<'_> {
@@ -205,8 +206,8 @@ impl Explainer<'_> {
         explanation
     }
 
-    /// Returns whether the operations in `all` are invalid because of the `suspects`, and not because other
-    /// operations are missing.
+    /// Returns whether the `suspects` make `all` invalid, rather than the absence of other
+    /// operations.
     fn is_sound(&self, history: &History, all: &BTreeSet<u64>, suspects: &BTreeSet<u64>) -> bool {
         let ruling = |operations| self.ruling(&part(history, operations));
         let rest = all.difference(suspects).copied().collect();
@@ -229,8 +230,8 @@ impl Explainer<'_> {
         }
         let unwritten_values = self.unwritten_values(case);
         let failures = self.failures(case, violation);
-        // If the needed value was written by an operation that succeeded, this may be a stale read.
-        // Then a failed operation is only named if its error leaves open whether it happened.
+        // If a successful operation wrote the required value, this may be a stale read. In that
+        // case, blame a failed operation only if its error is indefinite.
         let is_likely =
             |one: &&Operation| !unwritten_values.is_empty() || may_have_happened(reason(one));
         if !failures.is_empty() && (!self.has_items() || failures.iter().all(is_likely)) {
@@ -249,7 +250,8 @@ impl Explainer<'_> {
             .find_map(|item| self.explain_misplaced(case, item))
     }
 
-    /// Finds an operation whose answer shows that a compare-and-set took effect, although it is recorded as failed.
+    /// Finds an operation that observed the effect of a compare-and-set that was recorded as
+    /// failed.
     fn explain_visible_effect(
         &self,
         case: &BlockedOperation<'_>,
@@ -293,7 +295,7 @@ impl Explainer<'_> {
             .copied()
             .filter(|one| failed(one) && may_change(one) && !precedes(case.operation, one))
             .collect();
-        // Test the most likely causes last, because the operations that are tested last are kept.
+        // Try the most likely causes last, because the minimisation below keeps the last ones.
         failures.sort_by_key(|one| (is_needed(one), one.index));
         failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
         let explains = |failures: &[&Operation]| {
@@ -320,7 +322,7 @@ impl Explainer<'_> {
         failures
     }
 
-    /// Returns the values that an operation needs and that no operation wrote in time.
+    /// Returns the values that an operation requires but no operation wrote in time.
     fn unwritten_values<'a>(&self, case: &BlockedOperation<'a>) -> Vec<WrittenValue<'a>> {
         let mut required_values = self.required_values(case.operation);
         let may_bring = |one: &&&Operation| !failed(one) && !precedes(case.operation, one);
@@ -406,8 +408,8 @@ impl Explainer<'_> {
         Some((vec![advice], vec![one.index]))
     }
 
-    /// Finds the writer of each value that an operation needs and that no `kept` operation wrote. If a writer is a
-    /// compare-and-set, also returns the operations that the writer depends on.
+    /// Finds the writers of the required values that no `kept` operation wrote. If a writer is a
+    /// compare-and-set, its dependencies are included.
     fn missing_writers(&self, case: &BlockedOperation<'_>, kept: &BTreeSet<u64>) -> Vec<u64> {
         let mut missing_writers = Vec::new();
         for item in self.required_values(case.operation).into_iter().take(MAX_VALUES) {
@@ -426,8 +428,8 @@ impl Explainer<'_> {
         missing_writers
     }
 
-    /// Finds the operation that wrote the value that a compare-and-set needs. If that operation is a compare-and-set
-    /// too, also finds the one that it needs, and so on.
+    /// Follows a chain of compare-and-sets backwards, and returns the writer of each expected
+    /// value.
     fn cas_dependencies(&self, case: &BlockedOperation<'_>, operation: &Operation) -> Vec<u64> {
         let mut cas_dependencies = Vec::new();
         let mut next = operation;
@@ -528,8 +530,8 @@ fn reason(operation: &Operation) -> &str {
 
 fn of_unknown_outcome(operation: &Operation) -> Operation {
     Operation {
-        // The process invokes further operations, which the checker does not allow after an open operation. So the
-        // operation gets another process number.
+        // The checker does not allow a process to continue after an open operation, so move this
+        // one to an unused process number.
         process: Process::Client(u64::MAX - operation.index),
         end: None,
         outcome: Outcome::Info { index: None, time: None, error: None },
@@ -557,8 +559,8 @@ fn find(history: &History, index: u64) -> Option<&Operation> {
     operations.binary_search_by_key(&index, |one| one.index).ok().map(|place| &operations[place])
 }
 
-/// Returns the header for a history that only contains this violation. Its initial value is the state in which the
-/// violation starts.
+/// Returns the header for a violation's counterexample. The initial value is the state in which the
+/// counterexample starts.
 fn starting_header(header: &Header, violation: &Violation) -> Header {
     match &violation.earlier {
         Some(earlier) => counterexample_header(header, violation.key.as_deref(), earlier),
@@ -566,9 +568,9 @@ fn starting_header(header: &Header, violation: &Violation) -> Header {
     }
 }
 
-/// Returns a separate history for a violation whose counterexample leaves out earlier operations. The initial value
-/// includes their effects. The history also contains the failed operations on the same key, because any of them may
-/// have happened.
+/// Returns a standalone history for a counterexample that omits earlier operations, whose effects
+/// become the initial value. Includes the failed operations on the same key, because any of them
+/// may have happened.
 fn without_earlier(history: &History, violation: &Violation) -> History {
     let may_explain =
         |one: &&Operation| failed(one) && one.key.as_deref() == violation.key.as_deref();
@@ -579,7 +581,7 @@ fn without_earlier(history: &History, violation: &Violation) -> History {
     later
 }
 
-/// Returns the part of the history that a counterexample with these operations contains.
+/// Returns the sub-history of the operations with these indexes.
 fn part(history: &History, operations: &BTreeSet<u64>) -> History {
     judge::part(history, operations.iter().filter_map(|index| find(history, *index)))
 }

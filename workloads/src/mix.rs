@@ -6,7 +6,7 @@ use crate::{Caller, Completion, Generator, Invocation, Settings};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
-/// How many of the latest values of a key [`Argument::Recent`] chooses from.
+/// How many of a key's latest values [`Argument::Recent`] chooses from.
 const RECENT: u64 = 8;
 
 /// A function, its relative frequency, and its argument.
@@ -25,7 +25,8 @@ pub(crate) enum Argument {
     UpTo(u64),
 }
 
-/// Draws a key and a row of the table. Clients that only read invoke `read`, if the table has it.
+/// A generator that picks a random key and table row for each operation. Read-only clients always
+/// invoke `read`, if the table has it.
 pub(crate) struct MixGenerator {
     rows: Vec<MixRow>,
     final_read: &'static str,

@@ -10,8 +10,8 @@ use history::{History, Operation, Outcome};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Functions that change the state and whose `ok` does not depend on the state. Each name means the same in all
-/// workloads.
+/// Blind writes: functions that change the state, but whose `ok` does not depend on it. Each name
+/// has the same meaning in all workloads.
 const ONLY_CHANGE: [&str; 9] =
     ["write", "delete", "add", "remove", "enqueue", "release", "append", "broadcast", "transfer"];
 

@@ -1,8 +1,8 @@
 //! Judges a history while it is recorded.
 //!
-//! A workload that supports this provides an [`OnlineJudge`], which receives every event of the run. Its caller need
-//! not know the types of the spec. Each event is converted to an operation that contains everything known so far, so
-//! the decoder of the workload works as it does for a complete history.
+//! A workload that supports this provides an [`OnlineJudge`], which receives every event of the run
+//! and hides the types of the spec from the caller. Each event is converted to a possibly
+//! incomplete operation, so the workload's decoder works as it does for a complete history.
 
 use crate::DecodeError;
 use crate::decode::Decoded;
@@ -21,14 +21,14 @@ pub trait OnlineJudge: Send {
     /// cannot be used after that.
     fn push(&mut self, event: &Event) -> Result<(), OnlineError>;
 
-    /// Tells the judge that all future events will be at `now` or later. This adds nothing to the history, but lets the
-    /// judge find violations sooner.
+    /// Advances the judge's clock: all future events will be at `now` or later. This adds nothing
+    /// to the history, but lets the judge find violations sooner.
     ///
     /// # Errors
     /// [`OnlineError`] if an earlier event was later than `now`.
     fn wait(&mut self, now: Nanos) -> Result<(), OnlineError>;
 
-    /// Returns whether the history is invalid, whatever follows.
+    /// Returns whether the history is invalid, regardless of future events.
     fn is_violated(&self) -> bool;
 }
 
@@ -52,7 +52,8 @@ pub(crate) struct DecodingJudge<S: Spec> {
     decode: Decoder<S>,
     /// The open operations, by process.
     open: HashMap<u64, Operation>,
-    /// Whether there was an impossible answer. Then the history is invalid, whatever follows.
+    /// Whether an impossible answer was seen, which makes the history invalid regardless of future
+    /// events.
     is_wrong: bool,
 }
 

@@ -1,11 +1,12 @@
-//! Measures whether a valid history could have shown a bug, by planting violations into copies of it.
+//! Mutation testing for histories: plants violations in copies of a valid history, and counts how
+//! many are caught.
 //!
-//! Each copy gets the answers of a system that made one mistake, and is judged like the original. A mistake goes
-//! unnoticed if repeated values or operations of unknown outcome explain the changed answers. A history with few
-//! observations offers few places for a mistake at all.
+//! Each copy is edited as if the system had made one mistake, and is judged like the original. A
+//! mistake goes unnoticed if repeated values or unknown outcomes can explain the edited answers. A
+//! history with few observations has few places to plant a mistake at all.
 //!
-//! `answers` finds the answers that show the state, and `edits` changes them. Neither asks the checker, so the result
-//! also tests the checker.
+//! `answers` finds the answers that reveal the state, and `edits` changes them. Neither uses the
+//! checker, so the result also tests the checker.
 
 mod answers;
 mod edits;
@@ -17,9 +18,9 @@ use checker::Ruling;
 use edits::{Edit, Site};
 use history::{History, Outcome};
 
-/// How many violations are planted if the history has enough places for them.
+/// How many violations to plant, if the history has enough sites.
 const PLANTED_VIOLATIONS: u64 = 100;
-/// How many random places are tried for a violation before its kind is given up.
+/// How many random sites to try before giving up on a kind of violation.
 const ATTEMPTS: usize = 500;
 
 /// The result for one kind of violation.
@@ -33,8 +34,8 @@ pub struct PlantedCounts {
     pub caught: u64,
 }
 
-/// Plants the kinds of violations that the workload's promise forbids, one violation at a time. The same history gets
-/// the same violations. Ends early if `options.stop` says so.
+/// Plants violations of the workload's promise, one at a time. The choice is deterministic for a
+/// given history. Stops early if `options.stop` returns true.
 #[must_use]
 pub fn plant_violations(
     workload: &dyn Workload,

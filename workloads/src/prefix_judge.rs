@@ -1,16 +1,18 @@
-//! Finds violations during a run for any workload, by judging the history so far again and again.
+//! Finds violations during a run of any workload, by periodically judging the history so far.
 //!
-//! Open operations count as unknown, so a prefix is invalid only if the whole history is. The history grows by a fixed
-//! factor between two checks. All checks together therefore cost a small multiple of the last one.
+//! Open operations count as unknown, so a prefix is invalid only if the whole history is. The
+//! intervals between checks grow geometrically, so the total cost is a small multiple of the last
+//! check.
 
 use crate::{JudgeOptions, OnlineError, OnlineJudge, Workload};
 use checker::{Limits, Ruling};
 use history::{Event, Header, History, Nanos, Order};
 
-/// The least number of new events between two checks.
+/// The minimum number of new events between two checks.
 const FIRST_CHECK: usize = 1000;
 
-/// Creates a judge for a history that is still being recorded: the workload's own, or one that judges prefixes.
+/// Creates a judge for a history that is still being recorded. Falls back to judging prefixes if
+/// the workload has no online judge.
 #[must_use]
 pub fn online_judge(
     workload: &'static dyn Workload,

@@ -1,17 +1,18 @@
-//! Judges workloads that do not promise a legal order of operations.
+//! Helpers for workloads that check invariants instead of searching for a legal order.
 //!
-//! Such a workload examines the whole history and reports what breaks its promise. Each finding lists operations that
-//! prove it on their own. They become the counterexample, which must give the same finding when it is judged again.
-//! A finding therefore also lists operations that are correct. For example, if a read shows an element that nobody
-//! added, the finding lists the adds of the other elements in that read. Without these adds, the counterexample would
-//! report the other elements as well.
+//! These workloads examine the whole history and report violations of their promise. Each violation
+//! lists enough operations to prove it. They become the counterexample, which must yield the same
+//! violation when it is judged again. So the list includes correct operations too. For example, if
+//! a read shows an element that was never added, the violation also lists the adds of the read's
+//! other elements. Without these adds, the other elements would be reported as well.
 
 use checker::{Judgement, Ruling, Violation};
 use history::{NodeId, Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The input of a read at the end of a run. Such a read is invoked after a quiet period and must show everything.
+/// The input that marks a final read. A final read follows a quiet period and must observe every
+/// acknowledged change.
 pub(crate) const FINAL: &str = "final";
 
 /// A violation of the workload's promise.
@@ -29,7 +30,7 @@ pub(crate) struct PromiseViolation {
 pub(crate) enum WorkloadVerdict {
     /// The promise is kept. The text summarises the history.
     Valid(String),
-    /// The promise is broken. There is one finding for each kind of violation.
+    /// The promise is broken. There is one entry for each kind of violation.
     Invalid(Vec<PromiseViolation>),
     /// The verdict is unknown, for this reason.
     Unknown(String),
@@ -84,8 +85,8 @@ pub(crate) struct ImpossibleAnswers {
 }
 
 impl ImpossibleAnswers {
-    /// Records an operation with an impossible answer. `why` says what is wrong. It continues a sentence about the
-    /// answer, as in `is not a whole number`.
+    /// Records an operation with an impossible answer. `why` is a sentence fragment, such as
+    /// `is not a whole number`.
     pub(crate) fn record(&mut self, operation: &Operation, why: &str) {
         self.count += 1;
         self.first.get_or_insert_with(|| PromiseViolation {
@@ -120,16 +121,17 @@ pub(crate) fn wrong_answer(operation: &Operation, asked: &str, why: &str) -> Str
     format!("{asked} → {} ({who}) {why}.", shortened(answer))
 }
 
-/// Returns whether `a` had certainly ended when `b` began. If the end of `a` and the start of `b`
-/// have the same time, the order is only known for operations of the same process.
+/// Returns whether `a` had certainly ended when `b` began. With equal timestamps, the order is
+/// known only within a process.
 pub(crate) fn precedes(a: &Operation, b: &Operation) -> bool {
     answer_and_end(a).is_some_and(|(_, end)| {
         end < b.start || end == b.start && a.process == b.process && a.index < b.index
     })
 }
 
-/// Returns a field of an answer if a client recorded the node's whole answer, and otherwise the answer itself.
-/// Maelstrom's client for `echo` records `{"type":"echo_ok","echo":"say 4","in_reply_to":1}`.
+/// Extracts the field `name` if the client recorded the node's whole reply, and otherwise returns
+/// the answer unchanged. For example, Maelstrom's `echo` client records
+/// `{"type":"echo_ok","echo":"say 4","in_reply_to":1}`.
 pub(crate) fn answer_field<'a>(answer: &'a Value, name: &str) -> &'a Value {
     let kind = answer.get("type").and_then(Value::as_str);
     match answer.get(name) {
@@ -138,7 +140,7 @@ pub(crate) fn answer_field<'a>(answer: &'a Value, name: &str) -> &'a Value {
     }
 }
 
-/// The nodes that got final reads. The flag says whether a node answered at least one of them.
+/// The nodes that were sent final reads, and whether each answered at least one.
 #[derive(Debug, Default)]
 pub(crate) struct FinalReadNodes(BTreeMap<NodeId, bool>);
 
@@ -150,7 +152,7 @@ impl FinalReadNodes {
         }
     }
 
-    /// Returns a list of the nodes that answered no final read, for use in a sentence.
+    /// Formats the nodes that answered no final read. Returns `None` if all nodes answered.
     pub(crate) fn unanswered(&self) -> Option<String> {
         let silent = self.0.iter().filter(|(_, answered)| !**answered);
         let silent: Vec<String> = silent.map(|(node, _)| node.to_string()).collect();
@@ -158,7 +160,7 @@ impl FinalReadNodes {
     }
 }
 
-/// Returns the answer of a successful operation, and the position of its end in the history.
+/// Returns the answer of a successful operation, and its end as a time or position.
 pub(crate) fn answer_and_end(operation: &Operation) -> Option<(&Value, u64)> {
     match &operation.outcome {
         Outcome::Ok { value, .. } => Some((value, operation.end.unwrap_or(u64::MAX))),
@@ -191,8 +193,8 @@ pub(crate) fn explain_failure(operation: &Operation) -> Option<String> {
     })
 }
 
-/// Returns whether an error message means that no answer came, so that the operation may have happened. This is not
-/// the case if the system answered that it refused the operation.
+/// Returns whether an error message is indefinite: no answer arrived, so the operation may have
+/// happened. An explicit refusal by the system is definite.
 pub(crate) fn may_have_happened(reason: &str) -> bool {
     const WORDS: [&str; 12] = [
         "timeout",
@@ -213,7 +215,7 @@ pub(crate) fn may_have_happened(reason: &str) -> bool {
     !reason.contains("refused") && WORDS.iter().any(|word| reason.contains(word))
 }
 
-/// Returns the process of an operation and the node it asked, for a sentence: `c7 on n2`.
+/// Formats the process and node of an operation: `c7 on n2`.
 pub(crate) fn process_and_node(operation: &Operation) -> String {
     match operation.node {
         Some(node) => format!("{} on {node}", operation.process),
@@ -251,7 +253,7 @@ pub(crate) mod tests {
     use serde_json::Value;
     use std::fmt::Write;
 
-    /// An operation of a history without overlapping operations: its function, input and answer as JSON.
+    /// An operation in a sequential test history: its function, and its input and answer as JSON.
     #[derive(Clone, Copy, Debug)]
     pub(crate) enum Line {
         Ok(&'static str, &'static str, &'static str),

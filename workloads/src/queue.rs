@@ -1,6 +1,6 @@
 //! `queue` and `unordered-queue`: clients enqueue unique items and dequeue them. At the end, they drain every queue.
 //!
-//! On a store, a queue is a list in one key. A client reads the list and replaces it if it has not changed since.
+//! On a store, a queue is a list in one key, updated by an optimistic read-modify-write.
 
 use crate::decode::queue::{FUNCTIONS, QueueDecoder, UnorderedQueueDecoder};
 use crate::mix::{Argument, MixGenerator};
@@ -48,7 +48,7 @@ impl Workload for Queues {
     }
 
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
-        // Queues grow slowly, so that they hold items when a fault strikes.
+        // Enqueues slightly outnumber dequeues, so that queues hold items when a fault strikes.
         let mix = [("enqueue", 11, Argument::Unique), ("dequeue", 9, Argument::None)];
         Some(Box::new(MixGenerator::new(settings, &mix, "drain")))
     }

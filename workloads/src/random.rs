@@ -1,8 +1,8 @@
 //! Seeded random numbers that never change between releases.
 //!
-//! Every purpose has its own ChaCha8 stream, so an additional random number in one place does not change the random
-//! numbers elsewhere. Numbers in a range are computed here from `next_u64`, because the range functions of `rand` may
-//! return other values in a new release. A golden test checks the values.
+//! Each purpose has its own ChaCha8 stream, so an extra draw in one place does not affect the
+//! others. Ranges are sampled here from `next_u64`, because the range functions of `rand` may
+//! change between releases. A golden test pins the values.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -20,14 +20,14 @@ impl Random {
         Self(rng)
     }
 
-    /// Returns a random number in `0..bound`, without bias. Returns 0 if `bound` is 0. Calls `next_u64` once, and more
-    /// often with a probability of `bound / 2^64`.
+    /// Returns a uniformly random number in `0..bound`, or 0 if `bound` is 0. Calls `next_u64`
+    /// once, and retries with a probability of at most `bound / 2^64`.
     pub(crate) fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 {
             return 0;
         }
-        // Lemire's multiplication method. If the low half of the product is very small, the random number may be one of
-        // the few that would make some results more likely. Such a number is drawn again.
+        // Lemire's multiplication method. Rejecting the few products with a very small low half
+        // removes the bias.
         loop {
             let product = u128::from(self.0.next_u64()) * u128::from(bound);
             let low = product as u64;

@@ -1,9 +1,8 @@
 //! `register`: a few registers with read, write and compare-and-set on five small values.
 //!
-//! This is Jepsen's classic workload. With so few values, each value is written again and again. So
-//! a compare-and-set can succeed although the system applies it twice, or although the node that
-//! decides it has an old state. With unique values, the second application would be refused, and
-//! the bug would stay hidden.
+//! This is Jepsen's classic workload. With so few values, each one is written many times. So a
+//! compare-and-set can succeed even if the system applies it twice, or evaluates it on a stale
+//! node. With unique values, the second application would be refused and the bug would stay hidden.
 
 use crate::decode::register::{self, RegisterDecoder};
 use crate::keyed::{FunctionWeights, KeyedGenerator, Values};

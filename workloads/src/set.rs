@@ -1,6 +1,6 @@
 //! `set`: clients add and remove elements, and read whole sets. Every set must be linearizable.
 //!
-//! On a store, each element is a key, and a read is a range.
+//! On a store, each element is a key, and a read is a range scan.
 
 use crate::decode::set::{FUNCTIONS, SetDecoder, SetElementDecoder};
 use crate::mix::{Argument, MixGenerator};

@@ -3,8 +3,8 @@
 //! A workload's [`StoreProgram`] implements each operation as calls to a [`Store`]. The workload then runs on every
 //! store, and the store's client does not know the workload. Values are JSON text.
 //!
-//! Invariant: in a program, only the last call may change anything. The outcome of that call is the outcome of the
-//! operation.
+//! Invariant: only the last call of a program may change the state. Its outcome is the outcome of
+//! the operation.
 
 use crate::error::{BoxFuture, ClientError, WRONG_ANSWER};
 use crate::generator::Invocation;
@@ -12,18 +12,20 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// The error code of an operation that did not happen, because another client changed its keys first.
+/// The error code for an operation that aborted because another client changed its keys first.
 pub const CONFLICT: &str = "conflict";
-/// The error code of a watch that asks for changes which the node no longer has.
+/// The error code for a watch whose revisions the node has already compacted.
 pub const COMPACTED: &str = "compacted";
 
-/// The answer to a call of a [`Store`], once it is awaited.
+/// The future returned by a [`Store`] call.
 pub type StoreFuture<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
-/// Performs an operation with the calls of a store. The answer has the form that `history.jsonl` uses.
+/// Performs an operation as a sequence of store calls. The answer has the same form as in
+/// `history.jsonl`.
 pub type StoreProgram = for<'a> fn(&'a mut dyn Store, &'a Invocation) -> StoreFuture<'a, Value>;
 
-/// A client of a store. All calls share the deadline of the current operation, and return an error after it.
+/// A client of a store. All calls share the deadline of the current operation, and fail once it has
+/// passed.
 pub trait Store: Send {
     /// Returns whether a transaction may contain [`StoreStep::Append`] and change a key several times.
     fn has_append(&self) -> bool;
@@ -44,7 +46,7 @@ pub trait Store: Send {
     /// Restarts the timer of a lease. Returns `false` if the lease has ended.
     fn renew(&mut self, lease: u64) -> StoreFuture<'_, bool>;
 
-    /// Ends a lease and frees its locks. Succeeds also if the lease has already ended.
+    /// Ends a lease and frees its locks. Succeeds even if the lease has already ended.
     fn revoke(&mut self, lease: u64) -> StoreFuture<'_, ()>;
 
     /// Creates the key `lock` with a lease. Returns the fencing token, or `None` if the lock is held.
@@ -53,8 +55,9 @@ pub trait Store: Send {
     /// Frees a lock. Returns `false` if it was not held with this token.
     fn release(&mut self, lock: String, token: u64) -> StoreFuture<'_, bool>;
 
-    /// Returns the next changes of the keys that start with `prefix`, from the revision `from` on, exactly as the
-    /// store sent them. Waits briefly if there are none. A call that continues the previous one uses the same stream.
+    /// Returns the next changes to keys with `prefix`, starting at revision `from`, exactly as the
+    /// store sent them. Waits briefly if there are none. A call that resumes where the previous one
+    /// ended reuses its stream.
     fn watch(&mut self, prefix: String, from: u64) -> StoreFuture<'_, WatchBatch>;
 }
 
@@ -107,13 +110,14 @@ pub struct StoreEntry {
 /// Changes that a watch has delivered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WatchBatch {
-    /// The store claims to have delivered all changes up to this revision. At least `from - 1`.
+    /// The revision up to which the store claims to have delivered every change. At least
+    /// `from - 1`.
     pub through: u64,
     /// The changes.
     pub changes: Vec<StoreEntry>,
 }
 
-/// Executes a transaction. A guard that does not hold is the error [`CONFLICT`].
+/// Executes a transaction. Fails with [`CONFLICT`] if a guard does not hold.
 pub(crate) async fn commit(
     store: &mut dyn Store,
     guards: Vec<Guard>,
@@ -138,7 +142,8 @@ pub(crate) async fn read(
     Ok(commit(store, Vec::new(), steps).await?.reads)
 }
 
-/// Reads keys in order to change them. Also returns guards that hold until one of the keys changes.
+/// Reads keys for an optimistic update. Also returns guards that hold until one of the keys
+/// changes.
 ///
 /// If the read gets no answer, the change is never sent. So the operation certainly did not happen.
 pub(crate) async fn read_for_update(

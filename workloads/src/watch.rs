@@ -1,8 +1,8 @@
 //! `watch`: some clients write unique values, and others follow the changes of all keys.
 //!
-//! A `write` returns its revision. A `watch` names the first revision that it wants, and returns the next changes. A
-//! watcher continues after the last revision that it got, also after a fault. Sometimes the watcher rewinds, so that
-//! nodes must deliver old changes too. `deliveries` judges the history.
+//! A `write` returns its revision. A `watch` gives a start revision and returns the next changes. A
+//! watcher resumes after the last revision it received, even across faults. Sometimes it rewinds,
+//! so that nodes must deliver old changes too. `deliveries` judges the history.
 
 mod deliveries;
 

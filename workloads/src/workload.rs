@@ -1,4 +1,4 @@
-//! The trait of all workloads.
+//! The trait that every workload implements.
 
 use crate::{
     Datum, DecodeError, Generator, Invocation, IsolationJudgement, OnlineJudge, Settings,
@@ -33,9 +33,8 @@ pub trait Workload: Sync {
         self.generator(&settings).is_some()
     }
 
-    /// Returns the operations that `node` must complete after the last fault has ended, to show that it has recovered.
-    /// The first operation changes the state and the second one reads, if the workload has both. `attempt` counts from
-    /// 1.
+    /// Returns the operations that `node` must complete after the last fault, to show that it has
+    /// recovered: a write and then a read, if the workload has both. `attempt` counts from 1.
     fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
         change_and_read(node, "write", attempt, "read")
     }
@@ -45,8 +44,8 @@ pub trait Workload: Sync {
         false
     }
 
-    /// Returns the program that performs the operations on any [`Store`](crate::Store). Other systems get each
-    /// invocation as it is.
+    /// Returns the program that performs the operations on any [`Store`](crate::Store). Systems
+    /// that are not stores receive each invocation unchanged.
     fn on_store(&self) -> Option<StoreProgram> {
         None
     }
@@ -56,14 +55,14 @@ pub trait Workload: Sync {
         Value::Null
     }
 
-    /// Returns how long the run waits before the final reads. Some workloads only promise that the nodes agree after a
-    /// delay.
+    /// Returns how long to wait before the final reads, so that eventually consistent nodes can
+    /// converge.
     fn quiet(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Judges `history`. Most workloads search for a legal order of the operations. A workload with another promise
-    /// looks for violations itself.
+    /// Judges `history`. Most workloads search for a legal order of the operations. The others
+    /// check their own invariants.
     ///
     /// # Errors
     /// A [`DecodeError`] that names the first operation that does not belong to this workload.
@@ -83,8 +82,8 @@ pub trait Workload: Sync {
         None
     }
 
-    /// Returns the operations of a violation, by the indexes of their invocations, as a history that is invalid on its
-    /// own. Returns `None` if the operations can be written as they were recorded.
+    /// Returns a standalone invalid history for a violation. `operations` contains the indexes of
+    /// its invocations. Returns `None` if the operations can be written as recorded.
     fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
         let _ = (history, operations);
         None
@@ -106,8 +105,8 @@ pub trait Workload: Sync {
 pub struct JudgeOptions<'a> {
     /// The limits of the search.
     pub limits: Limits,
-    /// The judge calls this function often. Once it returns true, undecided keys stay unknown. The caller implements
-    /// time limits here.
+    /// A cancellation callback that the judge polls often. Once it returns true, undecided keys
+    /// stay unknown. Callers use it to implement time limits.
     pub stop: &'a (dyn Fn() -> bool + Sync),
     /// The number of keys that are searched concurrently; 0 counts as 1.
     pub threads: usize,

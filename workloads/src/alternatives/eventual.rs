@@ -1,4 +1,5 @@
-//! Judges sets and counters whose nodes only agree in the end, and whose reads may be stale until then.
+//! Judges eventually consistent sets and counters, whose reads may be stale until the nodes
+//! converge.
 //!
 //! Jepsen's set checker and Maelstrom's `g-set` and counters check the same promise. A read must not show an element
 //! before its add has started. The last reads must show everything that was acknowledged. Which reads count as last
@@ -6,12 +7,12 @@
 //!
 //! - If it does, the marked reads are the last ones, and each must show everything that was
 //!   acknowledged before it began.
-//! - If it does not, the last reads are those after which no other read began. If a change was acknowledged after such
-//!   a read began, the read only has to show what was acknowledged at least [`QUIET_PERIOD`] before it began. Maelstrom
-//!   waits for the same time.
+//! - If it does not, a read is last if no other read began after it ended. If changes were still
+//!   being acknowledged when such a read began, it need only show those acknowledged at least
+//!   [`QUIET_PERIOD`] earlier. Maelstrom waits equally long.
 //!
-//! If elements are removed too, the last change of an element counts. If several changes overlap, any of them may be
-//! the last.
+//! If elements are also removed, the last change to an element wins. Overlapping changes may take
+//! effect in any order.
 
 use super::InvalidHistory;
 use super::initial_values::initial_elements;
@@ -24,14 +25,14 @@ use history::{History, Operation, Outcome};
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 
-/// Returns the workload for sets whose nodes only have to agree in the end, if it fits the history.
+/// Returns the name of the eventually consistent set workload, if it fits the history.
 pub(super) fn workload_of_set(case: &InvalidHistory<'_>) -> Option<&'static str> {
     let keyed = case.keys.keys().any(Option::is_some);
     let removes = |operation: &Operation| !matches!(operation.f.as_str(), "add" | "read");
     (!keyed && !case.history.operations.iter().any(removes)).then_some("g-set")
 }
 
-/// Returns the workload for counters whose nodes only have to agree in the end, if it fits the history.
+/// Returns the name of the eventually consistent counter workload that fits the history, if any.
 pub(super) fn workload_of_counter(case: &InvalidHistory<'_>) -> Option<&'static str> {
     let operations = &case.history.operations;
     let falls = |operation: &Operation| {
@@ -41,8 +42,8 @@ pub(super) fn workload_of_counter(case: &InvalidHistory<'_>) -> Option<&'static 
     (!case.keys.keys().any(Option::is_some)).then_some(name)
 }
 
-/// Returns whether every set of the history is correct if its nodes only have to agree in the end. Returns `None` if it
-/// is not a history of sets.
+/// Returns whether every set in the history is eventually consistent, or `None` if this is not a
+/// history of sets.
 pub(super) fn set(case: &InvalidHistory<'_>) -> Option<bool> {
     for key in case.keys.keys() {
         if !SetOperations::of(&case.of_key(*key))?.is_legal(case.options.stop) {
@@ -52,8 +53,8 @@ pub(super) fn set(case: &InvalidHistory<'_>) -> Option<bool> {
     Some(true)
 }
 
-/// Returns whether every counter of the history is correct if its nodes only have to agree in the end. Returns `None`
-/// if it is not a history of counters.
+/// Returns whether every counter in the history is eventually consistent, or `None` if this is not
+/// a history of counters.
 pub(super) fn counter(case: &InvalidHistory<'_>) -> Option<bool> {
     for key in case.keys.keys() {
         if !is_legal_counter(&case.of_key(*key), case.options.stop)? {
@@ -109,7 +110,7 @@ impl LastReads {
 /// The operations on one set.
 struct SetOperations<'a> {
     held: HashSet<Datum>,
-    /// The adds and removes of each element, without those that failed.
+    /// The adds and removes of each element, excluding failed ones.
     changes: HashMap<Datum, Vec<&'a Operation>>,
     reads: Vec<(&'a Operation, Shown)>,
 }
@@ -169,7 +170,7 @@ impl<'a> SetOperations<'a> {
         let last =
             LastReads::of(whole.map(|read| read.0), self.changes.values().flatten().copied());
         self.reads.iter().all(|(read, shown)| match shown {
-            // If the time is up, the history counts as valid, so that there is no false alarm.
+            // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,
             Shown::All(shown) => {
                 let changed = self.changes.keys().filter(|_| last.is_last(read));
@@ -185,7 +186,8 @@ impl<'a> SetOperations<'a> {
         })
     }
 
-    /// Returns whether a read may show that an element is in the set (`there` is true) or missing (`there` is false).
+    /// Returns whether `read` may report the element as present (if `there`) or as absent
+    /// (otherwise).
     fn may_be(&self, read: &Operation, element: &Datum, there: bool, last: LastReads) -> bool {
         let changes = self.changes.get(element).into_iter().flatten();
         let begun: Vec<&&Operation> = changes.filter(|change| !precedes(read, change)).collect();

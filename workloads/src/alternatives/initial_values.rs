@@ -1,7 +1,8 @@
 //! Finds initial values under which an invalid history is valid.
 //!
-//! Each key is judged separately. Only the operations before the first change can show the initial value, so only
-//! values that these operations need are tried. There are few such values, and for most violations there is none.
+//! Each key is judged separately. Only operations before the first change can observe the initial
+//! value, so the candidates are the values that these operations require. There are few candidates,
+//! and most violations have none.
 
 use super::InvalidHistory;
 use crate::decode::{counter::number, counter::sum, elements};
@@ -15,10 +16,9 @@ use history::{History, Name, Operation, Outcome};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-/// The largest number of initial values that are tried for a counter.
+/// The maximum number of initial values to try for a counter.
 const MAX_SUMS: usize = 16;
-/// How many reads of a counter are used to derive its initial value. The search checks the other
-/// reads.
+/// How many reads to derive a counter's initial value from. The search checks the remaining reads.
 const READS: usize = 16;
 
 /// The initial values that explain an invalid history.
@@ -31,7 +31,7 @@ pub(super) struct InitialValues {
 pub(super) enum KeyValues {
     /// The same value for every key.
     Same(Value),
-    /// The values of some keys. All other keys held nothing.
+    /// Per-key values. All other keys start out empty.
     ByKey(BTreeMap<String, Value>),
 }
 
@@ -108,8 +108,9 @@ fn of_transactions(case: &InvalidHistory<'_>) -> Option<InitialValues> {
     (ruling != Ruling::Invalid).then_some(InitialValues { values, decided })
 }
 
-/// Returns the initial values that the first answers of a key show. A weaker promise is only tried together with these
-/// values. Allowing arbitrary values would excuse an add that was applied twice, or an invented item.
+/// Returns the initial values implied by the first answers on a key. Only these values are tried
+/// with a weaker promise, because arbitrary values would excuse a duplicated add or an invented
+/// item.
 pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> Vec<Value> {
     let mut operations = case.of_key(key).operations;
     let enqueued = first_starts(&operations, "enqueue");
@@ -166,10 +167,10 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
         "queue" | "unordered-queue" => of_queue(&part.operations),
         _ => Vec::new(),
     };
-    // Judge the counterexample alone first, because it is small: if it is invalid with an initial value, so is the
-    // whole history. This holds for registers, because the counterexample contains every write that its reads may have
-    // seen. It does not hold if a comparison in the counterexample failed, because the write that made it fail
-    // may be missing.
+    // Try the counterexample first, because it is small. If it is invalid with an initial value, so
+    // is the whole history. This is sound for registers, because the counterexample contains every
+    // write that its reads may have seen. It is unsound if the counterexample contains a failed
+    // comparison, because the write that caused the failure may be missing.
     let proof = proof.iter().filter_map(|index| case.operation(*index));
     let proof = judge::part(part, proof);
     let is_sound = is_register && !proof.operations.iter().any(is_mismatch);
@@ -194,9 +195,9 @@ fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Op
     if let Some(sure) = judge_from(case, part, start, false).and_then(legal) {
         return Some(sure);
     }
-    // If the key always held a value, a read of null can only mean "answer unknown", so it is ignored. But ignoring
-    // these reads may be enough to make the history valid. The initial value then explains nothing, and accepting it
-    // would excuse lost writes.
+    // If the key always held a value, null reads can only mean "answer unknown", so they are
+    // ignored. But ignoring them may make the history valid by itself. In that case the initial
+    // value explains nothing, and accepting it would excuse lost writes.
     let explains_reads = case.null_may_be_unknown
         && judge_from(case, part, &Value::Null, true) == Some(Ruling::Invalid);
     if !explains_reads || start.is_null() {
@@ -225,8 +226,8 @@ fn judge_from(
     Some(case.judge(&part)?.ruling)
 }
 
-/// Returns the possible initial values of a register: for each operation that may have come first, the value that it
-/// needs.
+/// Returns the candidate initial values of a register: the value required by each operation that
+/// may have come first.
 fn of_register(operations: &[Operation]) -> Vec<Value> {
     let null_read = |operation: &&Operation| {
         operation.f == "read" && answer_and_end(operation).is_none_or(|(value, _)| value.is_null())
@@ -248,7 +249,7 @@ fn of_register(operations: &[Operation]) -> Vec<Value> {
         }
     }
     if operations.iter().any(is_mismatch) {
-        // A comparison failed, so the register may have held a value that no operation names.
+        // A comparison failed, so the initial value may be one that appears nowhere in the history.
         let numbers: BTreeSet<i64> = operations.iter().flat_map(numbers).collect();
         if let Some(other) = (0..).find(|number| !numbers.contains(number)) {
             propose(&json!(other));
@@ -310,9 +311,9 @@ fn of_set(operations: &[Operation]) -> Vec<Value> {
     candidates
 }
 
-/// Returns the possible initial items of a queue: items that were dequeued before their first enqueue began. They are
-/// in the order in which their dequeues started. The items are in the queue from the beginning, so if any order of
-/// them is legal, this one is.
+/// Returns the candidate initial items of a queue: those dequeued before their first enqueue began.
+/// The items are sorted by the start of their dequeues. They are all present from the beginning, so
+/// if any order is legal, this one is.
 fn of_queue(operations: &[Operation]) -> Vec<Value> {
     let begun = first_starts(operations, "enqueue");
     let mut early: Vec<(u64, Value)> = Vec::new();
@@ -330,8 +331,8 @@ fn of_queue(operations: &[Operation]) -> Vec<Value> {
     }
 }
 
-/// Returns whether an operation is recorded as failed although it got no answer. If a read shows its element, this
-/// mistake of the recorder is the cause, not the initial value.
+/// Returns whether an operation was recorded as failed although it got no answer. If a read shows
+/// its element, the cause is this recording mistake, not the initial value.
 fn is_timeout(operation: &Operation) -> bool {
     matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if may_have_happened(error))
 }

@@ -1,5 +1,5 @@
-//! Tests the complete messages for small histories. For random histories, compares the result with a search through
-//! all initial values.
+//! Tests the full messages for small histories, and compares random histories against an exhaustive
+//! search of initial values.
 
 use super::*;
 use crate::random::Random;
@@ -68,8 +68,8 @@ fn assert_told(workload: &str, lines: &[Line<'_>], expected: &[&str]) {
     assert_eq!(told(&history(workload, lines)), expected.join("\n"), "{workload}: {lines:?}");
 }
 
-/// Each key by itself is valid if it held 0 at first. The keys together are not valid, because each
-/// process wrote one key before it read the other.
+/// Each key is valid on its own with the initial value 0. Together they are invalid, because each
+/// process wrote one key before reading the other.
 #[test]
 fn a_start_value_must_explain_all_keys_together() {
     let mut text = "{\"history\":1,\"workload\":\"kv\"}\n".to_owned();
@@ -175,8 +175,8 @@ fn a_proof_with_failed_comparisons_refutes_no_start_value() {
     assert!(told(&history).contains("`--initial 2` if"));
 }
 
-/// If an initial value is stated and no operation makes the key empty, a read of null counts as a
-/// read without a known answer. So 0 is a possible initial value.
+/// If an initial value is stated and no operation clears the key, a null read counts as unanswered.
+/// So 0 is a possible initial value.
 #[test]
 fn reads_of_null_do_not_hide_a_start_value() {
     let lines = [
@@ -209,7 +209,7 @@ fn keys_may_have_held_different_values_and_the_others_must_be_legal() {
         "`--initial null` if nothing was there at first (then it is invalid)",
     ];
     assert_told("register", &lines, &expected);
-    // This compare-and-set succeeded, so key b must have held nothing at first.
+    // This compare-and-set succeeded, so key b must have started out empty.
     lines[1] = ("b", 2, 3, "cas", "[null,5]", "[null,5]");
     assert!(told(&history("register", &lines)).contains("\"initial_values\":{\"a\":0}"));
     lines[3].5 = "2";
@@ -438,8 +438,8 @@ fn compare(
         let mut history = random(&mut Random::new(seed, 7), one);
         workload.clone_into(&mut history.header.workload);
         history.workload_assumed = false;
-        // If a history is ordered by time, a read of null always counts as answered, whatever the
-        // initial value is.
+        // In a history ordered by time, null reads always count as answered, regardless of the
+        // initial value.
         history.order = Order::Time;
         let (judgement, found) = judge(&history);
         if judgement.ruling != Ruling::Invalid {

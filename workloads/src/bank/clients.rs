@@ -1,4 +1,4 @@
-//! What the clients of a bank do: they move small amounts between a few accounts, and read all balances.
+//! The bank's clients, which transfer small amounts between a few accounts and read all balances.
 
 use crate::random::WorkerStreams;
 use crate::store::{self, Store, StoreEntry, StoreStep};
@@ -7,7 +7,7 @@ use history::NodeId;
 use serde_json::{Value, json};
 
 const ACCOUNTS: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
-/// The first balance of each account. It is small, so that accounts often run empty.
+/// The opening balance of each account. It is small, so that accounts often run dry.
 const FIRST_BALANCE: i64 = 10;
 const LARGEST_AMOUNT: u64 = 5;
 
@@ -36,7 +36,7 @@ pub(super) fn recovery(node: NodeId, attempt: u64) -> Vec<Invocation> {
     vec![transfer(from, from + 1, 1), read()]
 }
 
-/// Draws transfers and reads.
+/// Generates transfers and reads.
 pub(super) struct BankGenerator(pub(super) WorkerStreams);
 
 impl Generator for BankGenerator {
@@ -57,7 +57,8 @@ impl Generator for BankGenerator {
     }
 }
 
-/// Performs an operation on a store. Each account is a key, and a missing key has the first balance.
+/// Performs an operation on a store. Each account is a key, and a missing key has the opening
+/// balance.
 pub(super) async fn perform(
     store: &mut dyn Store,
     invocation: &Invocation,

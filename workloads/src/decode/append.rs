@@ -48,7 +48,7 @@ impl Decode for ListDecoder {
         let Some(value) = answer(operation) else { return Ok(response_without_answer(operation)) };
         let is_read = |micro: &Micro<Datum>| matches!(micro, Micro::Read(_));
         Ok(match (value, op.iter().any(is_read)) {
-            // It is not known what the reads returned.
+            // The results of the reads are unknown.
             (Value::Null, true) => Response::Unknown,
             (Value::Null, false) => Response::Answer(Vec::new()),
             _ => reads(value, op).map_or_else(Response::Impossible, Response::Answer),

@@ -8,11 +8,11 @@ use serde_json::Value;
 
 pub(crate) const FUNCTIONS: &[&str] = &["add", "read"];
 
-/// The largest amount of one add. A history cannot hold enough adds of this size to overflow the 64 bits of a
+/// The maximum amount of one add. No history is long enough for such adds to overflow a 64-bit
 /// counter.
 const MOST: u64 = 1 << 31;
 
-/// Converts operations on counters, of which there is one per key.
+/// Converts operations on counters, one counter per key.
 pub(crate) struct CounterDecoder;
 
 impl Decode for CounterDecoder {
@@ -50,7 +50,7 @@ impl Decode for CounterDecoder {
     }
 }
 
-/// Converts a whole number.
+/// Converts an integer.
 pub(crate) fn number(value: &Value, what: &str) -> Result<i64, String> {
     value.as_i64().ok_or_else(|| format!("{what} must be a whole number, not {}", shortened(value)))
 }
@@ -58,12 +58,12 @@ pub(crate) fn number(value: &Value, what: &str) -> Result<i64, String> {
 /// Converts the sum that a read shows. The error says why the answer is impossible. A counter that was never written
 /// may show null, and 5.0 equals 5.
 pub(crate) fn sum(answer: &Value) -> Result<i128, &'static str> {
-    /// A double represents every whole number exactly up to this one.
+    /// The bound up to which a double represents every integer exactly.
     const EXACT: f64 = 9_007_199_254_740_992.0;
     let number = match answer {
         Value::Null => return Ok(0),
         Value::Number(number) => number,
-        // Numbers that fit neither into 64 bits nor into a double are represented as objects.
+        // Numbers that neither a 64-bit integer nor a double can represent are wrapped in objects.
         Value::Object(_) => {
             let text = value_text(answer);
             return Err(match text.trim_start_matches('-').parse::<f64>() {

@@ -1,8 +1,9 @@
 //! Judges a history key by key.
 //!
-//! The positions of the operations are first sorted by key. The calls of a key are only created when the key is judged,
-//! so that a history of a million operations is in memory once and not twice. If a process used several keys at the
-//! same time, the keys cannot be judged separately, and `process_order` takes over.
+//! The positions of the operations are first grouped by key. A key's calls are created only when
+//! the key is judged, so that a large history is not held in memory twice. If a process used
+//! several keys at the same timestamp, the keys cannot be judged separately, and `process_order`
+//! takes over.
 
 use super::{Decode, DecodeError, Decoded, answer, call, impossible_answer, label};
 use crate::JudgeOptions;
@@ -14,16 +15,16 @@ use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-/// When the difficulty of a key is estimated, an operation with an unknown outcome counts as this many normal
-/// operations.
+/// The weight of an unknown outcome, relative to a normal operation, when estimating how hard a key
+/// is to check.
 const SIZE_OF_UNKNOWN: usize = 50;
 
-/// How many operations to prefetch at a time. If there were more, the first ones would leave the cache before they
-/// are used.
+/// How many operations to prefetch at a time. A larger batch would evict the first ones from the
+/// cache before they are used.
 const PREFETCHED: usize = 32;
 
-/// The largest number of slots in the cache of known keys, a power of two. In most histories, some hundred to some
-/// thousand keys are in use at a time.
+/// The maximum number of slots in the key cache, a power of two. Most histories use a few hundred
+/// to a few thousand keys at a time.
 const MAX_SLOTS: usize = 4096;
 
 /// A key, with the positions of its operations in the history.
@@ -84,7 +85,7 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
         })
     }
 
-    /// Runs a check, and adds to its result the impossible answers and the errors that were found while converting
+    /// Runs a check, and merges in the impossible answers and errors found while converting
     /// operations.
     pub(super) fn check(
         &self,
@@ -189,8 +190,8 @@ fn is_null_read(operation: &Operation) -> bool {
     operation.f.as_str() == "read" && answer(operation).is_some_and(Value::is_null)
 }
 
-/// Loads operations into the CPU cache. The operations of one key are far apart in memory. This loop only reads a
-/// little of each operation, so the processor waits for all of these loads at the same time.
+/// Prefetches operations into the CPU cache. The operations of one key are scattered in memory.
+/// This loop only touches a few fields of each, so the cache misses overlap.
 fn prefetch(operations: &[Operation], places: &[u32]) {
     let met = places.iter().fold(0, |met, place| {
         let operation = &operations[*place as usize];
@@ -201,15 +202,15 @@ fn prefetch(operations: &[Operation], places: &[u32]) {
     std::hint::black_box(met);
 }
 
-/// Sorts the operations by key. Returns the positions of the operations of each key.
+/// Groups the positions of the operations by key.
 pub(super) fn parts<D: Decode>(decode: &D, history: &History) -> Vec<Part<Vec<u32>>> {
     let mut parts: Vec<Part<Vec<u32>>> = Vec::new();
     let mut numbers: HashMap<Option<String>, usize> = HashMap::new();
-    // Key names are shared strings, so most keys can be recognised by their address. Each slot remembers the last key
-    // that was seen in it.
+    // Key names are interned, so most keys can be recognised by their address. Each slot caches the
+    // last key that hashed to it.
     let slots = history.operations.len().next_power_of_two().clamp(2, MAX_SLOTS);
     let mut known: Vec<Option<(*const u8, usize, usize)>> = vec![None; slots];
-    // The index in `parts` of the operations without a key.
+    // The index in `parts` of the group for keyless operations.
     let mut nameless: Option<usize> = None;
     for (place, operation) in (0_u32..).zip(&history.operations) {
         let own = decode.uses_recorded_key();

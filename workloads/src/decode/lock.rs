@@ -10,7 +10,7 @@ use history::{Operation, Process};
 
 pub(crate) const FUNCTIONS: &[&str] = &["acquire", "release"];
 
-/// Converts operations on locks, of which there is one per key.
+/// Converts operations on locks, one lock per key.
 pub(crate) struct LockDecoder;
 
 impl Decode for LockDecoder {

@@ -1,8 +1,8 @@
-//! Judges histories in which a process used several keys at the same time.
+//! Judges histories in which a process used several keys at the same timestamp.
 //!
-//! Operations with equal times are concurrent, but a process runs its operations one after the other. If the clock
-//! has a resolution of a millisecond, a process may end an operation on one key and start the next one on another key
-//! at the same time. Two such pairs of operations can contradict each other although each key is valid by itself:
+//! Operations with equal times are concurrent, but each process is sequential. With a millisecond
+//! clock, a process may complete an operation on one key and invoke one on another key at the same
+//! timestamp. Two such pairs can contradict each other, although each key is valid on its own:
 //!
 //! ```text
 //! c1   write x 1, then read y → 0
@@ -11,12 +11,12 @@
 //!
 //! Such histories are judged in three steps:
 //!
-//! 1. All operations get positions in one sequence that respects the times and the order of every process
-//!    ([`checker::refine_times`]). If each key is valid with these positions, the history is valid.
-//! 2. The sequence is stricter than the history. If a key is invalid with it, each key is judged by the original
-//!    times. A key that is invalid then is a violation.
-//! 3. If all keys are valid with the original times, their legal orders are merged into one
-//!    (`merge`). If they cannot be merged, all keys are searched together, as one object.
+//! 1. Refine the times into a total order that respects real time and process order
+//!    ([`checker::refine_times`]). If every key is valid under this order, the history is valid.
+//! 2. The refined order is stricter than the history. So if a key is invalid under it, judge each
+//!    key again with the original times. A key that is still invalid is a violation.
+//! 3. If all keys are valid with the original times, merge their linearizations into one (`merge`).
+//!    If that fails, search all keys together as one object.
 
 mod all_keys;
 mod merge;
@@ -30,17 +30,16 @@ use history::{History, Operation, Order, Process};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-/// The step limit of a search. It applies to each key when the keys are judged one by one, and to
-/// all keys together when they are searched as one object. A search takes a few seconds to reach
-/// it.
+/// The step limit of one search, whether it covers a single key or all keys as one object. Reaching
+/// it takes a few seconds.
 const MAX_STEPS: u64 = 100_000_000;
 
 /// The reason that is reported if the keys could not be judged separately.
 const OVERLAPPING_KEYS: &str = "processes used several keys at the same time, so keys cannot be judged one by one; a finer clock helps";
 
-/// Returns the positions of all operations in one sequence that respects the order of every process. Returns `None` if
-/// the times already respect this order, because no process ended an operation and started one on another key at the
-/// same time.
+/// Returns the positions of all operations in a total order that respects process order. Returns
+/// `None` if no refinement is needed, because no process moved from one key to another at the same
+/// timestamp.
 pub(super) fn refined(history: &History, parts: &[KeyPositions]) -> Option<Vec<(u64, u64)>> {
     if !history.has_equal_times || history.order != Order::Time || parts.len() < 2 {
         return None;
@@ -59,7 +58,7 @@ fn span(operation: &Operation) -> Span {
     Span { process, start: operation.start, end: operation.end }
 }
 
-/// Returns the indexes of those keys that a process used at the same time as another key.
+/// Returns the indexes of the keys that a process used at the same timestamp as another key.
 fn keys_used_together(parts: &[KeyPositions], successors: &[u32]) -> HashSet<u32> {
     let mut keys = vec![0; successors.len()];
     for (key, part) in (0_u32..).zip(parts) {
@@ -72,8 +71,8 @@ fn keys_used_together(parts: &[KeyPositions], successors: &[u32]) -> HashSet<u32
     pairs.flatten().collect()
 }
 
-/// Judges a history in which a process used several keys at the same time. `spans` are the positions that [`refined`]
-/// returned.
+/// Judges a history in which a process used several keys at the same timestamp. `spans` are the
+/// positions that [`refined`] returned.
 pub(super) fn judge<D: Decode>(
     keys: &KeyedHistory<'_, D>,
     parts: &[KeyPositions],
@@ -105,7 +104,8 @@ pub(super) fn judge<D: Decode>(
     Ok(judgement)
 }
 
-/// Shrinks the set of keys while it stays invalid. Tries to remove half of the keys at a time, then smaller groups.
+/// Shrinks an invalid set of keys. Tries to remove half of the keys at a time, then ever smaller
+/// groups.
 fn fewest_keys<D: Decode>(
     keys: &KeyedHistory<'_, D>,
     mut parts: Vec<KeyPositions>,
@@ -154,7 +154,7 @@ fn judge_together<D: Decode>(
     Ok(judgement)
 }
 
-/// Replaces the legal order of each key by its part of one order that all keys share.
+/// Replaces each key's linearization with the projection of the joint linearization onto that key.
 fn with_orders(
     mut judgement: Judgement,
     parts: &[KeyPositions],

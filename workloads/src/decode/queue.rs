@@ -1,10 +1,10 @@
 //! Queues: `enqueue` adds an item, `dequeue` returns one item or null if there is none, and `drain` returns all items
 //! that are left.
 //!
-//! Queues are first-in, first-out, or promise no order.
+//! A queue is either FIFO or unordered.
 //!
-//! A failed dequeue or drain took nothing and shows nothing about the queue. This holds even if the recorded reason is
-//! an empty queue, as in Jepsen's tests, because they record other errors in the same way.
+//! A failed dequeue or drain took nothing and says nothing about the queue. This holds even if the
+//! recorded reason is an empty queue, because Jepsen's tests record other errors in the same way.
 
 use super::{
     Decode, Response, acknowledged, answer, datum, elements, response_without_answer,
@@ -20,11 +20,11 @@ use std::collections::{HashMap, HashSet};
 
 pub(crate) const FUNCTIONS: &[&str] = &["enqueue", "dequeue", "drain"];
 
-/// The warning for a violation that may not be a bug, but a result of how drains were recorded.
+/// The warning for a violation that may be an artefact of how drains were recorded.
 const DRAINED_IN_STEPS: &str = "a drain overlaps other dequeues: if it took its items one by one, \
     others may have come out between them";
 
-/// Converts operations on first-in, first-out queues, of which there is one per key.
+/// Converts operations on FIFO queues, one queue per key.
 pub(crate) struct QueueDecoder;
 
 impl Decode for QueueDecoder {
@@ -54,13 +54,13 @@ impl Decode for QueueDecoder {
 }
 
 impl QueueDecoder {
-    /// Judges a history of first-in, first-out queues.
+    /// Judges a history of FIFO queues.
     ///
-    /// A drain is judged as one operation. But many clients dequeue items one by one until the queue is empty, and
-    /// record this as a drain. If other clients take items at the same time, a correct queue can then give answers that
-    /// are impossible for a single operation. So a violation that involves such a drain only counts if the history is
-    /// still invalid after the drain is replaced by one dequeue for each of its items. Each of these dequeues can
-    /// happen at any time within the drain.
+    /// A drain is judged as atomic. But many clients implement it as a loop of dequeues, so with
+    /// concurrent consumers a correct queue can give answers that no atomic drain could. A
+    /// violation that involves such a drain therefore counts only if it remains after the drain is
+    /// split into one dequeue per item. Each of these dequeues may take effect at any time during
+    /// the drain.
     pub(crate) fn judge(
         initial: &Queue<Datum>,
         history: &History,
@@ -122,8 +122,8 @@ fn overlapping_drains(operations: &[Operation]) -> HashSet<u64> {
     operations.iter().filter(is_drain).filter(overlaps).map(|drain| drain.index).collect()
 }
 
-/// Returns a copy of the history in which each of the given drains is replaced by one dequeue for each of its items
-/// and a final dequeue of null. Each dequeue has its own process, and the index of the drain.
+/// Returns a copy of the history with each given drain split into one dequeue per item, plus a
+/// final dequeue of null. Each dequeue gets its own process and keeps the index of the drain.
 fn taken_apart(history: &History, drains: &HashSet<u64>) -> History {
     let mut apart = History { operations: Vec::new(), ..history.clone() };
     let clients = history.operations.iter().filter_map(|operation| match operation.process {
@@ -155,7 +155,7 @@ fn taken_apart(history: &History, drains: &HashSet<u64>) -> History {
     apart
 }
 
-/// Converts operations on queues without a promised order, of which there is one per key.
+/// Converts operations on unordered queues, one queue per key.
 #[derive(Debug, Default)]
 pub(crate) struct UnorderedQueueDecoder {
     /// The indexes of the drains that show which items were lost.
@@ -167,7 +167,8 @@ impl UnorderedQueueDecoder {
     /// all successful enqueues and dequeues had ended when it started. Other drains may overlap it, for example if each
     /// client drains the queue at the end of a test. The drain that started last then shows which items no drain found.
     ///
-    /// Operations that show nothing may follow the last drain: failed operations, and dequeues of an empty queue.
+    /// Failed operations and dequeues of an empty queue reveal nothing, so they may follow the last
+    /// drain.
     pub(crate) fn of(operations: &[Operation]) -> Self {
         struct Latest {
             start: u64,
@@ -385,8 +386,7 @@ mod tests {
         assert_eq!(judgement.violations[0].operations, [2, 6, 7], "{judgement:?}");
     }
 
-    /// One of the two items was lost. Its enqueue and the drain that does not contain it prove
-    /// this.
+    /// One of the two items was lost. The proof is its enqueue and the drain that lacks it.
     #[test]
     fn a_lost_item_is_the_counterexample() {
         let events = format!(

@@ -93,8 +93,8 @@ impl Decode for RegisterDecoder {
             (Op::Cas(..), Outcome::Fail { error, .. }) if error.as_deref() == Some(MISMATCH) => {
                 Ok(Response::Answer(Ret::Mismatch))
             }
-            // An answer of `false` may mean that the compare-and-set wrote nothing, or something
-            // else. So `acknowledged` refuses it.
+            // An answer of `false` is ambiguous: it may or may not mean that nothing was written.
+            // So `acknowledged` refuses it.
             (Op::Cas(..), _) => acknowledged(operation, Ret::Swapped),
         }
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 pub(crate) const FUNCTIONS: &[&str] = &["read", "write", "append"];
 
-/// Converts operations on strings, of which there is one per key.
+/// Converts operations on strings, one string per key.
 pub(crate) struct StringDecoder;
 
 impl Decode for StringDecoder {

@@ -141,8 +141,8 @@ fn a_null_that_says_nothing_observes_nothing() {
     }
 }
 
-/// The answer `false` may mean that a compare-and-set wrote nothing, or something else. It is
-/// refused, because a wrong guess could cause a false alarm.
+/// The answer `false` to a compare-and-set is ambiguous. It is refused, because a wrong guess could
+/// cause a false alarm.
 #[test]
 fn an_ok_that_may_mean_anything_is_refused() {
     for (f, input, answer) in [

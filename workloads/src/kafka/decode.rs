@@ -1,4 +1,4 @@
-//! Sorts the operations of a history by log.
+//! Groups the operations of a history by log.
 
 use crate::DecodeError;
 use crate::decode::{answer, unknown_function};

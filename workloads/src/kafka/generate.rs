@@ -1,4 +1,4 @@
-//! Draws the operations of clients that produce and consume messages.
+//! Generates the operations of producers and consumers.
 
 use crate::keys::ActiveKeys;
 use crate::random::WorkerStreams;

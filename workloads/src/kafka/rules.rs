@@ -3,12 +3,13 @@
 //! 1. The offsets in a poll increase, and none is below the requested offset. The offsets of one client's sends
 //!    increase too.
 //! 2. An offset has one message, and a message has one offset.
-//! 3. A poll skips no message that any client knows of.
-//! 4. A consumer that starts at the committed offset skips only messages that were committed.
+//! 3. A poll skips no message that is known to any client.
+//! 4. A consumer that resumes from the committed offset skips only committed messages.
 //! 5. Every message comes from a send that may have happened.
 //!
-//! Only the first broken rule is reported. A counterexample leaves out most sends, so it would otherwise also be
-//! reported for rule 5. A message that no poll returns may be lost or late, and makes the verdict unknown.
+//! Only the first broken rule is reported. Otherwise a counterexample, which omits most sends,
+//! would also be reported for rule 5. A message that no poll returns may be lost or merely late, so
+//! it makes the verdict unknown.
 
 use super::decode::{LogHistory, LogOperations, Placement};
 use crate::promise::{

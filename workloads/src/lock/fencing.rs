@@ -1,4 +1,4 @@
-//! The rules that tie tokens to the guarded values and to the acquires.
+//! Checks fencing tokens against the guarded writes and the acquires.
 
 use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
 use crate::promise::{PromiseViolation, failed, precedes};
@@ -6,9 +6,9 @@ use history::Outcome;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
-/// Finds a write that took effect after the lock had passed to a holder with a greater token. The write may have begun
-/// while its token was valid, and may have no answer. The evidence is therefore a read that returns the written value
-/// after a different value was seen under a greater token.
+/// Finds a write that took effect after the lock had passed to a greater token. The write may have
+/// begun while its token was valid, and may be unanswered. So the evidence is a read that returns
+/// the written value after another value was observed under a greater token.
 pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViolation> {
     // The write of each value; `None` if the value was written more than once.
     let mut writes = HashMap::new();
@@ -25,8 +25,8 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
         .filter_map(|one| Some((one.token_in_force()?, value_after(one)?, one)))
         .collect();
     states.sort_by_key(|(.., one)| Reverse(one.recorded.end));
-    // For each lock, the two values that were seen with the greatest tokens. Two are enough: whatever a read returns,
-    // at least one of them differs from it.
+    // For each lock, the two distinct values observed under the greatest tokens. Two are enough,
+    // because at least one of them differs from whatever a read returns.
     let mut newest: HashMap<&str, Vec<_>> = HashMap::new();
     for read in operations.iter().filter(|one| one.function == LockFunction::Read) {
         while let Some(state) = states.pop_if(|(.., one)| precedes(one.recorded, read.recorded)) {

@@ -1,4 +1,4 @@
-//! Draws the operations of clients that use locks.
+//! Generates the operations of lock clients.
 //!
 //! A client gets a lease, acquires a lock and writes a few times. Then it releases the lock, revokes the lease, or lets
 //! the lease expire. Later it sometimes uses the old token again, as a paused client would.
@@ -9,7 +9,7 @@ use crate::{Caller, Completion, Generator, Invocation, Settings};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
-/// The time to live of a lease. It is longer than an election, so that leases have to survive one.
+/// The TTL of a lease. It is longer than an election, so that leases have to survive one.
 const TTL_MS: u64 = 1500;
 /// One in this many holders lets its lease expire.
 const HOLDERS_PER_EXPIRY: u64 = 12;

@@ -1,4 +1,4 @@
-//! The operations on locks with leases: their form in a history, and their calls to a store.
+//! Operations on leased locks: how they are recorded, and how they are performed on a store.
 
 use crate::decode::{answer, unknown_function};
 use crate::promise::{PromiseViolation, process_and_node, shortened};
@@ -49,7 +49,8 @@ impl LockFunction {
     }
 }
 
-/// Returns whether these are operations on locks with leases. Other tools may record any value with an acquire.
+/// Returns whether the history uses leased locks. The argument of an acquire is not enough to tell,
+/// because other tools may record any value there.
 pub(super) fn have_leases(operations: &[Operation]) -> bool {
     let fits = |operation| LockOperation::decode(operation).is_ok();
     operations.iter().any(|operation| operation.f == "grant")
@@ -80,7 +81,8 @@ impl<'a> LockOperation<'a> {
         self.recorded.key.as_deref().unwrap_or_default()
     }
 
-    /// Returns the token with which the lock was held during the operation, if the answer shows one.
+    /// Returns the token under which the lock was held during this operation, if the answer reveals
+    /// it.
     pub(super) fn token_in_force(&self) -> Option<u64> {
         match self.function {
             LockFunction::Acquire { .. } => self.answer?.as_u64(),
@@ -97,7 +99,7 @@ impl<'a> LockOperation<'a> {
         self.answer.is_some_and(|answer| *answer == expected)
     }
 
-    /// Says why the answer does not fit the function, if it does not.
+    /// Returns why the answer is impossible for this function, or `None` if it is well-formed.
     pub(super) fn why_impossible(&self) -> Option<&'static str> {
         let answer = self.answer?;
         let is_token = |value: &Value| value.is_null() || value.is_u64();
@@ -154,12 +156,12 @@ impl fmt::Display for LockOperation<'_> {
     }
 }
 
-/// Names the lock with this key, for a sentence.
+/// Formats the name of a lock for use in a message.
 pub(super) fn lock_name(key: &str) -> String {
     if key.is_empty() { "the lock".to_owned() } else { format!("lock {key}") }
 }
 
-/// Describes an operation with its process and node, for a sentence.
+/// Formats an operation with its process and node, for use in a message.
 pub(super) fn named(operation: &LockOperation<'_>) -> String {
     format!("{operation} ({})", process_and_node(operation.recorded))
 }

@@ -1,15 +1,18 @@
 //! Judges locks with leases.
 //!
-//! A *tenure* is the time for which a lock is held with one token. Some answers show that a tenure was in force at a
-//! moment during the operation: the acquire, an accepted write or release, a read of the token. Other answers show that
-//! it was over: a refusal, a release, the end of its lease, a free lock, or a greater token in force. The rules:
+//! A *tenure* is the period during which a lock is held with one token. Some answers show that a
+//! tenure was in force at some point during the operation: the acquire, an accepted write or
+//! release, or a read of the token. Others show that it was over: a refusal, a release, the end of
+//! its lease, a free lock, or a greater token in force. The rules:
 //!
 //! 1. A token is given to one lease, and released once.
-//! 2. A tenure or lease that was over is never in force again. So tokens grow, and a lock has one holder at a time.
-//! 3. A tenure or lease lasts for its time to live, unless a client may have ended it.
+//! 2. A tenure or lease that has ended never comes back into force. So tokens increase, and a lock
+//!    has one holder at a time.
+//! 3. A tenure or lease lasts for its TTL, unless a client may have ended it.
 //!
-//! A lease may last longer than asked, because a new leader restarts its timer. So an overdue lock is not a violation.
-//! It makes the verdict unknown if no other lock expired. A refused acquire proves nothing.
+//! A lease may outlive its TTL, because a new leader restarts the timer. So an overdue lock is not
+//! a violation, but it makes the verdict unknown if no lock ever expired. A refused acquire proves
+//! nothing.
 
 use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
 use crate::promise::{
@@ -18,10 +21,10 @@ use crate::promise::{
 use history::Outcome;
 use std::collections::BTreeMap;
 
-/// The percentage of its time to live that a lease must last on the clients' clock. The remainder allows for node
-/// clocks that run fast.
+/// The percentage of its TTL that a lease must last, measured on the clients' clock. The remainder
+/// allows for fast node clocks.
 const CERTAIN_PERCENT: u64 = 90;
-/// A lock is overdue once it is held without a renewal for this multiple of its time to live.
+/// A lock is overdue once it has been held for this many TTLs without a renewal.
 const OVERDUE_TTLS: u64 = 6;
 const NANOS_PER_MS: u64 = 1_000_000;
 
@@ -47,7 +50,8 @@ fn first_ended<'a>(one: Evidence<'a>, other: Evidence<'a>) -> Evidence<'a> {
 }
 
 impl<'a> Lifetime<'a> {
-    /// Records an acquire or a grant. Returns an earlier one with the same answer.
+    /// Records an acquire or a grant. Returns the earlier operation that got the same token or
+    /// lease, if any.
     fn record_creation(&mut self, operation: &'a LockOperation<'a>) -> Evidence<'a> {
         let earlier = self.creation;
         self.creation.get_or_insert(operation);
@@ -88,7 +92,7 @@ impl<'a> Lifetime<'a> {
         self.first_ending.is_some_and(|ending| !precedes(operation.recorded, ending.recorded))
     }
 
-    /// For a lease, returns its last grant or renewal, and its time to live in milliseconds.
+    /// Returns the last grant or renewal of a lease, and its TTL in milliseconds.
     fn last_renewal(&self) -> Option<(&'a LockOperation<'a>, u64)> {
         let LockFunction::Grant { ttl_ms } = self.creation?.function else { return None };
         Some((self.last_in_force?, ttl_ms))
@@ -141,7 +145,7 @@ struct Lifetimes<'a> {
 }
 
 impl<'a> Lifetimes<'a> {
-    /// Records the next operation, in the order of the invocations. Returns a violation of rule 1.
+    /// Records the next operation, in invocation order. Returns the violation if it breaks rule 1.
     fn record(&mut self, operation: &'a LockOperation<'a>) -> Option<PromiseViolation> {
         let lock = self.locks.entry(operation.lock()).or_default();
         let (tenures, leases) = (&mut lock.tenures, &mut self.leases);
@@ -194,7 +198,7 @@ impl<'a> Lifetimes<'a> {
     }
 }
 
-/// Judges the operations by the rules of this module, and reports the violation whose evidence was complete first.
+/// Judges the operations by the rules of this module, and reports the earliest provable violation.
 pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     let mut impossible = ImpossibleAnswers::default();
     let mut lifetimes = Lifetimes::default();
@@ -239,7 +243,7 @@ pub(super) fn judge(operations: &[LockOperation<'_>]) -> WorkloadVerdict {
     })
 }
 
-/// Returns a violation of rule 2.
+/// Checks rule 2.
 fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<PromiseViolation> {
     let (over, in_force) = (lifetime.first_over?, lifetime.last_in_force?);
     if !precedes(over.recorded, in_force.recorded) {
@@ -256,7 +260,8 @@ fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<
     Some(violation(format!("{name} was accepted after it had become invalid"), &proof, sentences))
 }
 
-/// Returns the first operation that found a tenure or lease over, if no client can have ended it.
+/// Returns the first operation that shows a tenure or lease to have expired: it was over, and no
+/// client can have ended it.
 fn expiry<'a>(lifetime: &Lifetime<'a>, lease: &Lifetime<'a>) -> Evidence<'a> {
     lease.creation?;
     lifetime
@@ -264,7 +269,7 @@ fn expiry<'a>(lifetime: &Lifetime<'a>, lease: &Lifetime<'a>) -> Evidence<'a> {
         .filter(|over| !lifetime.may_be_ended_by(over) && !lease.may_be_ended_by(over))
 }
 
-/// Returns a violation of rule 3.
+/// Checks rule 3.
 fn ended_early(
     name: &str,
     lifetime: &Lifetime<'_>,

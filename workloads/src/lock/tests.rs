@@ -9,7 +9,8 @@ const LEASE_2: &str = r#"{"lease":2}"#;
 const TOKEN_5: &str = r#"{"token":5}"#;
 const WRITE_5: &str = r#"{"token":5,"value":9}"#;
 
-/// Judges a history in which lease 1 holds the lock with token 5. Each further operation takes 1 ms from the given time.
+/// Judges `rest` after lease 1 has acquired the lock with token 5. Each operation starts at the
+/// given time and takes 1 ms.
 fn after_acquire(rest: &[(u64, &'static str, &'static str, &'static str)]) -> String {
     let start = [(0, "grant", GRANT, "1"), (2, "acquire", LEASE_1, "5")];
     let lines = (0..).zip(start.iter().chain(rest));

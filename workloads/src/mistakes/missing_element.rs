@@ -1,7 +1,7 @@
 //! Reduces the counterexample of a large set to an add and a later read that lacks its element.
 //!
-//! The checker's counterexample contains the add of every element that the read shows. Here these elements become the
-//! initial value instead.
+//! The checker's counterexample contains the add of every element that the read shows. This module
+//! moves those elements into the initial value instead.
 
 use crate::Datum;
 use crate::decode::elements;

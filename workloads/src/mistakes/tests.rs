@@ -287,7 +287,8 @@ fn a_counterexample_tells_the_same_story() {
             for violation in &explained(&history).violations {
                 told += 1;
                 let (file, again) = again(&history, violation);
-                // The lists of a counterexample are shorter, because it has no elements of other transactions.
+                // The lists in a counterexample are shorter, because they omit the elements of
+                // other transactions.
                 let is_same =
                     |one: &Violation| workload == "append" || one.sentences == violation.sentences;
                 if !again.iter().any(is_same) {

@@ -4,8 +4,7 @@ use history::value_text;
 use serde_json::Value;
 use std::mem::discriminant;
 
-/// Returns the micro-operations of a transaction that have the function `f`. Malformed ones are
-/// left out.
+/// Returns a transaction's micro-operations with the function `f`, skipping malformed ones.
 pub(super) fn micros<'a>(
     transaction: &'a Value,
     f: &'a str,

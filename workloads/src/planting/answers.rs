@@ -5,12 +5,12 @@ use history::{History, Operation};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Where the answers of a workload show the state.
+/// Which parts of a workload's answers reveal the state.
 #[derive(Clone, Copy)]
 pub(super) enum AnswerSource {
     /// The whole answer of this function.
     Whole(&'static str),
-    /// The answers of this function other than null.
+    /// The non-null answers of this function.
     Items(&'static str),
     /// Each field in the answer of this function.
     Fields(&'static str),
@@ -28,7 +28,7 @@ pub(super) struct AnswerPart<'a> {
     pub(super) value: &'a Value,
 }
 
-/// Returns the answers about each object, in the order of their invocations.
+/// Returns the answers for each object, in invocation order.
 pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<AnswerPart<'_>>> {
     let mut objects: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let last_read = history.operations.iter().rfind(|one| one.f == "read").map(|one| one.index);

@@ -6,7 +6,7 @@ use crate::random::Random;
 use history::{History, Operation};
 use serde_json::Value;
 
-/// How many earlier answers or operations are searched for one that fits.
+/// How many earlier answers or operations to search for a match.
 const SEARCHED: usize = 2_000;
 
 /// A new value for a part of an answer.
@@ -25,7 +25,7 @@ pub(super) struct Site<'a> {
     pub(super) at: usize,
 }
 
-/// The changes of one violation, or `None` if it does not fit the site.
+/// The edits that plant one violation, or `None` if it does not apply to the site.
 type Edits<'a> = Option<Vec<Edit<'a>>>;
 /// The name of a kind of violation, and the function that plants it.
 type ViolationKind = (&'static str, for<'a> fn(&Site<'a>, &mut Random) -> Edits<'a>);
@@ -38,17 +38,17 @@ const DOUBLED: &str = "doubled element";
 const REGISTER: &[ViolationKind] =
     &[(LOST, lose_value), (STALE, stale_read), (REORDERED, swap_answers)];
 const SUM: &[ViolationKind] = &[(LOST, lose_amount), (DOUBLED, double_amount)];
-/// A log may lag, so only the first three kinds apply to it.
+/// Violations for lists. Workloads that allow stale reads use at most the first three.
 const LIST: &[ViolationKind] = &[
     (LOST, lose_element),
     (REORDERED, swap_elements),
     (DOUBLED, double_element),
     (STALE, stale_read),
 ];
-/// For promises that allow old and reordered answers.
+/// Violations for models that allow stale and reordered answers.
 const ANY: &[ViolationKind] = &[("invented value", invent_value)];
 
-/// Returns where the answers of a workload show the state, and the violations that its promise forbids.
+/// Returns which answers of a workload reveal the state, and which violations its promise forbids.
 pub(super) fn kinds(
     workload: &str,
     consistency: Option<&str>,
@@ -95,7 +95,7 @@ impl<'a> Site<'a> {
         Edit { operation: self.operation(), pointer: &self.answers[self.at].pointer, value }
     }
 
-    /// Returns the answers that had arrived before this one was requested, the latest first.
+    /// Returns the answers that precede this one in real time, latest first.
     fn earlier(self) -> impl Iterator<Item = Self> {
         let sites = (0..self.at).rev().take(SEARCHED).map(move |at| Self { at, ..self });
         sites.filter(move |site| precedes(site.operation(), self.operation()))
@@ -111,7 +111,8 @@ impl<'a> Site<'a> {
         (self.at..self.answers.len()).map(move |at| Self { at, ..self })
     }
 
-    /// Returns the operations on this key that had succeeded before this answer was requested, the latest first.
+    /// Returns the successful operations on this key that precede this answer in real time, latest
+    /// first.
     fn acknowledged(self) -> impl Iterator<Item = &'a Operation> {
         let (all, own) = (&self.history.operations, self.operation());
         let before = all[..all.partition_point(|one| one.index < own.index)].iter().rev();
@@ -134,7 +135,8 @@ impl<'a> Site<'a> {
     }
 }
 
-/// An acknowledged write has no effect: the reads that showed its value show the previous one.
+/// Loses an acknowledged write: the reads that returned its value return the previous value
+/// instead.
 fn lose_value<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
     let writer = site.writer()?;
     // A transaction may have read the previous value itself.
@@ -150,7 +152,7 @@ fn lose_value<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
     )
 }
 
-/// A read returns a state although an earlier read has shown the next one.
+/// Makes a read return an old state after an earlier read has observed the next one.
 fn stale_read<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
     let old = site.earlier().next()?.previous()?.value();
     (old != site.value()).then(|| vec![site.edit(old.clone())])
@@ -170,12 +172,12 @@ fn invent_value<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
     Some(vec![site.edit((site.value().as_i64()? ^ (1 << (40 + random.below(2)))).into())])
 }
 
-/// A dequeue finds nothing in place of an acknowledged item.
+/// Makes a dequeue return null instead of an acknowledged item.
 fn lose_item<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
     site.writer().map(|_| vec![site.edit(Value::Null)])
 }
 
-/// Two items that were enqueued one after the other come out in the opposite order.
+/// Swaps the dequeues of two items that were enqueued one after the other.
 fn swap_items<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
     precedes(site.previous()?.writer()?, site.writer()?).then(|| swap_answers(site, random))?
 }
@@ -200,7 +202,7 @@ fn shift_sums<'a>(
     site.onwards().map(|one| Some(one.edit(shift(one.value().as_i64()?, amount)?.into()))).collect()
 }
 
-/// Changes a list at a random position that has at least `after` elements behind it.
+/// Edits a list at a random position that is followed by at least `after` elements.
 fn change_list<'a>(
     site: &Site<'a>,
     random: &mut Random,
@@ -213,7 +215,7 @@ fn change_list<'a>(
     Some(vec![site.edit(list.into())])
 }
 
-/// An element disappears from the middle of a list. At either end, its absence could be legal.
+/// Removes an element from the middle of a list. Removing it from either end could be legal.
 fn lose_element<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
     change_list(site, random, 2, |list, at| drop(list.remove(at + 1)))
 }
@@ -226,7 +228,7 @@ fn double_element<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
     change_list(site, random, 0, |list, at| list.insert(at, list[at].clone()))
 }
 
-/// The element of an acknowledged add is missing from this read of a set and from all later ones.
+/// Removes an acknowledged element from this read of a set and from all later reads.
 fn lose_member<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
     let members = site.value().as_array()?;
     let lost =

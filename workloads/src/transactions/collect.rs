@@ -1,4 +1,4 @@
-//! Converts a history to the arrays of the checker.
+//! Converts a history to the checker's compact representation.
 
 use super::decode::{self, Access, Transaction};
 use super::names::Names;
@@ -9,21 +9,21 @@ use checker::transactions::{self, DataType, KeyId, Outcome, TxnId, ValueId};
 use history::{History, Operation, Process};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// The transactions of a history, with the data that explains violations. Each transaction has the number of its
-/// operation.
+/// The transactions of a history, plus the data needed to explain violations. A transaction's id is
+/// the position of its operation.
 pub(super) struct Collected {
     pub(super) transactions: transactions::History,
     pub(super) names: Names,
-    /// The operations with answers that no correct system gives, each with a sentence about the answer.
+    /// The operations with impossible answers, each with an explanation.
     pub(super) impossible: Vec<(u64, String)>,
     pub(super) rewrites: Rewrites,
 }
 
-/// The keys whose initial value was both read and written, with that value and the position of its first writer. A
-/// read of such a value may have returned the initial version or the written one.
+/// Maps each initial value that was both read and written, with its key, to the position of its
+/// first writer. A read of such a value may have seen the initial version or the written one.
 pub(super) type Rewrites = BTreeMap<(KeyId, ValueId), usize>;
 
-/// Which version a read returned, if its value is both the initial value and a written one.
+/// The version to attribute a read to, if its value is both the initial value and a written one.
 #[derive(Clone, Copy)]
 pub(super) enum Attribution {
     /// The read is left out.
@@ -61,14 +61,14 @@ pub(super) fn collect_with(
     Ok(collector.finish())
 }
 
-/// The start or the end of an operation, which is identified by its position in the history.
+/// The invocation or completion of the operation at this position in the history.
 enum Event {
     Invoke(usize),
     Complete(usize),
 }
 
-/// Returns all starts and ends in order. At equal times the starts come first, because the operations are concurrent.
-/// Operations that never ended come last.
+/// Returns all invocations and completions in order. At equal times, invocations come first,
+/// because the operations are concurrent. Operations that never completed end last.
 fn events(operations: &[Operation]) -> impl Iterator<Item = Event> {
     let end = |place: &usize| operations[*place].end.unwrap_or(u64::MAX);
     let completion = |place: &usize| match &operations[*place].outcome {
@@ -98,7 +98,8 @@ struct Collector<'a> {
     latest: HashMap<u64, usize>,
     rewrites: &'a Rewrites,
     attribution: Attribution,
-    /// The first writer of each key and value, without failed ones. Empty if the history has no initial values.
+    /// The first writer of each key and value, excluding failed writes. Empty if the history has no
+    /// initial values.
     written: HashMap<(KeyId, ValueId), usize>,
     /// The keys whose initial value was read, with that value.
     initial_reads: HashSet<(KeyId, ValueId)>,
@@ -153,7 +154,7 @@ impl<'a> Collector<'a> {
             decode::transaction(self.data_type, operation)
                 .map_err(|problem| DecodeError::new(operation, problem))?;
         if let Some(why) = impossible {
-            // The accesses do not contain the answer, because it does not fit them.
+            // The accesses omit the answer, because it does not match them.
             let asked = decode::text(self.data_type, &accesses);
             let sentence = wrong_answer(operation, &asked, &why);
             self.collected.impossible.push((operation.index, sentence));
@@ -173,7 +174,8 @@ impl<'a> Collector<'a> {
         Ok(())
     }
 
-    /// Replaces the key and the values of an access by their numbers. Returns `None` if it is unknown what was read.
+    /// Replaces the key and values of an access with their ids. Returns `None` for a read with an
+    /// unknown result.
     fn number(&mut self, place: usize, key: &str, access: Access) -> Option<Numbered> {
         let operation = &self.history.operations[place];
         let id = self.collected.names.key(&decode::full_key(operation.key.as_deref(), key));
@@ -200,8 +202,8 @@ impl<'a> Collector<'a> {
         !header.initial.is_null() || !header.initial_values.is_empty()
     }
 
-    /// Returns the number of the value that a read of a register returned, or `Some(None)` for the initial value.
-    /// Returns `None` if it is unknown what was read.
+    /// Returns the id of the value that a register read returned: `Some(None)` for the initial
+    /// value, and `None` if the result is unknown.
     fn register(
         &mut self,
         place: usize,
@@ -242,7 +244,7 @@ impl<'a> Collector<'a> {
     }
 }
 
-/// An access to a key, with numbers for the key and the values.
+/// An access whose key and values are replaced with ids.
 enum Numbered {
     Write(KeyId, ValueId),
     ReadList(KeyId, Vec<ValueId>),

@@ -1,9 +1,9 @@
 //! Converts an operation of a history to a transaction with its accesses.
 //!
-//! A `txn` consists of micro-operations: `["append", key, element]` or `["w", key, value]`, and `["r", key, null]`. In
-//! the `ok` of the transaction, the reads contain what they returned. Jepsen's test for long forks names its
-//! transactions `read` and `write` instead. On registers, a `read` or `write` without micro-operations is a
-//! transaction on its key.
+//! A `txn` consists of micro-operations: `["append", key, element]` or `["w", key, value]`, and
+//! `["r", key, null]`. In the `ok` of the transaction, the reads contain what they returned.
+//! Jepsen's long-fork test names its transactions `read` and `write` instead. On registers, a
+//! `read` or `write` without micro-operations is a transaction on its key.
 
 use crate::Datum;
 use crate::decode::{Response, acknowledged, answer, datum, elements, unknown_function};
@@ -17,7 +17,7 @@ use std::borrow::Cow;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Write(Datum),
-    /// The elements of a list, or at most one value of a register. `None` if it is unknown what was read.
+    /// The elements of a list, or at most one value of a register. `None` if the result is unknown.
     Read(Option<Vec<Datum>>),
 }
 
@@ -27,7 +27,7 @@ pub(super) struct Transaction<'a> {
     /// The accesses, each with its key.
     pub(super) accesses: Vec<(Cow<'a, str>, Access)>,
     pub(super) outcome: Outcome,
-    /// Why no correct system gives this answer. Then the outcome is unknown, and so is what was read.
+    /// Why the answer is impossible. If set, the outcome and the results of the reads are unknown.
     pub(super) impossible: Option<String>,
 }
 
@@ -125,7 +125,8 @@ pub(super) fn other_spelling(text: &str) -> String {
     }
 }
 
-/// Refuses an answer that spells a key differently from the request. The recorder causes this, not the system.
+/// Refuses an answer that spells a key differently from the request. This is a bug in the recorder,
+/// not in the system.
 fn check_spelling(answer: &Value, asked: &[Micro<'_>]) -> Result<(), String> {
     for (answered, asked) in answer.as_array().into_iter().flatten().zip(asked) {
         let (Micro::Write(asked, _) | Micro::Read(asked)) = asked;
@@ -216,7 +217,7 @@ fn single(operation: &Operation) -> Result<Transaction<'_>, String> {
     Ok(Transaction { accesses: vec![(key, access)], outcome, impossible })
 }
 
-/// How many elements are shown at the beginning and at the end of a long list.
+/// How many elements to show at each end of a long list.
 const SHOWN: usize = 3;
 
 /// Describes a transaction with its answer, such as `append 3 to x, read y → [1, 2]`.
@@ -231,10 +232,10 @@ pub(super) fn describe(data_type: DataType, operation: &Operation) -> String {
     }
 }
 
-/// A proof shows transactions with at most this many accesses in full.
+/// The maximum number of accesses for which a proof shows the whole transaction.
 const MOST_SHOWN: usize = 4;
 
-/// Describes a transaction as [`describe`] does, but reduces a long transaction to its accesses to `keys`.
+/// Like [`describe`], but shows only the accesses to `keys` if the transaction is long.
 pub(super) fn describe_keys(data_type: DataType, operation: &Operation, keys: &[&str]) -> String {
     let Ok(Transaction { mut accesses, impossible: None, .. }) = transaction(data_type, operation)
     else {

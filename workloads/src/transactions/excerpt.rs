@@ -1,9 +1,9 @@
 //! Reduces a history to the transactions that prove a violation.
 //!
-//! The reads of these transactions may also show values of other transactions. Without their writers, such values would
-//! look as if no transaction had written them, which is a different violation. So these values are removed: a read of a
-//! list loses only the element, and a read of a register is dropped. Removing a transaction and its values keeps a
-//! legal execution legal. So if the excerpt is illegal, the original history is illegal too.
+//! The reads of these transactions may return values written by omitted transactions. Such values
+//! would look unwritten, which is a different violation. So they are removed: a list read loses the
+//! element, and a register read is dropped. Removing a transaction together with its values
+//! preserves legality, so an illegal excerpt proves that the original history is illegal.
 
 use super::decode::{self, Access, full_key};
 use crate::Datum;
@@ -37,7 +37,7 @@ pub(super) fn excerpt(
 /// A value with its key.
 type KeyValue = (String, Datum);
 
-/// Returns the values that some operations wrote or read.
+/// Returns the values that the operations wrote (if `written`) or read (otherwise).
 fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashSet<KeyValue> {
     let mut found = HashSet::new();
     for operation in operations {
@@ -55,8 +55,8 @@ fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashS
     found
 }
 
-/// Removes values from the reads of an operation. Returns false if the operation consisted only of a read that was
-/// removed.
+/// Strips the `removed` values from an operation's reads. Returns false if the operation was a
+/// single read and must be dropped.
 fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyValue>) -> bool {
     let is_removed = |key: &str, value: &Value| {
         let key = full_key(operation.key.as_deref(), key).into_owned();

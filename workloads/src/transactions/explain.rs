@@ -94,8 +94,9 @@ impl Explainer<'_> {
         sentences
     }
 
-    /// Explains the order of two appends by a read that shows only the first. If the second append was lost, this
-    /// order contradicts real time, so the explanation must name the read.
+    /// Explains a write-write dependency by a read that saw the first append but not the second. If
+    /// the second append was lost, this order contradicts real time, so the explanation must name
+    /// the read.
     fn unseen_append(
         &self,
         anomaly: &Anomaly,
@@ -123,7 +124,8 @@ impl Explainer<'_> {
         ))
     }
 
-    /// Returns advice if a value may only seem unwritten because the recorder spells it, or its key, in two ways.
+    /// Returns a hint if a value may look unwritten only because the recorder spells the value or
+    /// its key in two ways.
     fn spelling(&self, anomaly: &Anomaly) -> Option<String> {
         let (AnomalyKind::UnwrittenValue, Proof::Access { key, value, .. }) =
             (anomaly.kind, &anomaly.proof)

@@ -1,4 +1,4 @@
-//! Turns the checker's findings on each level into a verdict on the promised level.
+//! Combines the checker's per-level results into a verdict on the promised level.
 
 use super::explain::{Explainer, TransactionProof};
 use super::names::Names;
@@ -18,7 +18,8 @@ pub struct IsolationJudgement {
     pub proofs: Vec<TransactionProof>,
     /// The promised level, such as `serializable`.
     pub promise: String,
-    /// The findings on each level, from strong to weak. Empty if the history or the caller stated the promise.
+    /// The result for each level, strongest first. Empty if the history or the caller stated the
+    /// promise.
     pub levels: Vec<LevelFinding>,
 }
 
@@ -29,7 +30,8 @@ impl IsolationJudgement {
         self.levels.iter().find(|found| found.ruling == Ruling::Valid).map(|found| found.level)
     }
 
-    /// Replaces the verdict by the verdict of a search for one strict order of all transactions.
+    /// Replaces the verdict with the result of the general search for a strictly serializable
+    /// order.
     pub(super) fn decide_strict(&mut self, judgement: Judgement) {
         let strict = Level::StrictSerializable.name();
         for found in &mut self.levels {
@@ -44,7 +46,7 @@ impl IsolationJudgement {
         self.judgement = judgement;
     }
 
-    /// Adds the operations with answers that no correct system gives. Such answers violate every level.
+    /// Adds the operations with impossible answers, which violate every level.
     pub(super) fn add_impossible(&mut self, impossible: &[(u64, String)]) {
         let Some((_, sentence)) = impossible.first() else { return };
         let judgement = &mut self.judgement;
@@ -214,7 +216,7 @@ impl Findings<'_> {
             .unzip()
     }
 
-    /// Returns the limit that left the level undecided. The caller derives hints from it.
+    /// Returns the limit that left the level undecided, so that the caller can suggest a remedy.
     fn unknown(&self, level: Level) -> Option<UnknownKey> {
         let found = self.report.levels.iter().find(|found| found.level == level)?;
         let Some(Undecided::Halted(halt)) = found.undecided else { return None };
@@ -229,5 +231,5 @@ impl Findings<'_> {
     }
 }
 
-/// The reason if the caller stopped the check. The caller replaces this text with its own reason.
+/// The placeholder reason for a stopped check. The caller replaces it with its own.
 const STOPPED: &str = "the check was stopped";

@@ -1,4 +1,4 @@
-//! Draws the transactions of a run.
+//! Generates the transactions of a run.
 //!
 //! Keys are numbers, and every written value is unique. Most keys are replaced after a few writes, because databases
 //! often go wrong around rows that were just inserted.
@@ -32,15 +32,16 @@ fn read_all(end: u64) -> Vec<Invocation> {
     reads.chunks(KEYS_PER_FINAL_READ).map(|steps| transaction(steps.to_vec())).collect()
 }
 
-/// Returns two transactions: one writes the node's own key with the step `write`, and the other reads that key.
+/// Returns two transactions on the node's own key: one that writes it with the micro-operation
+/// `write`, and one that reads it.
 pub(super) fn recovery(write: &str, node: NodeId, attempt: u64) -> Vec<Invocation> {
     let key = u64::from(node.0);
     vec![transaction(vec![read(key), json!([write, key, attempt])]), transaction(vec![read(key)])]
 }
 
-/// Draws transactions of a few reads and writes on a few keys.
+/// Generates short transactions that read and write a few keys.
 pub(super) struct MixedTransactions {
-    /// The name of a step that writes: `append` or `w`.
+    /// The name of the write micro-operation: `append` or `w`.
     write: &'static str,
     streams: WorkerStreams,
     /// The keys in use, each with the number of writes that it has left.
@@ -96,8 +97,8 @@ impl Generator for MixedTransactions {
     }
 }
 
-/// Draws transactions that write one new key, and transactions that read a group of the latest keys. In a long fork, two
-/// readers see two of these writes in opposite orders.
+/// Generates transactions that write one new key or read a group of recent keys. In a long fork,
+/// two readers see two of the writes in opposite orders.
 pub(super) struct LongForkTransactions {
     streams: WorkerStreams,
     written: u64,
@@ -118,7 +119,8 @@ impl Generator for LongForkTransactions {
         }
         let recent = self.written.saturating_sub(1 + random.below(GROUP_SIZE));
         let first = FIRST_KEY + recent - recent % GROUP_SIZE;
-        // Readers start at different keys. A system that reads key by key then shows different orders.
+        // Start readers at different keys, so that a system that reads key by key exposes different
+        // orders.
         let offset = random.below(GROUP_SIZE);
         transaction(
             (0..GROUP_SIZE).map(|step| read(first + (offset + step) % GROUP_SIZE)).collect(),

@@ -8,8 +8,9 @@ use history::Operation;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
-/// Returns, for each key, the value that was read although no transaction wrote it. Returns `None` if a key has several
-/// such values. The most common initial value, 0, also counts if it was only written after it had been read.
+/// Returns, for each key, the value that was read but never written. Returns `None` if a key has
+/// several such values. Because 0 is the most common initial value, it also counts if it was read
+/// before it was written.
 pub(crate) fn unwritten_values(operations: &[Operation]) -> Option<BTreeMap<String, Value>> {
     let (mut first_writes, mut reads) = (HashMap::new(), Vec::new());
     for operation in operations {

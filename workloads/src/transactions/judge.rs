@@ -63,10 +63,11 @@ pub(super) fn judge(
     Ok(judged)
 }
 
-/// Checks registers whose initial value was also written, so that a read of this value fits two versions.
+/// Checks registers whose initial value was also written, so that reads of that value are
+/// ambiguous.
 ///
-/// A level is violated if the history violates it without these reads. A level holds if it holds under at least one
-/// attribution of the reads to the versions. All other levels are unknown.
+/// A level is violated if it is violated without the ambiguous reads. It holds if it holds under at
+/// least one attribution of these reads to versions. Otherwise it is unknown.
 fn check_rewritten(
     history: &History,
     rewrites: &Rewrites,
@@ -101,15 +102,16 @@ fn is_ambiguous(report: &Report, level: Level) -> bool {
     matches!(undecided, Some(Undecided::WrittenTwice { .. }))
 }
 
-/// Searches for one order of all transactions. The search also decides histories in which a value was appended twice.
+/// Searches for a strictly serializable order. Unlike the dependency check, this can decide
+/// histories in which a value was appended twice.
 fn search(history: &History, options: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
     let lists = append::ListDecoder::of(&history.operations);
     decode::judge(&lists, &list::Transactions(BTreeMap::new()), history, options)
 }
 
-/// Judges transactions that were read without their operations. `again` opens the same input a second time, to read the
-/// operations that prove a violation. Returns these operations with the judgement, or `None` if the general reader must
-/// read the history.
+/// Judges streamed transactions. `again` reopens the input, to read the operations that prove a
+/// violation. Returns these operations with the judgement, or `None` if the caller must fall back
+/// to the general reader.
 pub(super) fn judge_streamed<R: Read + Send>(
     streamed: &StreamedTransactions,
     again: impl FnOnce() -> Option<R>,

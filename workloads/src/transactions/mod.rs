@@ -16,8 +16,8 @@
 //! | `explain` | why is a level violated, in the operations of the history? |
 //! | `excerpt` | which part of the history proves a violation on its own? |
 //!
-//! If a value was appended to a list twice, the general search judges the history. The search only supports strict
-//! serializability.
+//! If a value was appended to a list twice, the history is judged by the general search, which
+//! supports only strict serializability.
 
 mod collect;
 mod decode;
@@ -63,7 +63,7 @@ impl Transactions {
         }
     }
 
-    /// Returns the name of a step that writes.
+    /// Returns the name of the write micro-operation.
     fn write_step(self) -> &'static str {
         if self == Self::Append { "append" } else { "w" }
     }

@@ -1,14 +1,14 @@
-//! Numbers the keys and values of a history for the checker, and returns their texts.
+//! Interns the keys and values of a history as ids for the checker.
 
 use crate::Datum;
 use checker::transactions::{KeyId, ValueId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The number of the first value that is not a small natural number.
+/// The first id for values other than small non-negative integers.
 const FIRST_NAMED: ValueId = 1 << 31;
 
-/// Numbers for texts, counted from 0.
+/// A string interner with ids counted from 0.
 #[derive(Debug, Default)]
 struct Texts {
     numbers: HashMap<Arc<str>, u32>,
@@ -33,8 +33,9 @@ impl Texts {
 
 /// The keys and values of a history.
 ///
-/// Small natural numbers stand for themselves: most clients write increasing numbers, and the checker is fastest if the
-/// numbers of a key are close together. All other values are numbered in the order in which they appear.
+/// Small non-negative integers are their own ids: most clients write increasing numbers, and the
+/// checker is fastest if a key's ids are close together. All other values are numbered in order of
+/// appearance.
 #[derive(Debug, Default)]
 pub(super) struct Names {
     keys: Texts,
@@ -42,12 +43,12 @@ pub(super) struct Names {
 }
 
 impl Names {
-    /// Returns the number of a key.
+    /// Returns the id of a key.
     pub(super) fn key(&mut self, key: &str) -> KeyId {
         self.keys.number(key)
     }
 
-    /// Returns the number of a value.
+    /// Returns the id of a value.
     pub(super) fn value(&mut self, value: &Datum) -> ValueId {
         match value {
             Datum::Integer(number) if (0..i64::from(FIRST_NAMED)).contains(number) => {

@@ -1,8 +1,9 @@
 //! Performs a transaction on a store.
 //!
-//! Applications do this in two ways, and both are tested. A *direct* transaction is one call with all steps. An
-//! *optimistic* transaction reads its keys, executes the steps in the client, and writes the results on the condition
-//! that no key has changed. A list is stored as its elements, each after a comma.
+//! Applications do this in two ways, and both are tested. A *direct* transaction is one call with
+//! all steps. An *optimistic* transaction reads its keys, executes the steps in the client, and
+//! writes the results on the condition that no key has changed. A list is stored as text, with a
+//! comma before each element.
 
 use crate::store::{self, Store, StoreStep};
 use crate::{ClientError, Invocation};
@@ -47,8 +48,8 @@ fn store_step((f, key, value): &RecordedStep) -> StoreStep {
     }
 }
 
-/// Returns whether to run the transaction directly instead of optimistically. If the store allows both, the first
-/// written value decides, so the seed determines the choice.
+/// Returns whether to run the transaction directly rather than optimistically. If the store allows
+/// both, the choice depends on the first written value, so it is reproducible from the seed.
 fn is_direct(steps: &[RecordedStep], has_append: bool) -> bool {
     let writes = || steps.iter().filter(|(f, ..)| f != "r");
     let mut written = BTreeSet::new();
@@ -57,7 +58,7 @@ fn is_direct(steps: &[RecordedStep], has_append: bool) -> bool {
     is_possible && first.is_none_or(|value| value % 2 == 1)
 }
 
-/// Returns the text that each read saw.
+/// Runs a transaction optimistically, and returns the text that each read saw.
 async fn optimistic(
     store: &mut dyn Store,
     keys: Vec<String>,

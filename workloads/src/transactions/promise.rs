@@ -3,7 +3,7 @@
 use checker::transactions::Level;
 use history::Header;
 
-/// A promised consistency model, as levels that the checker knows.
+/// A promised consistency model, bracketed by levels that the checker supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Promise {
     /// The name under which the model was promised.
@@ -84,7 +84,7 @@ impl Question {
     pub(super) fn levels(&self) -> Vec<Level> {
         let mut levels =
             if self.is_stated { self.promise.levels() } else { STRONGEST_FIRST.to_vec() };
-        // The checker gives priority to the first level, so that level must decide the verdict.
+        // The checker prioritises the first level, so put the one that decides the verdict first.
         levels.sort_by_key(|level| Some(*level) != self.promise.necessary);
         levels
     }

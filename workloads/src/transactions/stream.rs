@@ -1,12 +1,13 @@
-//! Reads a file of transactions straight into the arrays of the checker.
+//! Streams a file of transactions directly into the checker's compact representation.
 //!
-//! A history of a million transactions mostly consists of lists that earlier reads have returned. The general reader
-//! converts each of these lists to JSON values. This reader compares the text of each list with that of the longest
-//! list, and stores only what the checker needs: a tenth of the size of the file.
+//! A large history consists mostly of lists that repeat what earlier reads returned. The general
+//! reader parses each list into JSON values. This reader instead compares its text with that of the
+//! longest list, and stores only what the checker needs: a tenth of the file size.
 //!
-//! **This reader supports only what recorders usually write, and returns `None` for everything else.** The caller then
-//! uses the general reader, which defines the formats and explains every error. Both readers give the same verdict on
-//! each file that this reader accepts; a test compares them.
+//! **This reader supports only what recorders usually write, and returns `None` for everything
+//! else.** The caller then falls back to the general reader, which defines the formats and explains
+//! every error. Both readers give the same verdict on each file that this reader accepts; a test
+//! compares them.
 //!
 //! `blocks` splits the input, `text` and `events` find the parts of a line, and `recorder` adds them to the arrays. A
 //! violation is explained with the operations themselves, which [`StreamedTransactions::select`] reads in a second
@@ -54,8 +55,8 @@ pub struct StreamedTransactions {
 }
 
 impl StreamedTransactions {
-    /// Reads a history in the format `jsonl` or `edn`. `workload` and `consistency` replace what the header states.
-    /// Returns `None` if the general reader must read the history.
+    /// Reads a `jsonl` or `edn` history. `workload` and `consistency` override the header. Returns
+    /// `None` if the caller must fall back to the general reader.
     #[must_use]
     pub fn read(
         input: impl Read + Send,
@@ -85,8 +86,9 @@ impl StreamedTransactions {
         reading.finish(workload, header)
     }
 
-    /// Judges the transactions. `again` opens the same input a second time, to read the operations that prove a
-    /// violation. Returns these operations with the judgement, or `None` if the general reader must read the history.
+    /// Judges the transactions. `again` reopens the input, to read the operations that prove a
+    /// violation. Returns these operations with the judgement, or `None` if the caller must fall
+    /// back to the general reader.
     #[must_use]
     pub fn judge<R: Read + Send>(
         &self,
@@ -192,9 +194,9 @@ impl Reading {
         })
     }
 
-    /// Begins the transactions of several events with equal times. Transactions of the same process keep their order,
-    /// so the earlier transaction is marked as completed here. [`Self::handle`] completes it again, with its
-    /// operations.
+    /// Begins the transactions of a group of events with equal times. To preserve process order, a
+    /// process's earlier transaction is marked as completed here. [`Self::handle`] completes it
+    /// again, with its operations.
     fn begin_together(&mut self, group: &[(EventLine<'_>, &str)]) -> Option<()> {
         let mut begun = HashMap::new();
         for (event, _) in group {
@@ -209,7 +211,8 @@ impl Reading {
         Some(())
     }
 
-    /// Adds events with equal times. They are concurrent, so all of their transactions begin before one of them ends.
+    /// Adds a group of events with equal times. They are concurrent, so all their transactions
+    /// begin before any of them ends.
     fn handle(&mut self, group: &[(EventLine<'_>, &str)]) -> Option<()> {
         for (event, _) in group {
             self.check_order(event)?;
@@ -280,7 +283,8 @@ impl Selection {
         };
         let mut history = read_foreign(self.text.as_bytes(), &options).ok()?;
         history.header = header.clone();
-        // The reader numbered only the lines that were kept. This restores their numbers in the whole file.
+        // The reader numbered only the selected lines, so restore their positions in the whole
+        // file.
         let original = |position: u64| self.positions.get(position as usize).copied();
         for operation in &mut history.operations {
             if !has_indexes {

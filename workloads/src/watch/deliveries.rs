@@ -1,16 +1,16 @@
-//! Judges what watches delivered.
+//! Judges the changes that watches delivered.
 //!
 //! The answer to `{"from": 5}` is `{"through": 9, "changes": [[revision, key, value], …]}`. It claims to be the complete
 //! list of the changes in revisions 5 to 9. A watch may lag by any amount. The rules:
 //!
-//! 1. The revisions of an answer grow, and lie in its range.
+//! 1. The revisions in an answer increase, and lie within its range.
 //! 2. All writers and watchers agree on the revision of each write, and no two writes share a revision.
-//! 3. An answer contains every change in its range that a writer or another watcher knows of.
+//! 3. An answer contains every change in its range that is known to a writer or another watcher.
 //! 4. A write that began after a revision was known has a greater revision.
 //! 5. Every change comes from a write that may have happened.
 //!
-//! Only the first broken rule is reported. A counterexample leaves out most writes, so it would otherwise also be
-//! reported for rule 5.
+//! Only the first broken rule is reported. Otherwise a counterexample, which omits most writes,
+//! would also be reported for rule 5.
 
 use crate::DecodeError;
 use crate::decode::{answer, unknown_function};

@@ -1,4 +1,4 @@
-//! Workloads that do not promise an order of operations: sets and counters on which all nodes agree in the end, and
+//! Oracles for workloads that do not promise an order: eventually consistent sets and counters, and
 //! unique ids.
 
 use crate::object::{Answer, Object, Operation};
@@ -6,7 +6,7 @@ use crate::random::Random;
 use crate::record::{Call, RecordedHistory, record};
 use std::collections::BTreeSet;
 
-/// The input of a final read, which must show everything.
+/// The input that marks a final read, which must observe every acknowledged change.
 const FINAL: &str = "\"final\"";
 const AMOUNTS: [&str; 6] = ["1", "2", "2", "3", "-1", "-5"];
 
@@ -105,7 +105,7 @@ pub(crate) fn record_sums(draw: &mut Random) -> RecordedHistory {
     record::<Sum>(draw)
 }
 
-/// Returns false if a final read shows a sum that no selection of the adds gives.
+/// Returns false if a final read shows a sum that no subset of the adds produces.
 pub(crate) fn is_sum(recorded: &RecordedHistory) -> Option<bool> {
     let is_wrong = |(read, shown): (&Call, &str)| {
         let mut sums = BTreeSet::from([0]);

@@ -23,7 +23,7 @@ use workloads::{JudgeOptions, by_name};
 /// The number of histories per workload if `ORACLE_HISTORIES` is not set.
 const HISTORIES: u64 = 2_000;
 
-/// Judges a history by brute force. Returns `None` if valid and invalid are both correct verdicts.
+/// Judges a history by brute force. Returns `None` if either verdict is acceptable.
 type Truth = fn(&RecordedHistory) -> Option<bool>;
 
 /// Tests one workload: records histories with `record` and compares each verdict with `truth`. Returns a summary.

@@ -1,4 +1,4 @@
-//! The trait of the simple objects from which random histories are recorded.
+//! The trait for the reference objects that random histories are recorded from.
 
 use crate::random::Random;
 
@@ -26,7 +26,7 @@ pub(crate) trait Object: Clone + Default {
     /// Draws the next operation of a process.
     fn draw(process: usize, draw: &mut Random) -> Operation;
 
-    /// Performs an operation and returns its answer. Returns `None` if the operation has to wait,
+    /// Performs an operation and returns its answer. Returns `None` if the operation would block,
     /// for example for a lock that is held.
     fn call(&mut self, operation: &Operation) -> Option<Answer>;
 
@@ -41,6 +41,6 @@ pub(crate) trait Object: Clone + Default {
         self.call(operation).is_some()
     }
 
-    /// Draws an answer that the operation could have got in another state.
+    /// Draws an answer that would be plausible in another state.
     fn wrong_answer(operation: &Operation, draw: &mut Random) -> Option<Answer>;
 }

@@ -24,7 +24,7 @@ impl Random {
         &items[self.below(items.len())]
     }
 
-    /// Draws a JSON value. The values are few and some are easily confused.
+    /// Draws a JSON value from a small pool that includes look-alikes.
     pub(crate) fn value(&mut self) -> String {
         const VALUES: [&str; 8] =
             ["1", "1", "2", "2", "3", "\"1\"", "18446744073709551617", "18446744073709551618"];

@@ -25,16 +25,16 @@ pub(crate) enum CallEnd {
         line: usize,
         time: u64,
     },
-    /// The operation may have happened. If the history contains an `info` event for it, `line` is
-    /// the line number and the time of that event.
+    /// The operation may have happened. `line` holds the line number and time of its `info` event,
+    /// if there is one.
     Unknown {
         line: Option<(usize, u64)>,
     },
 }
 
 impl Call {
-    /// Returns whether this operation had ended when `other` began. If the times are equal, the
-    /// order is only known for operations of the same process.
+    /// Returns whether this operation had ended when `other` began. With equal timestamps, the
+    /// order is known only within a process.
     pub(crate) fn precedes(&self, other: &Self) -> bool {
         let CallEnd::Answered { time, .. } = self.end else { return false };
         time < other.start
@@ -149,8 +149,7 @@ pub(crate) fn record<O: Object>(draw: &mut Random) -> RecordedHistory {
             let operation = &calls[open].operation;
             client.answer = object.call(operation);
             if client.answer.is_none() && draw.percent(10) {
-                // The operation would have to wait. Sometimes answer it all the same, as a broken
-                // system might.
+                // The operation would block. Sometimes answer it anyway, as a broken system might.
                 client.answer = O::wrong_answer(operation, draw);
             }
             if draw.percent(unknown) {

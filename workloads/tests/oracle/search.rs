@@ -3,15 +3,14 @@
 use crate::object::Object;
 use crate::record::{Call, RecordedHistory};
 
-/// Returns whether the object could have given these answers in some order that respects the times.
-/// Operations with unknown outcomes may be left out.
+/// Returns whether the history is linearizable. Operations with unknown outcomes may be left out.
 pub(crate) fn is_linearizable<O: Object>(recorded: &RecordedHistory) -> Option<bool> {
     let calls: Vec<&Call> = recorded.calls.iter().filter(|call| !call.failed()).collect();
     Some(goes_on(&O::default(), &calls, 0))
 }
 
-/// Returns whether some order of the remaining operations is possible after those in `done`, which
-/// has one bit per operation.
+/// Returns whether the remaining operations can be linearized. `done` is a bitset of the operations
+/// already placed.
 fn goes_on<O: Object>(object: &O, calls: &[&Call], done: u32) -> bool {
     let left = || calls.iter().enumerate().filter(|(place, _)| done >> place & 1 == 0);
     if left().all(|(_, call)| call.answer().is_none()) {

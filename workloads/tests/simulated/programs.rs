@@ -14,7 +14,7 @@ use workloads::{Caller, Completion, Generator, Invocation, JudgeOptions, Setting
 
 const WORKERS: usize = 6;
 const OPERATIONS_PER_WORKER: usize = 150;
-/// The simulated time in which every client takes one step.
+/// The simulated duration of one round, in which every client takes a step.
 const STEP_MS: u64 = 20;
 
 struct SimulatedRun {

@@ -1,4 +1,4 @@
-//! A store in memory whose calls take time, get lost, and lose their answers.
+//! An in-memory store that delays and drops requests and answers.
 
 use history::NodeId;
 use rand_chacha::ChaCha8Rng;
@@ -12,7 +12,7 @@ use workloads::{
     StoreFuture, StoreStep, WatchBatch,
 };
 
-/// A mistake that the store makes now and then.
+/// A bug that the store exhibits intermittently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
     IgnoresGuards,
@@ -28,7 +28,7 @@ pub(crate) struct StoreState {
     revision: u64,
     keys: BTreeMap<String, StoreEntry>,
     changes: Vec<StoreEntry>,
-    /// The time to live and the end of each lease.
+    /// The TTL and the expiry time of each lease.
     leases: BTreeMap<u64, (u64, u64)>,
 }
 

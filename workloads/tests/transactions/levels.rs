@@ -3,7 +3,7 @@
 use crate::{Txn, history, judge, ruling};
 use checker::Ruling;
 
-/// Two transactions that each read what the other then wrote.
+/// Write skew: each of two transactions reads the key that the other then writes.
 const WRITE_SKEW: [Txn; 3] = [
     (0, 0, 5, r#"[["r","x",null],["append","y",1]]"#, r#"[["r","x",[]],["append","y",1]]"#),
     (1, 1, 6, r#"[["r","y",null],["append","x",1]]"#, r#"[["r","y",[]],["append","x",1]]"#),
@@ -48,7 +48,7 @@ fn between_two_levels_the_verdict_is_unknown() {
     assert!(judged.message.contains("cursor-stability is not judged"), "{}", judged.message);
 }
 
-/// One transaction misses what the same process had written before.
+/// A transaction misses an earlier write of its own process.
 #[test]
 fn the_order_of_a_process_belongs_to_causal_consistency() {
     let transactions = [
@@ -62,7 +62,7 @@ fn the_order_of_a_process_belongs_to_causal_consistency() {
     assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
 }
 
-/// The second transaction of the process begins at the time at which the first ends.
+/// The process begins its second transaction at the timestamp at which the first ends.
 #[test]
 fn equal_times_keep_the_order_of_a_process() {
     let transactions = [

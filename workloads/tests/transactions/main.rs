@@ -14,7 +14,7 @@ use workloads::{IsolationJudgement, JudgeOptions, by_name};
 /// A transaction: its process, start and end, its request and its answer.
 type Txn = (u64, u64, u64, &'static str, &'static str);
 
-/// Writes transactions that all succeeded as a history.
+/// Builds a history of successful transactions.
 fn history(workload: &str, header: &str, transactions: &[Txn]) -> History {
     let mut events = Vec::new();
     for (process, start, end, asked, answered) in transactions {

@@ -5,7 +5,8 @@ use crate::{Txn, history, judge};
 use checker::{Limits, Ruling};
 use workloads::{JudgeOptions, by_name};
 
-/// A transaction that saw only half of another transaction's writes, plus unrelated transactions.
+/// A fractured read: one transaction sees only half of another's writes. The remaining transactions
+/// are unrelated.
 const HALF_SEEN: [Txn; 5] = [
     (0, 0, 1, r#"[["append","z",7]]"#, r#"[["append","z",7]]"#),
     (1, 2, 9, r#"[["append","x",1],["append","y",1]]"#, r#"[["append","x",1],["append","y",1]]"#),

@@ -14,7 +14,7 @@ fn streamed(text: &str, format: Format) -> Option<(IsolationJudgement, History)>
     transactions.judge(|| Some(text.as_bytes()), &options)
 }
 
-/// Everything that the user sees of a judgement.
+/// Formats the user-visible parts of a judgement.
 fn shown(judged: &IsolationJudgement, history: &History) -> String {
     let mut text = format!("{:?} {}\n", judged.judgement.ruling, judged.judgement.message);
     text += &format!("{:#?}\n{:?}\n", judged.levels, judged.proofs);

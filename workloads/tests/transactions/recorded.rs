@@ -21,11 +21,11 @@ pub(crate) struct Recorded {
 struct Micro {
     is_write: bool,
     key: usize,
-    /// The element or value of a write, or everything that the key held for a read.
+    /// The value of a write, or the full contents of the key for a read.
     values: Vec<u64>,
 }
 
-/// A small generator, so that a seed always gives the same history.
+/// A small PRNG, so that a seed always gives the same history.
 struct Random(u64);
 
 impl Random {
@@ -147,7 +147,7 @@ fn micro(random: &mut Random, value: &mut u64) -> Micro {
     Micro { is_write, key: random.below(KEYS as u64) as usize, values }
 }
 
-/// Executes a transaction. With an `age`, it reads an old state.
+/// Executes a transaction. Its reads see the state from `age` versions ago.
 fn apply(
     states: &mut Vec<Vec<Vec<u64>>>,
     asked: Vec<Micro>,

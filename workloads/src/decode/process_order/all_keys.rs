@@ -1,8 +1,8 @@
 //! Combines all keys of a history into one object.
 //!
-//! The type of this object does not depend on the type of the keys. So the checker is compiled for it once, and not for
-//! each workload. The states of each key are numbered in the order in which the search finds them. The combined state
-//! consists of one number per key.
+//! The object is type-erased, so the checker is compiled for it once rather than once per workload.
+//! The states of each key are numbered in the order in which the search finds them. The combined
+//! state is one number per key.
 
 use checker::{Answer, Call, Leaves, Needs, SequentialSpec, Shape, Spec};
 use std::collections::HashMap;

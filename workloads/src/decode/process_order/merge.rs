@@ -1,4 +1,4 @@
-//! Merges the legal orders of single keys into one order of the whole history.
+//! Merges per-key linearizations into a linearization of the whole history.
 
 use checker::Order;
 use history::{Operation, Process};
@@ -9,19 +9,19 @@ use std::collections::{BinaryHeap, HashMap};
 #[derive(Clone, Default)]
 struct MergeNode {
     start: u64,
-    /// The number of operations that must come before this one and have not been taken yet.
+    /// The number of predecessors that have not been taken yet.
     waits_for: u8,
     /// The next operation on the same key, and the next one of the same process.
     next: [Option<usize>; 2],
     is_taken: bool,
 }
 
-/// Returns whether the orders can be merged into one that respects the times and every process.
+/// Returns whether the orders can be merged into one that respects real time and process order.
 ///
-/// Takes the operations one after another. An operation can be taken once all its predecessors are
-/// taken: those on its key, in its process, and in real time. Taking an operation never blocks
-/// another one, so the merge fails only if the given orders contradict each other. Other legal
-/// orders of the same keys may still be compatible.
+/// This is a topological sort. An operation can be taken once all its predecessors are: those on
+/// its key, in its process, and in real time. Taking an operation never blocks another, so the
+/// merge fails only if the given orders contradict each other. Other linearizations of the same
+/// keys may still be compatible.
 pub(super) fn can_merge(orders: &[Order], operations: &[Operation]) -> bool {
     let mut nodes = vec![MergeNode::default(); operations.len()];
     let mut ends = Vec::new();

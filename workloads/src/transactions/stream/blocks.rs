@@ -9,9 +9,10 @@ use std::thread;
 
 /// How many bytes are read at a time.
 const BLOCK_BYTES: usize = 4 << 20;
-/// How many bytes at the beginning are used to detect the workload.
+/// How many leading bytes to inspect when detecting the workload.
 const BEGINNING_BYTES: usize = 1 << 16;
-/// The maximum size of a group of events with unknown order. The general reader reads files with larger groups.
+/// The maximum size of a group of concurrent events. Files with larger groups are left to the
+/// general reader.
 const LONGEST_BYTES: usize = 64 << 20;
 
 /// The blocks of an input.
@@ -65,7 +66,7 @@ impl<R: Read + Send> Blocks<R> {
         Some(find(b":w ").is_some_and(|write| write < append))
     }
 
-    /// Passes the remaining events with their lines to `handle`. Events whose order is unknown are passed together.
+    /// Passes the remaining events and their lines to `handle`, in groups of concurrent events.
     pub(super) fn for_each_group(
         mut self,
         mut handle: impl FnMut(&[(EventLine<'_>, &str)]) -> Option<()>,
@@ -119,7 +120,8 @@ fn fill(input: &mut impl Read, text: &mut Vec<u8>) -> Option<usize> {
     if before > LONGEST_BYTES {
         return None;
     }
-    // A group that is larger than a block is parsed again with more text. Larger reads make that rare.
+    // A group that is larger than a block is reparsed with more text. Growing the reads keeps this
+    // rare.
     let block = BLOCK_BYTES.max(before);
     text.reserve(block);
     let mut input = input.take(block as u64);
@@ -131,8 +133,8 @@ fn fill(input: &mut impl Read, text: &mut Vec<u8>) -> Option<usize> {
     }
 }
 
-/// Returns whether the order of two successive events is unknown. In histories of other tools, events have the order of
-/// their lines.
+/// Returns whether two consecutive events are concurrent. Foreign histories are ordered by line, so
+/// their events never are.
 fn is_same_moment(format: Format, previous: &EventLine<'_>, next: &EventLine<'_>) -> bool {
     format == Format::Jsonl && previous.time == next.time
 }
@@ -161,7 +163,7 @@ impl Block {
         Some(())
     }
 
-    /// Removes the last group, to which later events may belong, and returns its text.
+    /// Removes the last group, which may continue in the next block, and returns its text.
     fn remove_last_group(&mut self, format: Format) -> Vec<u8> {
         let is_start = |pair: &[Parsed]| !is_same_moment(format, &pair[0].event, &pair[1].event);
         let first = self.events.windows(2).rposition(is_start).map_or(0, |place| place + 1);

@@ -22,7 +22,8 @@ pub(super) fn jsonl(line: &str) -> Option<EventLine<'_>> {
     compact_json(line).or_else(|| loose_json(line)).or_else(|| json_without_answer(line))
 }
 
-/// Parses a line as the harness writes it: without blanks, and with the fields in their usual order.
+/// Parses a line as the harness writes it: without whitespace, and with the fields in their usual
+/// order.
 #[inline]
 fn compact_json(line: &str) -> Option<EventLine<'_>> {
     let mut cursor = Cursor(line);
@@ -44,7 +45,8 @@ fn compact_json(line: &str) -> Option<EventLine<'_>> {
     (cursor.0 == "}").then_some(EventLine { index, time, process, kind, value })
 }
 
-/// Parses a line with its fields in any order and a blank after each separator, as Python writes it.
+/// Parses a line with its fields in any order and a space after each separator, as Python writes
+/// it.
 fn loose_json(line: &str) -> Option<EventLine<'_>> {
     let mut cursor = Cursor(line);
     cursor.expect("{")?;

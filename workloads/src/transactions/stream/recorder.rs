@@ -1,4 +1,4 @@
-//! Adds events to the arrays of the checker.
+//! Adds events to the checker's compact representation.
 
 use super::events::EventLine;
 use super::text::{Cursor, Word, flat_list};
@@ -230,7 +230,7 @@ fn read(
     is_understood.then_some(())
 }
 
-/// Returns the length of the word at the beginning of a list, or `None` at its end.
+/// Returns the length of the first word in the rest of a list, or `None` at the end of the list.
 #[inline]
 fn word_length(text: &[u8]) -> Option<usize> {
     let is_string = *text.first()? == b'"';
@@ -241,7 +241,7 @@ fn word_length(text: &[u8]) -> Option<usize> {
     Some(end.unwrap_or(text.len()))
 }
 
-/// Returns the number of a value. Only whole numbers and names are supported.
+/// Returns the id of a value. Only integers and names are supported.
 #[inline]
 fn value(word: Word<'_>, names: &mut Names) -> Option<ValueId> {
     if word.is_name {

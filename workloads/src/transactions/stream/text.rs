@@ -1,8 +1,8 @@
-//! Finds the parts of a line without allocating memory.
+//! A zero-allocation tokenizer for history lines.
 //!
-//! JSON and EDN are similar enough for one parser: JSON writes `["append","x",1]` where EDN writes `[:append :x 1]`.
-//! Every function returns `None` for text that it does not support, such as an escaped character. Then the general
-//! reader reads the file.
+//! JSON and EDN are similar enough for one parser: JSON writes `["append","x",1]` where EDN writes
+//! `[:append :x 1]`. Every function returns `None` for text that it does not support, such as an
+//! escaped character. The file is then left to the general reader.
 
 /// The bytes that end a word.
 const ENDS_WORD: [bool; 256] = {
@@ -39,7 +39,7 @@ impl<'a> Cursor<'a> {
         self.0 = self.0.trim_start_matches([' ', ',', '\t']);
     }
 
-    /// Reads a whole number without a sign.
+    /// Reads an unsigned integer.
     #[inline]
     pub(super) fn natural(&mut self) -> Option<u64> {
         let digits = self.0.bytes().take_while(u8::is_ascii_digit).count();
@@ -73,10 +73,10 @@ impl<'a> Cursor<'a> {
         Some(text)
     }
 
-    /// Reads any value of EDN up to its end, such as the map of an exception.
+    /// Reads an arbitrary EDN value, such as an exception map, and returns its text.
     pub(super) fn any_value(&mut self) -> Option<&'a str> {
         let (whole, mut depth, mut is_quoted) = (self.0, 0_usize, false);
-        // A blank may stand between a tag such as `#error` and its value.
+        // A space may separate a tag such as `#error` from its value.
         let mut is_tag = whole.starts_with('#') && !whole.starts_with("##");
         let mut bytes = whole.bytes().enumerate();
         loop {
@@ -99,7 +99,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Reads a value up to its end: a word, or a list of lists of words and lists.
+    /// Reads a word or a list of micro-operations, and returns its text.
     #[inline]
     pub(super) fn value(&mut self) -> Option<&'a str> {
         let whole = self.0;
@@ -120,11 +120,12 @@ impl<'a> Cursor<'a> {
             if depth == 0 {
                 return Some(&whole[..whole.len() - self.0.len()]);
             }
-            // Lists that were read are long, and most contain only numbers.
+            // Fast path for the results of list reads, which are long and mostly numeric.
             if depth == 3 {
                 let end = find(self.0, b']')?;
-                // In any other list, a bracket may be part of a string. A list that starts with numbers and
-                // continues with other values is refused later, when its elements are read.
+                // Skip ahead only in numeric lists, because a string may contain a bracket. A list
+                // that starts with numbers but contains other values is refused later, when its
+                // elements are read.
                 if !self.0.starts_with(['"', '[']) {
                     self.0 = &self.0[end..];
                 }

@@ -1,4 +1,4 @@
-//! A queue without order: each item comes out as often as it was put in.
+//! An unordered queue: each item is dequeued as often as it was enqueued.
 
 use super::NULL;
 use super::queue::Queue;

@@ -53,8 +53,8 @@ impl<const TOKENS: bool> Object for Lock<TOKENS> {
         rises && self.passes(operation)
     }
 
-    /// An acquire with an unknown outcome got a token that no client saw. This is assumed to be the
-    /// lowest possible token.
+    /// Assumes that an acquire with an unknown outcome got the lowest possible token, because no
+    /// client saw it.
     fn carries_out(&mut self, operation: &Operation) -> bool {
         if operation.f == "acquire" {
             self.token = self.token.map(|last| last + 1);
