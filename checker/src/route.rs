@@ -2,7 +2,8 @@
 //!
 //! The specialised algorithm of the data type comes first, then the register algorithm
 //! (`fast::blocks`), then the search, which supports every history. The first two decline what they
-//! cannot decide exactly.
+//! cannot decide exactly. After a short search and before the full one, the algorithm for registers
+//! gets a second attempt, in which it also guesses which write a read saw.
 
 use crate::budget::{Budget, Halt};
 use crate::coarse::{CoarseTimes, lower_extreme_times, needs_no_adjustment};

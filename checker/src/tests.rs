@@ -1,5 +1,25 @@
 //! Tests the checker end to end against three references: brute-force search, stateright's tester,
 //! and the checker without preconditions and postconditions.
+//!
+//! The files in `tests/` support these claims:
+//!
+//! - `differential`, `agree`: all algorithms, the search with and without its rules, stateright's
+//!   tester and the oracle agree, for every data type.
+//! - `blocks`, `set`, `list`, `queue`, `counter`, `lock`, `string`: each algorithm agrees with the
+//!   search on longer histories. Its orders replay, and its counterexamples are illegal.
+//! - `rules`, `laws`: no rule of the search changes a verdict, and what a specification says about
+//!   its operations is true.
+//! - `shrinking`, `guessing`, `excerpts`: sound parts of legal histories are legal. Counterexamples
+//!   are illegal by every order, also those that start later.
+//! - `online`: the online and the offline check agree on every prefix.
+//! - `limits`, `hard`: limits are kept, and hard histories are decided.
+//!
+//! Other claims are tested outside this module:
+//!
+//! - `checker/tests/memory.rs`: the memory limit is kept, measured where memory is allocated.
+//! - `checker/tests/transactions`: isolation levels agree with a search that executes every order,
+//!   and the proofs stand alone. Published histories get their stated verdicts.
+//! - `workloads/tests/oracle`: whole workloads agree with a brute-force judge that shares no code.
 
 mod agree;
 mod blocks;

@@ -1,5 +1,8 @@
 //! Checks whether the history of a counter is linearizable.
 //!
+//! It is not enough that each read fits on its own: an early read may be right only if it counted a
+//! long add, and a later one only if it did not.
+//!
 //! If the adds have different amounts, `weighted` decides most histories. The rest of this page
 //! assumes that all adds have the same amount. Every such history is decided.
 //!

@@ -4,6 +4,10 @@
 //! order is found, the algorithm declines. So the guesses do not have to be the best ones, only
 //! good enough most of the time.
 //!
+//! A guess can only prove a history legal. But if the algorithm leaves out the reads that may have
+//! seen several writes, and the other blocks are in conflict, the history is illegal whatever those
+//! reads saw.
+//!
 //! Two blocks are in conflict if each must come before the other (see `zones`). Initially each read
 //! joins the block in which all calls, including the read, overlap for the longest time. Then,
 //! while two blocks are in conflict, one of their reads moves to the block that leaves the fewest
