@@ -3,7 +3,7 @@
 //! Such a node has forgotten its votes and acknowledgements, while the other nodes still rely on
 //! them. Two leaders could then be elected in one term. Therefore each data directory has an
 //! *identity*, a random number chosen when the directory was created, and every message between
-//! nodes carries it.
+//! nodes carries it. Directories of older versions get an identity too.
 //!
 //! Every new connection starts with a `Hello`. A member durably stores the first identity that it
 //! sees for each other member. It drops messages with a different identity and notifies their

@@ -17,7 +17,7 @@
 //! * A lease starts when its round was sent, not when an answer arrived. An answer can be delayed
 //!   until the follower's election timeout has already expired.
 //! * The lease is shorter than the election timeout, to allow for a slow clock on the leader and a
-//!   fast one on a follower.
+//!   fast one on a follower. It lasts for (1 − drift) / (1 + drift) of the timeout.
 //! * A restarted node does not know whether it had heard from a leader. For one election timeout
 //!   after its start, it therefore does not vote ([`Raft::start`]).
 //! * For one election timeout after it has heard from its leader, a node does not vote. This holds

@@ -28,6 +28,8 @@
 //! (`apply`), entries kept after a snapshot (`tail`), waiting reads (`reads`) and the lag of a
 //! learner that is promoted (`lag`). `lease=MS` enables leases for this election timeout,
 //! `drift=PPM` sets the maximum clock drift, and `bug=NAME` enables a bug.
+//!
+//! In the output, `n1@2 → n3` is a message from node 1, in term 2, to node 3.
 
 use crate::network::Network;
 use cluster::bug::Bugs;
