@@ -3,6 +3,9 @@
 //! The crate has no clock. For time limits the caller passes a `stop` function, which is called
 //! every 1,024 steps. A step is a bounded amount of work (one event, one move or one comparison),
 //! so a check ends soon after `stop` returns true.
+//!
+//! Each key has its own step limit, and as many steps again for its counterexample. A key that
+//! reaches the limit is unknown. `harness check` sets no step limit.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

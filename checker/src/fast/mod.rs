@@ -6,6 +6,10 @@
 //! their processes. Call A precedes call B if A ended before B started; calls with equal times are
 //! concurrent. The tests replay each legal order that an algorithm returns, and confirm each
 //! counterexample with the general search, unless that would take too long.
+//!
+//! Most algorithms reduce a history to one of two questions: can calls be sorted into layers
+//! (`layers`), or can blocks of calls be put one after another (`zones`)? Both modules prove their
+//! condition necessary and sufficient.
 
 pub(crate) mod blocks;
 pub(crate) mod counter;
