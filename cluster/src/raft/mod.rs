@@ -92,11 +92,14 @@
 //! 2. `message`: the messages between nodes
 //! 3. `event`: the interface to the driver
 //! 4. `node`: the state of a node, event dispatch and terms
-//! 5. `election`
-//! 6. `replication`, with `progress` for flow control
+//! 5. `election`: pre-vote, votes, and when a leader gives up (§5.2, §5.4.1, thesis §9.6)
+//! 6. `replication`, with `progress` for flow control: how logs become equal and entries are
+//!    committed (§5.3, §5.4.2)
 //! 7. `gate`: what has to wait for the disk
-//! 8. `snapshot`, `reads`, `lease`, `transfer`
-//! 9. `membership`, with `quorum`
+//! 8. `snapshot`: compacting the log (§7)
+//! 9. `reads`, `lease`: linearizable reads, with and without asking a majority (thesis §6.4)
+//! 10. `transfer`: handing over leadership (thesis §3.10)
+//! 11. `membership`, with `quorum`: changing members (§6)
 //!
 //! The other files are small: `log`, `status`, `invariants`, `trace`, `normal`.
 //!
