@@ -4,8 +4,7 @@
 //! every 1,024 steps. A step is a bounded amount of work (one event, one move or one comparison),
 //! so a check ends soon after `stop` returns true.
 //!
-//! Each key has its own step limit, and as many steps again for its counterexample. A key that
-//! reaches the limit is unknown. `harness check` sets no step limit.
+//! `harness check` limits only time and memory, not steps.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
