@@ -10,7 +10,7 @@
 use crate::budget::{Budget, Limits};
 use crate::coarse::has_touching_calls;
 use crate::explain::explain;
-use crate::fast::blocks::{self, Effort};
+use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key_history::KeyHistory;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
@@ -179,9 +179,9 @@ fn excerpt<S: Spec>(
     (earlier > 0 || excerpt.calls.len() < proof.len()).then_some(excerpt)
 }
 
-/// Builds a counterexample from a conflict that the register algorithm found at the given `effort`.
+/// Builds a counterexample from a conflict that the register algorithm found with the given `policy`.
 pub(crate) fn from_register_algorithm<S: Spec>(
-    effort: Effort,
+    policy: AmbiguityPolicy,
     history: &mut KeyHistory<S>,
     mut conflict: Conflict,
     options: &Options<'_>,
@@ -190,7 +190,7 @@ pub(crate) fn from_register_algorithm<S: Spec>(
     let known = history.compute_open_effects(budget).is_ok();
     let earliest = known
         && find_earliest_conflict(&history.calls, &mut conflict, |horizon| {
-            blocks::decide_with(effort, history, horizon, false, budget).ok()
+            blocks::decide_with(policy, history, horizon, false, budget).ok()
         });
     let (by, conflicting) = conflict;
     let end = last_end(&history.calls, &conflicting);

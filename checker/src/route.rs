@@ -7,7 +7,7 @@
 
 use crate::budget::{Budget, Halt};
 use crate::coarse::{CoarseTimes, lower_extreme_times, needs_no_adjustment};
-use crate::fast::blocks::{self, Effort};
+use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::key_history::KeyHistory;
 use crate::problem::Problem;
 use crate::proof::{self, Decision, SEARCH};
@@ -18,8 +18,7 @@ use crate::spec::NO_ALGORITHM;
 use crate::{Call, Finding, Options, Spec, UnknownKey};
 
 /// The reason that is reported if the fast algorithms cannot decide a history with a coarse clock.
-const NO_ORDER_BY_PROCESS: &str =
-    "calls of one process have equal timestamps, and no order was found that respects processes";
+const NO_ORDER_BY_PROCESS: &str = "operations of one process have equal timestamps, and no order was found that respects process order";
 
 /// Decides one key. The calls must be sorted. `earlier` is the number of calls that led to the
 /// initial state. If the result is unknown, the calls are returned, so that the caller can try
@@ -78,7 +77,7 @@ pub(crate) fn decide<S: Spec>(
 }
 
 /// Decides a key that the specialised algorithm declined. Tries, in order: the register algorithm,
-/// a short search, the register algorithm with more effort, and the full search.
+/// a short search, the register algorithm with guessing, and the full search.
 fn decide_generally<S: Spec>(
     initial: &S,
     mut history: KeyHistory<S>,
@@ -90,9 +89,9 @@ fn decide_generally<S: Spec>(
     let decided = |decision| (decision, Vec::new());
     let key = history.key.clone();
     let mut first_search = (SearchOutcome::Halted(Halt::Steps), Progress::default());
-    for effort in [Effort::Least, Effort::Most] {
+    for policy in [AmbiguityPolicy::Decline, AmbiguityPolicy::Guess] {
         let blocks = |history: &KeyHistory<S>, certify, budget: &mut Budget<'_>| {
-            blocks::decide_with(effort, history, u64::MAX, certify, budget)
+            blocks::decide_with(policy, history, u64::MAX, certify, budget)
         };
         let calls_of = KeyHistory::calls_mut;
         match run_algorithm(
@@ -119,7 +118,7 @@ fn decide_generally<S: Spec>(
                 let stuck = first_search.1.stuck;
                 return decided(prove_conflict(
                     &mut history,
-                    effort,
+                    policy,
                     (by, calls),
                     stuck,
                     options,
@@ -127,7 +126,7 @@ fn decide_generally<S: Spec>(
                 ));
             }
         }
-        if effort == Effort::Most {
+        if policy == AmbiguityPolicy::Guess {
             break;
         }
         // A short search decides most histories.
@@ -167,7 +166,7 @@ fn decide_generally<S: Spec>(
 /// the earliest conflict would need several full searches.
 fn prove_conflict<S: Spec>(
     history: &mut KeyHistory<S>,
-    effort: Effort,
+    policy: AmbiguityPolicy,
     conflict: proof::Conflict,
     stuck: Option<u32>,
     options: &Options<'_>,
@@ -178,7 +177,7 @@ fn prove_conflict<S: Spec>(
         stuck.and_then(|stuck| guess_counterexample(history, stuck, few, options, budget).ok()?);
     match near.filter(|found| found.calls.len() <= proof::MOST_CONFIRMED) {
         Some(found) => proof::confirm(history, conflict.0, &found, options),
-        None => proof::from_register_algorithm(effort, history, conflict, options, budget),
+        None => proof::from_register_algorithm(policy, history, conflict, options, budget),
     }
 }
 

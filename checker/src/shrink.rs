@@ -103,7 +103,7 @@ const SMALL_CALLS: usize = 3;
 /// sound.
 const READABLE_CALLS: usize = 8;
 /// The shrinking budget per step of the check.
-const STEPS_PER_STEP: u64 = 3;
+const SHRINK_STEPS_PER_CHECK_STEP: u64 = 3;
 /// The minimum shrinking budget. It amounts to less than 100 ms.
 const LEAST_STEPS: u64 = 1_500_000;
 /// The maximum shrinking budget. It amounts to a few seconds.
@@ -160,7 +160,7 @@ pub(crate) fn shrink<S: Spec>(
 
 /// Returns the limits for shrinking after a check that took `spent` steps.
 fn limits(spent: u64, options: &Options<'_>) -> Limits {
-    let steps = spent.saturating_mul(STEPS_PER_STEP).clamp(LEAST_STEPS, MOST_STEPS);
+    let steps = spent.saturating_mul(SHRINK_STEPS_PER_CHECK_STEP).clamp(LEAST_STEPS, MOST_STEPS);
     Limits { steps: steps.min(options.limits.steps), ..options.limits }
 }
 

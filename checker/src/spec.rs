@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::hash::Hash;
 
 /// The reason that the default [`Spec::specialised`] gives for declining.
-pub(crate) const NO_ALGORITHM: &str = "this data type has no algorithm of its own";
+pub(crate) const NO_ALGORITHM: &str = "this data type has no specialised algorithm";
 
 /// A sequential specification that histories can be checked against.
 ///

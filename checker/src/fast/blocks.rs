@@ -42,13 +42,13 @@
 //! A mismatch is a cas that found another value: it needs any state except one. The module
 //! `mismatch` decides the mismatches that are legal in every order of the other calls, or in none.
 //! For the remaining mismatches this algorithm declines or tries the order that it found
-//! ([`Effort`]). A mismatch may have seen a call of unknown outcome that was left out. So the
-//! algorithm may decline a legal history, but its verdicts are never wrong.
+//! ([`AmbiguityPolicy`]). A mismatch may have seen a call of unknown outcome that was left out. So
+//! the algorithm may decline a legal history, but its verdicts are never wrong.
 //!
 //! # Several sources
 //!
-//! With [`Effort::Most`], the algorithm guesses the source where several are possible. An order
-//! found that way is legal. If no order is found, the history may still be legal.
+//! With [`AmbiguityPolicy::Guess`], the algorithm guesses the source where several are possible. An
+//! order found that way is legal. If no order is found, the history may still be legal.
 
 mod grouping;
 mod guess;
@@ -88,12 +88,12 @@ impl From<Halt> for NoOrder {
 
 /// What to do if it is not clear which of several writes a call saw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Effort {
+pub(crate) enum AmbiguityPolicy {
     /// Decline at once. The search is usually faster.
-    Least,
+    Decline,
     /// Look for a conflict among the calls that can have seen only one write. If there is none,
     /// guess which write each of the other calls saw (see `guess`).
-    Most,
+    Guess,
 }
 
 /// Checks whether the history up to and including the time `horizon` is linearizable. An illegal
@@ -105,12 +105,12 @@ pub(crate) fn decide<S: Spec>(
     certify: bool,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
-    decide_with(Effort::Least, key_history, horizon, certify, budget)
+    decide_with(AmbiguityPolicy::Decline, key_history, horizon, certify, budget)
 }
 
-/// Like [`decide`], with the given effort.
+/// Like [`decide`], with the given policy.
 pub(crate) fn decide_with<S: Spec>(
-    effort: Effort,
+    policy: AmbiguityPolicy,
     key_history: &KeyHistory<S>,
     horizon: u64,
     certify: bool,
@@ -119,7 +119,7 @@ pub(crate) fn decide_with<S: Spec>(
     let by = |has_cas| if has_cas { BLOCKS } else { ZONES };
     budget.hold(BYTES_PER_CALL * key_history.calls.len() as u64)?;
     let mut has_cas = false;
-    let mut sources = Sources::new(effort);
+    let mut sources = Sources::new(policy);
     let settled = RegisterHistory::new(key_history, horizon, budget).and_then(|history| {
         has_cas = history.has_cas;
         put_in_order(&history, &mut sources, certify, budget).map_err(|error| match error {
@@ -179,7 +179,7 @@ fn arrange_all(
     budget.spend(history.calls.len() as u64)?;
     let arranged = arrange(&blocks.zones).map_err(|(a, b)| blocks.conflict(a, b))?;
     let certain = mismatch::check(history, sources, &blocks, budget)?;
-    if !certain && sources.effort == Effort::Least {
+    if !certain && sources.policy == AmbiguityPolicy::Decline {
         return Err(NoOrder::Declined(order::SEVERAL_ORDERS));
     }
     if certain && !certify {

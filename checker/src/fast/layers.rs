@@ -44,31 +44,34 @@ pub(crate) fn illegal(by: &'static str, spans: impl IntoIterator<Item = Span>) -
 
 /// A call that takes effect, and the layer it belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Placed {
+pub(crate) struct LayeredCall {
     pub(crate) layer: u64,
     pub(crate) span: Span,
 }
 
 /// Whether the order of the layers agrees with real time.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Arranged {
+pub(crate) enum LayerOrderResult {
     /// The layers agree with real time. Contains the call indices in an order that respects both.
     Order(Vec<u32>),
     /// The layers contradict real time: `late` ended before `early` started, but `early` is in a
     /// lower layer.
-    Conflict { early: Placed, late: Placed },
+    Conflict { early: LayeredCall, late: LayeredCall },
 }
 
 /// Sorts calls by layer, and checks that this order respects real time. If there are several
 /// conflicts, returns the one whose `early` call started first.
-pub(crate) fn arrange(mut placed: Vec<Placed>, budget: &mut Budget<'_>) -> Result<Arranged, Halt> {
+pub(crate) fn arrange(
+    mut placed: Vec<LayeredCall>,
+    budget: &mut Budget<'_>,
+) -> Result<LayerOrderResult, Halt> {
     // This sort is fast, because the calls are already sorted by start, or nearly so.
     placed.sort_by_key(|placed| (placed.span.start, placed.span.call));
-    let mut by_end: Vec<Placed> =
+    let mut by_end: Vec<LayeredCall> =
         placed.iter().copied().filter(|placed| placed.span.answered).collect();
     by_end.sort_unstable_by_key(|placed| (placed.span.end, placed.span.call));
     let mut ended = by_end.into_iter().peekable();
-    let mut highest: Option<Placed> = None;
+    let mut highest: Option<LayeredCall> = None;
     for &early in &placed {
         budget.spend(1)?;
         while let Some(late) = ended.next_if(|late| late.span.end < early.span.start) {
@@ -78,24 +81,24 @@ pub(crate) fn arrange(mut placed: Vec<Placed>, budget: &mut Budget<'_>) -> Resul
             }
         }
         if let Some(late) = highest.filter(|late| late.layer > early.layer) {
-            return Ok(Arranged::Conflict { early, late });
+            return Ok(LayerOrderResult::Conflict { early, late });
         }
     }
     // The sort is stable, so the calls of a layer stay in the order of their starts.
     placed.sort_by_key(|placed| placed.layer);
-    Ok(Arranged::Order(placed.into_iter().map(|placed| placed.span.call).collect()))
+    Ok(LayerOrderResult::Order(placed.into_iter().map(|placed| placed.span.call).collect()))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Arranged, Placed, Span, arrange};
+    use super::{LayerOrderResult, LayeredCall, Span, arrange};
     use crate::budget::{Budget, Limits};
 
-    fn placed(call: u32, layer: u64, start: u64, end: u64) -> Placed {
-        Placed { layer, span: Span { call, start, end, answered: end < u64::MAX } }
+    fn placed(call: u32, layer: u64, start: u64, end: u64) -> LayeredCall {
+        LayeredCall { layer, span: Span { call, start, end, answered: end < u64::MAX } }
     }
 
-    fn arranged(placed: &[Placed]) -> Arranged {
+    fn arranged(placed: &[LayeredCall]) -> LayerOrderResult {
         let mut budget = Budget::new(Limits::default(), &|| false);
         arrange(placed.to_vec(), &mut budget).expect("there is budget")
     }
@@ -112,20 +115,20 @@ mod tests {
             }
         }
         let (mut orders, mut conflicts) = (0, 0);
-        let precedes = |a: &Placed, b: &Placed| a.span.end < b.span.start;
+        let precedes = |a: &LayeredCall, b: &LayeredCall| a.span.end < b.span.start;
         for a in &kinds {
             for b in &kinds {
                 for c in &kinds {
-                    let calls: Vec<Placed> = [a, b, c]
+                    let calls: Vec<LayeredCall> = [a, b, c]
                         .into_iter()
                         .zip(0..)
                         .map(|(&(layer, start, end), call)| placed(call, layer, start, end))
                         .collect();
-                    let offends = |early: &Placed, late: &Placed| {
+                    let offends = |early: &LayeredCall, late: &LayeredCall| {
                         early.layer < late.layer && precedes(late, early)
                     };
                     match arranged(&calls) {
-                        Arranged::Order(order) => {
+                        LayerOrderResult::Order(order) => {
                             orders += 1;
                             for (place, &later) in order.iter().enumerate() {
                                 for &sooner in &order[..place] {
@@ -135,10 +138,10 @@ mod tests {
                             }
                             assert_eq!(order.len(), 3);
                         }
-                        Arranged::Conflict { early, late } => {
+                        LayerOrderResult::Conflict { early, late } => {
                             conflicts += 1;
                             assert!(offends(&early, &late), "{calls:?}");
-                            let sooner = |x: &Placed| x.span.start < early.span.start;
+                            let sooner = |x: &LayeredCall| x.span.start < early.span.start;
                             let first = calls
                                 .iter()
                                 .all(|x| !sooner(x) || !calls.iter().any(|y| offends(x, y)));
@@ -154,7 +157,7 @@ mod tests {
 
     #[test]
     fn the_budget_is_asked() {
-        let calls: Vec<Placed> = (0..100).map(|call| placed(call, 0, 0, 9)).collect();
+        let calls: Vec<LayeredCall> = (0..100).map(|call| placed(call, 0, 0, 9)).collect();
         let mut budget = Budget::new(Limits { steps: 50, ..Limits::default() }, &|| false);
         assert!(arrange(calls, &mut budget).is_err());
     }

@@ -17,7 +17,7 @@
 //! The time is linear in the total size of the reads, and n log n in the number of appends.
 
 use super::growth::{self, Append, AppendOnlyHistory};
-use super::layers::{Arranged, Placed, Span, arrange, illegal};
+use super::layers::{LayerOrderResult, LayeredCall, Span, arrange, illegal};
 use super::lookup::AddLookup;
 use crate::Finding;
 use crate::budget::{Budget, Halt};
@@ -58,8 +58,8 @@ pub(crate) fn list<T: Ord>(
         Err(calls) => return Ok(illegal(NAME, calls)),
     };
     match arrange(history.layers(longest, &positions), budget)? {
-        Arranged::Order(order) => Ok(Finding::Legal { by: NAME, order }),
-        Arranged::Conflict { early, late } => Ok(history.conflict(early, late)),
+        LayerOrderResult::Order(order) => Ok(Finding::Legal { by: NAME, order }),
+        LayerOrderResult::Conflict { early, late } => Ok(history.conflict(early, late)),
     }
 }
 
@@ -167,23 +167,23 @@ impl<'a, T: Ord> ListHistory<'a, T> {
     /// Puts the calls into layers, for [`arrange`]. The append of the element at position p goes
     /// into layer 2p + 1, and a read of n elements into layer 2n. Completed appends that no read
     /// shows come last.
-    fn layers(&self, longest: &[T], positions: &[usize]) -> Vec<Placed> {
+    fn layers(&self, longest: &[T], positions: &[usize]) -> Vec<LayeredCall> {
         let appends = self.appends.spans().zip(positions);
         let happened =
             appends.filter(|(span, position)| span.answered || **position < longest.len());
-        let mut placed: Vec<Placed> = happened
-            .map(|(span, position)| Placed { layer: 2 * *position as u64 + 1, span })
+        let mut placed: Vec<LayeredCall> = happened
+            .map(|(span, position)| LayeredCall { layer: 2 * *position as u64 + 1, span })
             .collect();
         let reads = self.reads.iter();
         placed.extend(
-            reads.map(|(span, shown)| Placed { layer: 2 * shown.len() as u64, span: *span }),
+            reads.map(|(span, shown)| LayeredCall { layer: 2 * shown.len() as u64, span: *span }),
         );
         placed
     }
 
     /// Returns a proof that real time contradicts the order of two calls: the reads that determine
     /// the order, and the appends they need.
-    fn conflict(&self, early: Placed, late: Placed) -> Finding {
+    fn conflict(&self, early: LayeredCall, late: LayeredCall) -> Finding {
         let pair = [early.span, late.span];
         let mut shown: Vec<Read<'a, T>> =
             self.reads.iter().filter(|read| pair.contains(&read.0)).copied().collect();

@@ -17,7 +17,7 @@
 //! The algorithm declines a history if an owner calls again while a call is open or after a call of
 //! unknown outcome, if the lock is held initially, or if only some of the acquires got a token.
 
-use super::layers::{self, Arranged, Placed, Span, illegal};
+use super::layers::{self, LayerOrderResult, LayeredCall, Span, illegal};
 use super::zones::{self, Zone};
 use crate::Finding;
 use crate::budget::{Budget, Halt};
@@ -88,7 +88,7 @@ pub(crate) fn lock(
 /// illegal on their own or cannot be paired.
 fn pair_holds(calls: &[OwnerCall], holds: &mut Vec<Hold>) -> Result<(), Finding> {
     if calls.windows(2).any(|pair| pair[0].span.end >= pair[1].span.start) {
-        return Err(Finding::Declined("an owner calls again before its last call has ended"));
+        return Err(Finding::Declined("two operations of the same owner overlap"));
     }
     let mut last: Option<Hold> = None;
     for OwnerCall { action, span, .. } in calls {
@@ -132,11 +132,11 @@ fn check_with_tokens(
     let mut placed = Vec::with_capacity(2 * holds.len());
     for (layer, hold) in (0..).zip(&holds) {
         let spans = hold.spans().zip([2 * layer, 2 * layer + 1]);
-        placed.extend(spans.map(|(span, layer)| Placed { layer, span }));
+        placed.extend(spans.map(|(span, layer)| LayeredCall { layer, span }));
     }
     Ok(match layers::arrange(placed, budget)? {
-        Arranged::Order(order) => Finding::Legal { by: NAME, order },
-        Arranged::Conflict { early, late } => {
+        LayerOrderResult::Order(order) => Finding::Legal { by: NAME, order },
+        LayerOrderResult::Conflict { early, late } => {
             let pair = [early, late].map(|placed| holds[(placed.layer / 2) as usize]);
             illegal(NAME, pair.into_iter().flat_map(Hold::spans))
         }

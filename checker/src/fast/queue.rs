@@ -183,7 +183,7 @@ fn different_items<T: Value>(
         OccupiedTimes::new(&history, NEVER, budget)?.empty_instants(&history, budget)?
     else {
         return Ok(Finding::Declined(
-            "which items the unanswered dequeues took decides when the queue was empty",
+            "when the queue was empty depends on which items the dequeues of unknown outcome took",
         ));
     };
     if !certify {
@@ -191,7 +191,7 @@ fn different_items<T: Value>(
     }
     Ok(match ordering::order(&history, &instants, budget)? {
         Some(order) => Finding::Legal { by: NAME, order },
-        None => Finding::Declined("no pattern is wrong and yet no order was found"),
+        None => Finding::Declined("neither a violation nor a legal order was found"),
     })
 }
 

@@ -26,7 +26,7 @@ mod phases;
 mod random;
 mod refute;
 
-use super::layers::{Arranged, Placed, Span, arrange, illegal};
+use super::layers::{LayerOrderResult, LayeredCall, Span, arrange, illegal};
 use super::lookup::AddLookup;
 use crate::budget::{Budget, Halt};
 use crate::specs::register::Value;
@@ -70,8 +70,8 @@ pub(crate) fn set<T: Ord>(
         Err(phantom) => return Ok(illegal(NAME, [phantom])),
     };
     match arrange(history.layers(&chain, &levels), budget)? {
-        Arranged::Order(order) => Ok(Finding::Legal { by: NAME, order }),
-        Arranged::Conflict { early, late } => {
+        LayerOrderResult::Order(order) => Ok(Finding::Legal { by: NAME, order }),
+        LayerOrderResult::Conflict { early, late } => {
             let pair = [early.span, late.span];
             let among = |read: &&Read<'_, T>| pair.contains(&read.0);
             let mut shown: Vec<Read<'_, T>> = history.reads.iter().filter(among).copied().collect();
@@ -220,13 +220,13 @@ impl<'a, T: Ord> GrowOnlyHistory<'a, T> {
 
     /// Puts the calls into layers, for [`arrange`]. The read at position n of the chain goes into
     /// layer 2n + 1, and the adds of the elements that first appear in this read go into layer 2n.
-    fn layers(&self, chain: &Chain<'a, T>, levels: &[usize]) -> Vec<Placed> {
+    fn layers(&self, chain: &Chain<'a, T>, levels: &[usize]) -> Vec<LayeredCall> {
         let adds = self.adds.spans().zip(levels);
         let happened = adds.filter(|(span, level)| span.answered || **level < chain.len());
-        let mut placed: Vec<Placed> =
-            happened.map(|(span, level)| Placed { layer: 2 * *level as u64, span }).collect();
+        let mut placed: Vec<LayeredCall> =
+            happened.map(|(span, level)| LayeredCall { layer: 2 * *level as u64, span }).collect();
         let numbers: BTreeMap<usize, u64> = chain.keys().copied().zip(0..).collect();
-        placed.extend(self.reads.iter().map(|(span, elements)| Placed {
+        placed.extend(self.reads.iter().map(|(span, elements)| LayeredCall {
             layer: 2 * numbers[&elements.len()] + 1,
             span: *span,
         }));

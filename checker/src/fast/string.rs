@@ -5,10 +5,10 @@
 //! string begins with its text, and the appends after it, in order.
 //!
 //! Assume also that, for each string that a read shows, the append that produced it is known. The
-//! module `told` finds these appends. It always succeeds unless a text is appended twice, or is
-//! both appended and written. Then an append needs one state (the string before it) and leaves one
-//! state, like a compare-and-set. A write or an append that no read shows leaves a state that no
-//! call sees. So the history is that of a register, and [`blocks`] decides it.
+//! module `observed_states` finds these appends. It always succeeds unless a text is appended
+//! twice, or is both appended and written. Then an append needs one state (the string before it)
+//! and leaves one state, like a compare-and-set. A write or an append that no read shows leaves a
+//! state that no call sees. So the history is that of a register, and [`blocks`] decides it.
 //!
 //! The string and the register are legal in the same orders.
 //!
@@ -36,10 +36,10 @@
 //! are not empty initially, and histories for which neither an order nor a wrong read is found.
 
 mod appended;
+mod observed_states;
 pub(crate) mod repeated;
 mod split;
 mod texts;
-mod told;
 pub(crate) mod unexplained;
 
 use super::layers::{Span, illegal};
@@ -51,18 +51,18 @@ use crate::specs::register::{self, Register};
 use crate::specs::string::{Op, Ret, Text};
 use crate::{Answer, Call, Finding, SequentialSpec};
 use appended::appended;
+use observed_states::{ObservedStates, Reads, StateOrigins};
 use split::{Append, Read, split};
 use std::collections::BTreeSet;
 use texts::Texts;
-use told::{Made, Reads, ShownStates};
 
 const NAME: &str = "string";
 /// The reason to decline a history with repeated texts.
-const WHOSE: &str =
-    "the same text was written or appended more than once, so reads cannot be matched to calls";
+const REPEATED_TEXT_REASON: &str = "the same text was written or appended more than once, so reads cannot be matched to operations";
 
 /// The reason to decline a history in which one text is a prefix of another.
-const NESTED: &str = "a text begins with another, so it is not certain which texts a read shows";
+const NESTED: &str =
+    "one text is a prefix of another, so reads cannot be matched to writes and appends";
 
 /// The step limit for [`unexplained::find`]: about a second.
 const MOST_STEPS_UNEXPLAINED: u64 = 100_000_000;
@@ -71,9 +71,9 @@ const MOST_STEPS_UNEXPLAINED: u64 = 100_000_000;
 const BYTES_PER_CALL: u64 = 240;
 
 /// The ID of one value of the string.
-type State = u32;
+type StringId = u32;
 /// The ID of the empty string.
-const EMPTY: State = 0;
+const EMPTY: StringId = 0;
 
 /// Checks whether the history of a string is linearizable; see [`crate::Spec::specialised`].
 pub(crate) fn string(
@@ -83,7 +83,7 @@ pub(crate) fn string(
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     if !initial.0.is_empty() {
-        return Ok(Finding::Declined("the string is not empty at first"));
+        return Ok(Finding::Declined("the initial string is not empty"));
     }
     budget.with_reserved(BYTES_PER_CALL * calls.len() as u64, |budget| {
         let found = decide(calls, certify, budget)?;
@@ -117,20 +117,22 @@ fn decide(calls: &[Call<Text>], certify: bool, budget: &mut Budget<'_>) -> Resul
     if is_nested {
         return Ok(Finding::Declined(NESTED));
     }
-    let mut told = ShownStates::new(calls, texts);
-    match told.read(budget)? {
+    let mut observed = ObservedStates::new(calls, texts);
+    match observed.read(budget)? {
         Reads::Matched => {}
-        Reads::Conflict(calls) => return proof(&told, &Made::default(), calls, budget),
-        Reads::TooMany => return Ok(Finding::Declined(WHOSE)),
+        Reads::Conflict(calls) => return proof(&observed, &StateOrigins::default(), calls, budget),
+        Reads::TooMany => return Ok(Finding::Declined(REPEATED_TEXT_REASON)),
     }
-    let Some(made) = told.made(budget)? else { return Ok(Finding::Declined(WHOSE)) };
-    let register = as_register(&told, &made, budget)?;
+    let Some(origins) = observed.origins(budget)? else {
+        return Ok(Finding::Declined(REPEATED_TEXT_REASON));
+    };
+    let register = as_register(&observed, &origins, budget)?;
     let initial = Register(Some(EMPTY));
     let key_history =
         KeyHistory::new(&initial, None, register, budget).map_err(|(halt, _)| halt)?;
     match blocks::decide(&key_history, u64::MAX, certify, budget)? {
         Finding::Legal { order, .. } => Ok(Finding::Legal { by: NAME, order }),
-        Finding::Illegal { calls, .. } => proof(&told, &made, calls, budget),
+        Finding::Illegal { calls, .. } => proof(&observed, &origins, calls, budget),
         Finding::Declined(why) => Ok(Finding::Declined(why)),
     }
 }
@@ -192,31 +194,31 @@ fn is_legal(calls: &[Call<Text>], order: &[u32], budget: &mut Budget<'_>) -> Res
 
 /// Converts the calls to calls of a register. Each value of the string becomes a number.
 fn as_register(
-    told: &ShownStates<'_>,
-    made: &Made,
+    observed: &ObservedStates<'_>,
+    origins: &StateOrigins,
     budget: &mut Budget<'_>,
-) -> Result<Vec<Call<Register<State>>>, Halt> {
-    let mut calls = Vec::with_capacity(told.calls.len());
+) -> Result<Vec<Call<Register<StringId>>>, Halt> {
+    let mut calls = Vec::with_capacity(observed.calls.len());
     // States that no read shows are numbered after those that some read shows.
-    let mut unseen = told.states()..;
-    for (place, call) in (0..).zip(told.calls) {
+    let mut unseen = observed.states()..;
+    for (place, call) in (0..).zip(observed.calls) {
         budget.spend(1)?;
         let (op, ret) = match &call.op {
             Op::Read => {
-                let parts = told.parts(told.answer(place).unwrap_or_default()).0;
-                let behind = |state, text: u32| told.state(state, text).unwrap_or(EMPTY);
-                let state = parts.into_iter().fold(EMPTY, behind);
+                let parts = observed.parts(observed.answer(place).unwrap_or_default()).0;
+                let next_state = |state, text: u32| observed.state(state, text).unwrap_or(EMPTY);
+                let state = parts.into_iter().fold(EMPTY, next_state);
                 (register::Op::Read, register::Ret::Value(Some(state)))
             }
             Op::Write(text) if text.is_empty() => (register::Op::Write(EMPTY), register::Ret::Done),
             Op::Write(text) => {
-                let state = told.state(EMPTY, told.texts.number(text));
+                let state = observed.state(EMPTY, observed.texts.number(text));
                 let state = state.or_else(|| unseen.next()).unwrap_or_default();
                 (register::Op::Write(state), register::Ret::Done)
             }
-            Op::Append(_) => match made.by.get(&place) {
+            Op::Append(_) => match origins.by.get(&place) {
                 Some(&state) => {
-                    let before = told.site(state).map(|site| site.before);
+                    let before = observed.get(state).map(|entry| entry.before);
                     (register::Op::Cas(before, state), register::Ret::Swapped)
                 }
                 None => {
@@ -234,8 +236,8 @@ fn as_register(
 
 /// Returns a proof that consists of the calls in conflict and all calls they depend on.
 fn proof(
-    told: &ShownStates<'_>,
-    made: &Made,
+    observed: &ObservedStates<'_>,
+    origins: &StateOrigins,
     conflict: Vec<u32>,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
@@ -250,26 +252,26 @@ fn proof(
                 continue;
             }
             budget.spend(1)?;
-            if let Op::Append(text) = &told.calls[place as usize].op {
-                appends.push((place, told.texts.number(text)));
+            if let Op::Append(text) = &observed.calls[place as usize].op {
+                appends.push((place, observed.texts.number(text)));
             }
-            let Some(string) = told.answer(place) else { continue };
-            let (parts, _) = told.parts(string);
+            let Some(string) = observed.answer(place) else { continue };
+            let (parts, _) = observed.parts(string);
             budget.spend(parts.len() as u64)?;
-            if parts.first().is_none_or(|first| !told.texts.appends(*first).is_empty()) {
-                new.extend(&told.texts.emptying);
+            if parts.first().is_none_or(|first| !observed.texts.appends(*first).is_empty()) {
+                new.extend(&observed.texts.emptying);
             }
             for text in parts.into_iter().filter(|text| shown.insert(*text)) {
-                new.extend(told.texts.bringers(text));
-                new.extend(made.because.get(&text).into_iter().flatten());
+                new.extend(observed.texts.writers_of(text));
+                new.extend(origins.because.get(&text).into_iter().flatten());
             }
         }
         let Some((place, text)) = appends.pop() else { break };
         if !shown.contains(&text) {
-            let state = made.by.get(&place).and_then(|state| told.site(*state));
-            new.extend(state.map(|site| site.least));
+            let state = origins.by.get(&place).and_then(|state| observed.get(*state));
+            new.extend(state.map(|entry| entry.least));
         }
     }
-    let span = |place: &u32| Span::new(*place as usize, &told.calls[*place as usize]);
+    let span = |place: &u32| Span::new(*place as usize, &observed.calls[*place as usize]);
     Ok(illegal(NAME, chosen.iter().map(span)))
 }

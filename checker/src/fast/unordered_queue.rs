@@ -135,7 +135,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
             budget.spend(1)?;
             let answer = call.answer.as_ref();
             if answer.is_some_and(|answer| answer.end < call.start) {
-                return Ok(Err("a call ends before it starts"));
+                return Ok(Err("an operation ends before it starts"));
             }
             let end = answer.map_or(u64::MAX, |answer| answer.end);
             match (&call.op, answer.map(|answer| &answer.ret)) {
@@ -156,14 +156,14 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                     if call.op == Op::LastDrain
                         && items.last.replace(LastDrain { start: call.start, end, place }).is_some()
                     {
-                        return Ok(Err("there are two last drains"));
+                        return Ok(Err("there is more than one final drain"));
                     }
                 }
-                _ => return Ok(Err("an answer is that of another operation")),
+                _ => return Ok(Err("a result does not match the type of its operation")),
             }
         }
         if items.last.is_some_and(|last| !items.is_last(last)) {
-            return Ok(Err("the last drain was not the last call"));
+            return Ok(Err("the final drain was not the last operation"));
         }
         budget.spend((items.puts.len() + items.takes.len()) as u64)?;
         items.puts.sort_by(|a, b| a.item.cmp(b.item).then(a.start.cmp(&b.start)));

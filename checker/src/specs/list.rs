@@ -98,7 +98,11 @@ impl<T: Value + Ord> Spec for List<T> {
                 (Op::Read, Some(Ret::Items(items))) => reads.push((span, items.as_slice())),
                 // A read of unknown outcome changes nothing.
                 (Op::Read, None) => {}
-                _ => return Ok(Finding::Declined("an answer is that of another operation")),
+                _ => {
+                    return Ok(Finding::Declined(
+                        "a result does not match the type of its operation",
+                    ));
+                }
             }
         }
         list(&self.0, appends, reads, budget)
@@ -193,17 +197,19 @@ impl<T: Value + Ord> Spec for Transactions<T> {
         budget: &mut Budget<'_>,
     ) -> Result<Finding, Halt> {
         let Some(key) = calls.first().and_then(|call| call.op.first()).map(Micro::key) else {
-            return Ok(Finding::Declined("a transaction does nothing"));
+            return Ok(Finding::Declined("a transaction is empty"));
         };
         budget.hold(list::BYTES_PER_CALL * calls.len() as u64)?;
         let (mut appends, mut reads) = (Vec::new(), Vec::new());
         for (place, call) in calls.iter().enumerate() {
             budget.spend(1)?;
             let [micro] = call.op.as_slice() else {
-                return Ok(Finding::Declined("transactions do several things at once"));
+                return Ok(Finding::Declined(
+                    "a transaction does not have exactly one read or append",
+                ));
             };
             if micro.key() != key {
-                return Ok(Finding::Declined("transactions are about several keys"));
+                return Ok(Finding::Declined("the transactions access more than one key"));
             }
             let span = Span::new(place, call);
             let ret = call.answer.as_ref().map(|answer| answer.ret.as_slice());
@@ -212,7 +218,11 @@ impl<T: Value + Ord> Spec for Transactions<T> {
                 (Micro::Read(_), Some([items])) => reads.push((span, items.as_slice())),
                 // A read of unknown outcome changes nothing.
                 (Micro::Read(_), None) => {}
-                _ => return Ok(Finding::Declined("an answer is that of another operation")),
+                _ => {
+                    return Ok(Finding::Declined(
+                        "a result does not match the type of its operation",
+                    ));
+                }
             }
         }
         list(self.list(key), appends, reads, budget)

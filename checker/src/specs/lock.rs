@@ -127,7 +127,7 @@ impl Spec for Lock {
         budget: &mut Budget<'_>,
     ) -> Result<Finding, Halt> {
         if self.holder.is_some() {
-            return Ok(Finding::Declined("the lock is held to begin with"));
+            return Ok(Finding::Declined("the lock is held in the initial state"));
         }
         budget.hold(BYTES_PER_CALL * calls.len() as u64)?;
         let mut owner_calls = Vec::with_capacity(calls.len());
@@ -138,9 +138,13 @@ impl Spec for Lock {
                 (Op::Acquire(owner), None) => (owner, Action::Acquire(None)),
                 (Op::Release(owner), None | Some(Ret::Done)) => (owner, Action::Release),
                 (_, Some(Ret::Refused)) => {
-                    return Ok(Finding::Declined("calls were refused"));
+                    return Ok(Finding::Declined("the lock refused some operations"));
                 }
-                _ => return Ok(Finding::Declined("an answer is that of another operation")),
+                _ => {
+                    return Ok(Finding::Declined(
+                        "a result does not match the type of its operation",
+                    ));
+                }
             };
             owner_calls.push(OwnerCall { owner, action, span: Span::new(place, call) });
         }

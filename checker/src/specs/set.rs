@@ -112,7 +112,11 @@ impl<T: Value + Ord> Spec for Set<T> {
                 // A read or `contains` of unknown outcome changes nothing.
                 (Op::Read | Op::Contains(_), None) => {}
                 (Op::Remove(_) | Op::Contains(_), _) => return set::mixed(self, calls, budget),
-                _ => return Ok(Finding::Declined("an answer is that of another operation")),
+                _ => {
+                    return Ok(Finding::Declined(
+                        "a result does not match the type of its operation",
+                    ));
+                }
             }
         }
         match set(&self.0, adds, reads, budget)? {

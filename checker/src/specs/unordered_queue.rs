@@ -182,7 +182,9 @@ impl<T: Value + Ord> Spec for UnorderedQueue<T> {
     ) -> Result<Finding, Halt> {
         // Calls of unknown outcome before the history could have taken some of the initial items.
         if self.unknown_drain || self.unknown_dequeues > 0 {
-            return Ok(Finding::Declined("calls from before the first one have no outcome"));
+            return Ok(Finding::Declined(
+                "a dequeue or drain of unknown outcome precedes this part of the history",
+            ));
         }
         unordered_queue(self, calls, certify, budget)
     }

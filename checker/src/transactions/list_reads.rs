@@ -14,7 +14,7 @@ pub(super) struct ListReads<'a> {
 
 /// A summary of a transaction's operations on a key so far.
 #[derive(Clone, Copy)]
-struct Seen {
+struct KeyAccessSummary {
     txn: TxnId,
     /// The version after the transaction's last operation on the key.
     version: u32,
@@ -113,8 +113,14 @@ impl ListReads<'_> {
 
     /// Checks each transaction's operations on a key for internal consistency.
     fn check_transactions(&mut self) {
-        let empty =
-            Seen { txn: NONE, version: 0, base: 0, read: NONE, written: NONE, has_gap: false };
+        let empty = KeyAccessSummary {
+            txn: NONE,
+            version: 0,
+            base: 0,
+            read: NONE,
+            written: NONE,
+            has_gap: false,
+        };
         let mut keys = vec![empty; self.history.longest.len()];
         for txn in 0..self.history.len() as TxnId {
             if !self.versions.committed[txn as usize] {
@@ -124,7 +130,7 @@ impl ListReads<'_> {
                 let version = self.versions.of_op[place];
                 let seen = &mut keys[op.key() as usize];
                 if seen.txn != txn {
-                    *seen = Seen { txn, version, base: version, ..empty };
+                    *seen = KeyAccessSummary { txn, version, base: version, ..empty };
                 } else if op.is_write() {
                     self.check_write(op.key(), version, seen);
                 } else {
@@ -140,7 +146,7 @@ impl ListReads<'_> {
         }
     }
 
-    fn check_read(&mut self, place: usize, version: u32, seen: &mut Seen) {
+    fn check_read(&mut self, place: usize, version: u32, seen: &mut KeyAccessSummary) {
         if version != seen.version || seen.has_gap {
             // The proof needs another transaction that wrote between the two versions. Without that
             // write, the versions may be equal.
@@ -155,7 +161,7 @@ impl ListReads<'_> {
         seen.has_gap = false;
     }
 
-    fn check_write(&mut self, key: KeyId, version: u32, seen: &mut Seen) {
+    fn check_write(&mut self, key: KeyId, version: u32, seen: &mut KeyAccessSummary) {
         let tail = self.versions.tail_version(key);
         if version != tail && seen.read != NONE && version <= seen.read {
             let value = self.value_of(key, version);

@@ -8,7 +8,7 @@ use std::collections::hash_map::Entry;
 
 /// The write of a value.
 #[derive(Clone, Copy)]
-struct Written {
+struct ValueWrite {
     txn: TxnId,
     /// Whether this was the last write of the transaction to the key.
     is_final: bool,
@@ -18,7 +18,7 @@ struct Written {
 /// The reads of a history of registers, matched with the writes.
 #[derive(Default)]
 pub(super) struct RegisterReads {
-    written: Table<(KeyId, ValueId), Written>,
+    written: Table<(KeyId, ValueId), ValueWrite>,
     /// Whether each transaction committed: its outcome is ok, or a read returned one of its writes.
     pub(super) committed: Vec<bool>,
     /// For transactions of unknown outcome, a transaction that read from them.
@@ -65,7 +65,7 @@ impl RegisterReads {
             {
                 written.is_final = false;
             }
-            let new = Written { txn, is_final: true, is_repeated: false };
+            let new = ValueWrite { txn, is_final: true, is_repeated: false };
             match self.written.entry((op.key(), op.data)) {
                 Entry::Vacant(entry) => {
                     entry.insert(new);
@@ -100,7 +100,7 @@ impl RegisterReads {
             if value == NONE {
                 continue;
             }
-            let Some(Written { txn: writer, is_final, is_repeated }) =
+            let Some(ValueWrite { txn: writer, is_final, is_repeated }) =
                 self.written.get(&(key, value)).copied()
             else {
                 self.add(AnomalyKind::UnwrittenValue, (txn, key, value), []);

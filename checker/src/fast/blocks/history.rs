@@ -96,13 +96,13 @@ impl RegisterHistory {
             let (effect, answered) = key_history.effect_at(place, horizon);
             let end = call.answer.as_ref().filter(|_| answered).map_or(NEVER, |a| a.end + 1);
             let kind = kind(effect).ok_or(NoOrder::Declined(
-                "what some operation does cannot be told without running it",
+                "the effect of an operation is not known without running it",
             ))?;
             history.mutators += usize::from(matches!(kind, CallKind::Write(_) | CallKind::Cas(..)));
             history.has_cas |= matches!(kind, CallKind::Cas(..));
             history.has_mismatch |= answered && matches!(kind, CallKind::Mismatch(_));
             if call.start >= NEVER - 1 || answered && end == NEVER {
-                return Err(NoOrder::Declined("a coordinate is too large"));
+                return Err(NoOrder::Declined("a timestamp is too large"));
             }
             history.calls.push(RegisterCall { start: call.start + 1, end, effect });
         }

@@ -19,7 +19,7 @@ use crate::problem::NONE;
 /// The reason for declining when a failed cas fits nowhere in the chosen order of blocks. The cas
 /// may be legal in a different order.
 pub(super) const SEVERAL_ORDERS: &str =
-    "a cas that found another value may need one of several orders of the rest";
+    "a failed cas may depend on the order of the other operations, which is ambiguous";
 
 /// A call in the order, with the moment at which it takes effect and the state after it.
 struct PlacedCall {

@@ -1,15 +1,14 @@
 //! Finds which write, delete or cas each call saw, if only one is possible.
 
 use super::history::{BEFORE, NEVER, RegisterCall, RegisterHistory};
-use super::{Effort, NoOrder};
+use super::{AmbiguityPolicy, NoOrder};
 use crate::budget::Budget;
 use crate::hash::Table;
 use crate::key_history::StateId;
 use crate::problem::NONE;
 
 /// The reason to decline if it is not clear which of several writes a call saw.
-pub(super) const SEVERAL_SOURCES: &str =
-    "some operation needs a value that several writes left, and may have seen either";
+pub(super) const SEVERAL_SOURCES: &str = "the same value was written more than once, so an operation that saw it cannot be matched to a write";
 
 /// The writes that leave a given state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +22,7 @@ pub(super) enum Writers {
 
 /// Which write each call saw, as far as it is known.
 pub(super) struct Sources {
-    pub(super) effort: Effort,
+    pub(super) policy: AmbiguityPolicy,
     /// For each call that happened and needs a state: the write it saw, or
     /// [`RegisterHistory::initial`] for the initial state. [`NONE`] for all other calls.
     pub(super) of: Vec<u32>,
@@ -42,9 +41,9 @@ pub(super) struct Sources {
 }
 
 impl Sources {
-    pub(super) fn new(effort: Effort) -> Self {
+    pub(super) fn new(policy: AmbiguityPolicy) -> Self {
         Self {
-            effort,
+            policy,
             of: Vec::new(),
             happened: Vec::new(),
             writers: Vec::new(),
@@ -137,7 +136,7 @@ impl SourceFinder<'_> {
                 }
                 match candidates.only_visible_write(self.history, place, state, budget)? {
                     Some(writer) => writer,
-                    None if self.sources.effort == Effort::Least => {
+                    None if self.sources.policy == AmbiguityPolicy::Decline => {
                         return Err(NoOrder::Declined(SEVERAL_SOURCES));
                     }
                     None => {

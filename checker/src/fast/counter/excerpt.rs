@@ -51,7 +51,7 @@ struct Add {
 /// the second case, `place` is `None`, and the value is the initial value plus all adds that had
 /// ended.
 #[derive(Clone, Copy)]
-struct Known {
+struct KnownValuePoint {
     place: Option<u32>,
     start: u64,
     end: u64,
@@ -71,9 +71,10 @@ pub(crate) fn excerpt(
         .collect();
     let ended = adds.iter().filter(|add| add.end < late.start);
     let value = i128::from(initial.0) + ended.map(|add| add.amount).sum::<i128>();
-    let began = Known { place: None, start: late.start, end: late.start, value };
+    let began = KnownValuePoint { place: None, start: late.start, end: late.start, value };
     let reads = (0..calls.len() as u32).filter_map(|place| read(calls, place));
-    let points: Vec<Known> = reads.filter(|read| read.end < late.start).chain([began]).collect();
+    let points: Vec<KnownValuePoint> =
+        reads.filter(|read| read.end < late.start).chain([began]).collect();
     let bounds = [1, -1].map(|sign| Bound::new(&adds, late, sign));
     let cheapest = points
         .iter()
@@ -109,18 +110,23 @@ fn add(calls: &[Call<Counter>], place: u32) -> Option<Add> {
     Some(Add { place, start: call.start, end, amount: amount.into() })
 }
 
-fn read(calls: &[Call<Counter>], place: u32) -> Option<Known> {
+fn read(calls: &[Call<Counter>], place: u32) -> Option<KnownValuePoint> {
     let call = &calls[place as usize];
     let answer = call.answer.as_ref()?;
     let Ret::Value(value) = answer.ret else { return None };
-    Some(Known { place: Some(place), start: call.start, end: answer.end, value: value.into() })
+    Some(KnownValuePoint {
+        place: Some(place),
+        start: call.start,
+        end: answer.end,
+        value: value.into(),
+    })
 }
 
 /// Computes the minimum value that the read `late` can return, or the maximum if `sign` is -1. All
 /// amounts are multiplied by `sign`.
 struct Bound {
     sign: i128,
-    late: Known,
+    late: KnownValuePoint,
     /// The adds of negative amounts that started before the read ended, sorted by end.
     may: Vec<Add>,
     /// The adds of positive amounts that ended before the read started, sorted by start.
@@ -130,7 +136,7 @@ struct Bound {
 }
 
 impl Bound {
-    fn new(adds: &[Add], late: Known, sign: i128) -> Self {
+    fn new(adds: &[Add], late: KnownValuePoint, sign: i128) -> Self {
         let adds = || adds.iter().map(|add| Add { amount: add.amount * sign, ..*add });
         let mut may: Vec<Add> = adds().filter(|add| add.amount < 0).collect();
         let mut must: Vec<Add> =
@@ -149,7 +155,7 @@ impl Bound {
 
     /// Returns the indices in `may` and `must` of the first adds that the read can count in
     /// addition to the value at this point.
-    fn since(&self, point: &Known) -> [usize; 2] {
+    fn since(&self, point: &KnownValuePoint) -> [usize; 2] {
         [
             self.may.partition_point(|add| add.end < point.start),
             self.must.partition_point(|add| add.start <= point.end),
@@ -158,13 +164,13 @@ impl Bound {
 
     /// Returns how much the adds in `must` can sum to without contradicting the read. The result is
     /// negative if the read is wrong even without those adds.
-    fn allowed(&self, point: &Known, may: usize) -> i128 {
+    fn allowed(&self, point: &KnownValuePoint, may: usize) -> i128 {
         (self.late.value - point.value) * self.sign - self.sums[0][may]
     }
 
     /// Returns an upper bound for the number of adds in the proof. `None` if the value at this
     /// point does not contradict the read.
-    fn cost(&self, point: &Known) -> Option<i128> {
+    fn cost(&self, point: &KnownValuePoint) -> Option<i128> {
         let [may, must] = self.since(point);
         let allowed = self.allowed(point, may);
         // Every amount is at least 1, so `allowed + 1` adds are enough to exceed `allowed`.
@@ -173,7 +179,7 @@ impl Bound {
     }
 
     /// Returns the adds that the proof needs if it begins at this point.
-    fn choose(&self, point: &Known) -> Vec<Add> {
+    fn choose(&self, point: &KnownValuePoint) -> Vec<Add> {
         let [may, must] = self.since(point);
         let mut allowed = self.allowed(point, may);
         let mut chosen = self.may[may..].to_vec();
@@ -192,7 +198,7 @@ impl Bound {
 
 /// Returns the adds that the read may count on top of `value`, if their greatest common divisor
 /// shows that they cannot produce the value that was read.
-fn indivisible(adds: &[Add], late: Known, value: i128) -> Option<Vec<Add>> {
+fn indivisible(adds: &[Add], late: KnownValuePoint, value: i128) -> Option<Vec<Add>> {
     let open: Vec<Add> = adds.iter().copied().filter(|add| add.end >= late.start).collect();
     let divisor = open.iter().fold(0, |divisor, add| common_divisor(divisor, add.amount.abs()));
     ((late.value - value).checked_rem(divisor)? != 0).then_some(open)

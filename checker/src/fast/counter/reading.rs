@@ -66,7 +66,7 @@ pub(super) fn read(
         return read_weighted(initial, calls, budget);
     }
     if i64::try_from(initial + amount * number as i128).is_err() {
-        return Ok(Adds::Unclear("the sum may leave 64 bits"));
+        return Ok(Adds::Unclear("the sum may overflow 64 bits"));
     }
     let mut counts = Counts { adds: Vec::with_capacity(number), reads: Vec::new() };
     for (place, call) in calls.iter().enumerate() {
@@ -74,7 +74,9 @@ pub(super) fn read(
         let (place, start) = (place as u32, call.start);
         let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
         if end < start || start == UNENDED || call.answer.is_some() && end == UNENDED {
-            return Ok(Adds::Unclear("a call ends before it starts, or at the end of time"));
+            return Ok(Adds::Unclear(
+                "an operation ends before it starts, or its timestamp is too large",
+            ));
         }
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(_), None | Some(Ret::Done)) => counts.adds.push(Add { place, start, end }),
@@ -106,7 +108,9 @@ fn read_weighted(
         budget.spend(1)?;
         let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
         if end < call.start || call.start == UNENDED || call.answer.is_some() && end == UNENDED {
-            return Ok(Adds::Unclear("a call ends before it starts, or at the end of time"));
+            return Ok(Adds::Unclear(
+                "an operation ends before it starts, or its timestamp is too large",
+            ));
         }
         if let Op::Add(amount) = call.op {
             all += i128::from(amount).abs();
@@ -114,7 +118,7 @@ fn read_weighted(
         times.extend([call.start, end]);
     }
     if all + initial.abs() > MOST {
-        return Ok(Adds::Unclear("the sum may leave 64 bits"));
+        return Ok(Adds::Unclear("the sum may overflow 64 bits"));
     }
     times.sort_unstable();
     times.dedup();

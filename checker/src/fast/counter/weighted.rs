@@ -50,7 +50,7 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
     }
     let grows = history.adds.iter().all(|add| add.amount >= 0);
     let calls = (history.adds.len() + history.reads.len()) as u64;
-    let attempts: &[(Find, u64)] = match grows {
+    let attempts: &[(OrderSearchFn, u64)] = match grows {
         true => &[(order::find, QUICK_STEPS), (guided::find, STEPS), (order::find, STEPS)],
         false => &[(walk::find_due, STEPS / 2), (walk::find, STEPS)],
     };
@@ -65,17 +65,17 @@ pub(super) fn weighted(mut history: History, budget: &mut Budget<'_>) -> Result<
     Ok(match found {
         Some(order) if history.is_legal(&order) => Finding::Legal { by: NAME, order },
         _ => Finding::Declined(
-            "the adds are of different amounts, and no choice of them was found that explains all reads",
+            "the adds have different amounts, and no combination of them was found that explains all reads",
         ),
     })
 }
 
 /// An algorithm that looks for a legal order.
-type Find = fn(&History, &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt>;
+type OrderSearchFn = fn(&History, &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt>;
 
 /// Runs `find` for at most `steps` steps, plus `STEPS_PER_CALL` per call.
 fn attempt(
-    find: Find,
+    find: OrderSearchFn,
     steps: u64,
     history: &History,
     budget: &mut Budget<'_>,

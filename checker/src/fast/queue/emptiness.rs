@@ -1,9 +1,9 @@
 //! Finds when the queue can have been empty.
 //!
 //! An item was certainly in the queue between the end of its enqueue and the start of its dequeue.
-//! This open interval is the item's *stay*. A dequeue that returned null needs an instant that lies
-//! in no stay. If there is one, then the start of the dequeue or the end of some stay is also such
-//! an instant, so only these have to be tried.
+//! This open interval is the item's *presence interval*. A dequeue that returned null needs an
+//! instant that lies in no presence interval. If there is one, then the start of the dequeue or the
+//! end of some presence interval is also such an instant, so only these have to be tried.
 //!
 //! Any such instant can be chosen: if a legal order exists, one exists for that choice. The proof
 //! is in `ordering`.
@@ -15,7 +15,7 @@ use crate::{Budget, Halt};
 pub(super) struct OccupiedTimes {
     /// Items that no known dequeue took count as present until this time.
     certain: u64,
-    /// The union of all stays, as sorted, disjoint open intervals.
+    /// The union of all presence intervals, as sorted, disjoint open intervals.
     union: Vec<(u64, u64)>,
 }
 
@@ -31,7 +31,7 @@ impl OccupiedTimes {
         }
         for item in &history.by_end {
             budget.spend(1)?;
-            let (from, until) = occupied.stay(history, *item);
+            let (from, until) = occupied.presence_interval(history, *item);
             match occupied.union.last_mut() {
                 _ if until <= from => {}
                 Some((_, last)) if from < *last => *last = until.max(*last),
@@ -42,7 +42,7 @@ impl OccupiedTimes {
     }
 
     /// Returns the open interval in which an item was certainly in the queue.
-    fn stay(&self, history: &QueueHistory, item: u32) -> (u64, u64) {
+    fn presence_interval(&self, history: &QueueHistory, item: u32) -> (u64, u64) {
         let item = &history.items[item as usize];
         let until = item.dequeue_start();
         (item.enqueue.end, if until == NEVER { self.certain } else { until })
@@ -92,14 +92,16 @@ impl OccupiedTimes {
         }
         let Some(empty) = first else { return Ok(None) };
         let mut calls = vec![empty.place];
-        // The stays in the chain cover the dequeue up to `covered`. Of the items enqueued before
-        // `covered`, `longest` left the queue last.
+        // The intervals in the chain cover the dequeue up to `covered`. Of the items enqueued
+        // before `covered`, `longest` left the queue last.
         let (mut covered, mut longest) = (empty.start, None);
         let mut items = history.by_end.iter().peekable();
         while covered <= empty.end {
-            while let Some(item) = items.next_if(|item| self.stay(history, **item).0 < covered) {
+            while let Some(item) =
+                items.next_if(|item| self.presence_interval(history, **item).0 < covered)
+            {
                 budget.spend(1)?;
-                longest = longest.max(Some((self.stay(history, *item).1, *item)));
+                longest = longest.max(Some((self.presence_interval(history, *item).1, *item)));
             }
             let Some((until, item)) = longest.filter(|(until, _)| *until > covered) else { break };
             let item = &history.items[item as usize];

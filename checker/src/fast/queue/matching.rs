@@ -32,7 +32,7 @@ const MOST_FAILURES: u64 = 30_000;
 /// How many times to backtrack before the first restart.
 const FIRST_FAILURES: u64 = 500;
 /// The maximum number of items to remove at once in order to reach a given item or empty the queue.
-const MOST_BEFORE: usize = 1_000;
+const MAX_ITEMS_REMOVED_AT_ONCE: usize = 1_000;
 /// The probability, in percent, of a random choice instead of the best one while retrying after a
 /// backtrack.
 const RANDOM_CHOICE_PERCENT: u64 = 3;
@@ -327,7 +327,7 @@ impl<'a> MatchSearch<'a> {
                 break;
             }
             if !self.is_used[*put as usize] {
-                if before.len() == MOST_BEFORE {
+                if before.len() == MAX_ITEMS_REMOVED_AT_ONCE {
                     return Ok(None);
                 }
                 before.push(*put);

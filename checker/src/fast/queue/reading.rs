@@ -14,7 +14,8 @@ use crate::{Budget, Call, Halt};
 use hashbrown::HashTable;
 
 /// The reason to decline a call whose start or end is invalid.
-pub(super) const INVALID_SPAN: &str = "a call ends before it starts, or at the end of time";
+pub(super) const INVALID_SPAN: &str =
+    "an operation ends before it starts, or its timestamp is too large";
 
 /// The calls grouped by item, with the first violation found, or the reason to decline.
 type ReadResult = Result<(QueueHistory, Option<Contradiction>), &'static str>;
@@ -46,7 +47,7 @@ pub(super) fn read<T: Value>(
             (Op::Dequeue, Some(Ret::Done | Ret::Items(_))) => {
                 reader.add_contradiction(span.end, vec![span.place]);
             }
-            (Op::Drain, _) => return Ok(Err("the queue is drained")),
+            (Op::Drain, _) => return Ok(Err("the history contains a drain")),
             (Op::Dequeue, Some(Ret::Item(Some(item)))) => match reader.find(item) {
                 Some(number) => reader.add_dequeue(number, span),
                 None => early.push((item, span)),

@@ -104,7 +104,7 @@ impl Operations {
                     operations.drained.extend(items.iter().map(&mut number));
                     OperationKind::Drain { from, to: operations.drained.len() as u32 }
                 }
-                _ => return Ok(Err("an answer is that of another operation")),
+                _ => return Ok(Err("a result does not match the type of its operation")),
             };
             operations.list.push(Operation { place, start: span.start, end: span.end, kind });
         }

@@ -82,7 +82,7 @@ struct Element {
     weight: i64,
 }
 
-struct Fitting<'a> {
+struct OrderFitter<'a> {
     history: &'a SetHistory,
     random: Random,
     elements: Vec<Element>,
@@ -94,23 +94,23 @@ struct Fitting<'a> {
 
 /// Looks for a legal order, and for a proof that there is none.
 pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitResult, Halt> {
-    let mut fitting = Fitting::new(history, budget)?;
-    let few = fitting.reads.len() * fitting.elements.len() <= SMALL_HISTORY;
+    let mut fitter = OrderFitter::new(history, budget)?;
+    let few = fitter.reads.len() * fitter.elements.len() <= SMALL_HISTORY;
     let rounds = (LEAST_ROUNDS + history.calls.len() / CALLS_PER_ROUND).min(MOST_ROUNDS);
-    let every: Vec<u32> = (0..fitting.elements.len() as u32).collect();
+    let every: Vec<u32> = (0..fitter.elements.len() as u32).collect();
     let mut open = every.clone();
     for round in 1..=rounds * EXTENSION {
-        fitting.sort(budget)?;
-        fitting.find_runs(budget)?;
+        fitter.sort(budget)?;
+        fitter.find_runs(budget)?;
         for &element in &open {
-            if !fitting.choose_changes(element, budget)? {
-                let proof = fitting.refuter().of_element(element, budget)?;
+            if !fitter.choose_changes(element, budget)? {
+                let proof = fitter.refuter().of_element(element, budget)?;
                 return Ok(proof.map_or(FitResult::Nothing, FitResult::Illegal));
             }
         }
-        open = fitting.find_disagreeing(budget)?;
+        open = fitter.find_disagreeing(budget)?;
         if open.is_empty() {
-            return Ok(FitResult::Order(fitting.order_calls()));
+            return Ok(FitResult::Order(fitter.order_calls()));
         }
         let suspects = match round {
             PROOF_ROUND_IF_SMALL if few => &every,
@@ -119,19 +119,19 @@ pub(super) fn fit(history: &SetHistory, budget: &mut Budget<'_>) -> Result<FitRe
             _ => &[][..],
         };
         for &element in suspects {
-            if let Some(proof) = fitting.refuter().of_element(element, budget)? {
+            if let Some(proof) = fitter.refuter().of_element(element, budget)? {
                 return Ok(FitResult::Illegal(proof));
             }
         }
         if round % ROUNDS_PER_RESET == 0 {
-            fitting.reset_weights();
+            fitter.reset_weights();
         }
-        fitting.move_reads(round > ROUNDS_MOVING_ALL_READS, budget)?;
+        fitter.move_reads(round > ROUNDS_MOVING_ALL_READS, budget)?;
     }
     Ok(FitResult::Nothing)
 }
 
-impl<'a> Fitting<'a> {
+impl<'a> OrderFitter<'a> {
     fn new(history: &'a SetHistory, budget: &mut Budget<'_>) -> Result<Self, Halt> {
         let mut times: Vec<u64> = Vec::with_capacity(2 * history.calls.len());
         for call in &history.calls {

@@ -87,7 +87,9 @@ impl SetHistory {
                 // A read-only call of unknown outcome cannot affect the verdict.
                 (Op::Read | Op::Contains(_), None) => continue,
                 _ => {
-                    return Ok(Err(Finding::Declined("an answer is that of another operation")));
+                    return Ok(Err(Finding::Declined(
+                        "a result does not match the type of its operation",
+                    )));
                 }
             };
             history.calls.push(SetCall { span, kind });

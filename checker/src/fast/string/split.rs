@@ -31,7 +31,7 @@ use places::Places;
 
 /// The reason to decline if no legal order is found.
 const NOT_FOUND: &str =
-    "a text begins with another, and no way was found to split the string that explains all reads";
+    "one text is a prefix of another, and no split of the string was found that explains all reads";
 
 /// The beam width of each attempt.
 const WIDTHS: [usize; 4] = [4, 32, 256, 2_048];

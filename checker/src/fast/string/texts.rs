@@ -42,11 +42,11 @@ impl<'a> Texts<'a> {
                 (Op::Read, None | Some(Ret::Value(_))) => continue,
                 (Op::Write(text), None | Some(Ret::Done)) => (text, true),
                 (Op::Append(text), None | Some(Ret::Done)) => (text, false),
-                _ => return Ok(Err("an answer is that of another operation")),
+                _ => return Ok(Err("a result does not match the type of its operation")),
             };
             match (text.is_empty(), is_write) {
                 (true, true) => emptying.push(place),
-                (true, false) => return Ok(Err("nothing is appended")),
+                (true, false) => return Ok(Err("an empty text is appended")),
                 (false, _) => brought.push((text, is_write, place)),
             }
         }
@@ -75,19 +75,19 @@ impl<'a> Texts<'a> {
     }
 
     /// Returns the calls that write or append a text.
-    pub(super) fn bringers(&self, number: u32) -> &[u32] {
+    pub(super) fn writers_of(&self, number: u32) -> &[u32] {
         let calls = &self.groups[number as usize].calls;
         &self.places[calls.start as usize..calls.end as usize]
     }
 
     /// Returns the calls that append a text.
     pub(super) fn appends(&self, number: u32) -> &[u32] {
-        &self.bringers(number)[..self.groups[number as usize].appends as usize]
+        &self.writers_of(number)[..self.groups[number as usize].appends as usize]
     }
 
     /// Returns whether some call writes the text with this number, rather than appending it.
     pub(super) fn is_written(&self, number: u32) -> bool {
-        self.appends(number).len() < self.bringers(number).len()
+        self.appends(number).len() < self.writers_of(number).len()
     }
 
     /// Returns all writes and appends whose text is not empty.
@@ -110,7 +110,7 @@ impl<'a> Texts<'a> {
     pub(super) fn parts<'s>(&self, mut string: &'s str) -> (Vec<u32>, &'s str) {
         let mut parts = Vec::new();
         while let Some(text) = self.first(string) {
-            string = self.behind(text, string).unwrap_or_default();
+            string = self.strip_text_prefix(text, string).unwrap_or_default();
             parts.push(text);
         }
         (parts, string)
@@ -147,7 +147,7 @@ impl<'a> Texts<'a> {
     }
 
     /// Returns the rest of a string after this text, if the string begins with it.
-    pub(super) fn behind<'s>(&self, number: u32, string: &'s str) -> Option<&'s str> {
+    pub(super) fn strip_text_prefix<'s>(&self, number: u32, string: &'s str) -> Option<&'s str> {
         string.strip_prefix(self.groups[number as usize].text)
     }
 

@@ -18,7 +18,7 @@
 use super::super::replay::assert_order;
 use super::super::{key_history, options};
 use crate::coarse::has_touching_calls;
-use crate::fast::blocks::{self, Effort};
+use crate::fast::blocks::{self, AmbiguityPolicy};
 use crate::oracle::is_legal;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
@@ -81,16 +81,18 @@ impl RulingCounts {
         agree("the search", check_by_search(initial, calls, true));
         let mut ruling = agree("the search without shapes", check_by_search(initial, calls, false));
         let mut declined = true;
-        for (by, legal) in
-            [check_specialised(initial, calls), check_registers(initial, calls, Effort::Least)]
-                .into_iter()
-                .flatten()
+        for (by, legal) in [
+            check_specialised(initial, calls),
+            check_registers(initial, calls, AmbiguityPolicy::Decline),
+        ]
+        .into_iter()
+        .flatten()
         {
             ruling = agree(by, Some(legal));
             self.decided.entry(by).or_default()[usize::from(!legal)] += 1;
             declined = false;
         }
-        if let Some((by, legal)) = check_registers(initial, calls, Effort::Most) {
+        if let Some((by, legal)) = check_registers(initial, calls, AmbiguityPolicy::Guess) {
             ruling = agree(by, Some(legal));
         }
         self.declined += u64::from(declined);
@@ -217,7 +219,7 @@ fn check_specialised<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<(&'stati
 fn check_registers<S: Spec>(
     initial: &S,
     calls: &[Call<S>],
-    effort: Effort,
+    policy: AmbiguityPolicy,
 ) -> Option<(&'static str, bool)> {
     if has_touching_calls(calls) {
         return None;
@@ -225,7 +227,7 @@ fn check_registers<S: Spec>(
     let key_history = key_history(initial, calls);
     let mut budget = Budget::new(Limits::default(), &|| false);
     let mut decide = |certify| {
-        let found = blocks::decide_with(effort, &key_history, u64::MAX, certify, &mut budget);
+        let found = blocks::decide_with(policy, &key_history, u64::MAX, certify, &mut budget);
         found.expect("the budget is large")
     };
     // Most checks do not request a legal order. The result must not depend on that.

@@ -108,30 +108,29 @@ fn too_little(history: &History, sign: i64, budget: &mut Budget<'_>) -> Result<O
     let mut by_end: Vec<&Read> = history.reads.iter().collect();
     by_end.sort_unstable_by_key(|read| read.end);
     // Index 0 stands for the initial value.
-    let mut least = Least::new(by_end.len() + 1);
-    least.insert(0, 0);
+    let mut tree = MaxSegmentTree::new(by_end.len() + 1);
+    tree.insert(0, 0);
     let (mut ended, mut earlier) = (ended.into_iter().peekable(), 0);
     let mut first: Option<Pair> = None;
     for late in &history.reads {
         while let Some(add) = ended.next_if(|add| add.end < late.start) {
-            budget.spend(1 + u64::from(least.levels()))?;
+            budget.spend(1 + u64::from(tree.levels()))?;
             if add.amount * sign > 0 {
                 let before = by_end.partition_point(|read| read.end < add.start);
-                least.raise(before + 1, add.amount * sign);
+                tree.raise(before + 1, add.amount * sign);
             }
         }
         while by_end.get(earlier).is_some_and(|read| read.end < late.start) {
-            budget.spend(1 + u64::from(least.levels()))?;
+            budget.spend(1 + u64::from(tree.levels()))?;
             let read = by_end[earlier];
             earlier += 1;
-            least.insert(earlier, read.value * sign - gone.before(read.start));
+            tree.insert(earlier, read.value * sign - gone.before(read.start));
         }
         budget.spend(1)?;
         let allowed = late.value * sign - started.before(late.end + 1);
-        if least.greatest() > allowed && first.as_ref().is_none_or(|pair| late.end < pair.late.end)
-        {
+        if tree.greatest() > allowed && first.as_ref().is_none_or(|pair| late.end < pair.late.end) {
             // If the late read is wrong even without an earlier read, the proof does not need one.
-            let place = if least.at(0) > allowed { 0 } else { least.place() };
+            let place = if tree.at(0) > allowed { 0 } else { tree.place() };
             let early = place.checked_sub(1).map(|place| *by_end[place]);
             first = Some(Pair { early, late: *late, sign });
         }
@@ -190,19 +189,19 @@ impl Sums {
     }
 }
 
-/// Marks a missing number in [`Least`]. It is less than every sum, but far enough from `i64::MIN`
-/// not to overflow.
+/// Marks a missing number in [`MaxSegmentTree`]. It is less than every sum, but far enough from
+/// `i64::MIN` not to overflow.
 const ABSENT: i64 = i64::MIN / 2;
 
 /// A segment tree that supports adding to a prefix and querying the maximum.
-struct Least {
+struct MaxSegmentTree {
     size: usize,
     /// For each node, the maximum of its subtree and a lazy increment for the whole subtree. The
     /// maximum excludes the increments of the node and its ancestors.
     nodes: Vec<(i64, i64)>,
 }
 
-impl Least {
+impl MaxSegmentTree {
     fn new(places: usize) -> Self {
         let size = places.next_power_of_two();
         Self { size, nodes: vec![(ABSENT, 0); 2 * size] }

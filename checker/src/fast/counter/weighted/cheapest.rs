@@ -15,7 +15,7 @@ pub(super) struct Item {
 
 /// A partial subset: which of the first items are chosen, and the cost of the cheapest way to
 /// complete it.
-struct Beginning {
+struct PartialSubset {
     cost: f32,
     items: usize,
     sum: usize,
@@ -23,26 +23,26 @@ struct Beginning {
     chosen_cost: f32,
 }
 
-impl Ord for Beginning {
+impl Ord for PartialSubset {
     /// Reverses the order of costs, so that a max-heap returns the cheapest first.
     fn cmp(&self, other: &Self) -> Ordering {
         other.cost.total_cmp(&self.cost)
     }
 }
 
-impl PartialOrd for Beginning {
+impl PartialOrd for PartialSubset {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Beginning {
+impl PartialEq for PartialSubset {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Beginning {}
+impl Eq for PartialSubset {}
 
 /// Returns up to `most` subsets with this sum and their costs, cheapest first.
 pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec<u32>)> {
@@ -53,11 +53,11 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
         false => IMPOSSIBLE,
     };
     let first =
-        Beginning { cost: costs[0], items: 0, sum: 0, chosen: Vec::new(), chosen_cost: 0.0 };
-    let mut beginnings = BinaryHeap::from([first]);
+        PartialSubset { cost: costs[0], items: 0, sum: 0, chosen: Vec::new(), chosen_cost: 0.0 };
+    let mut partial_subsets = BinaryHeap::from([first]);
     let mut found = Vec::new();
     while found.len() < most
-        && let Some(mut best) = beginnings.pop().filter(|best| best.cost < IMPOSSIBLE / 2.0)
+        && let Some(mut best) = partial_subsets.pop().filter(|best| best.cost < IMPOSSIBLE / 2.0)
     {
         // Make the cheapest choice for each remaining item, and queue the opposite choice as
         // another partial subset.
@@ -69,9 +69,9 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
             if other < IMPOSSIBLE / 2.0 {
                 let cost = best.chosen_cost + other;
                 let mut other =
-                    Beginning { cost, items: place + 1, chosen: best.chosen.clone(), ..best };
+                    PartialSubset { cost, items: place + 1, chosen: best.chosen.clone(), ..best };
                 other.choose(item, !takes);
-                beginnings.push(other);
+                partial_subsets.push(other);
             }
             best.choose(item, takes);
         }
@@ -80,7 +80,7 @@ pub(super) fn cheapest(items: &[Item], sum: usize, most: usize) -> Vec<(f32, Vec
     found
 }
 
-impl Beginning {
+impl PartialSubset {
     fn choose(&mut self, item: &Item, takes: bool) {
         if takes {
             self.chosen.push(item.add);

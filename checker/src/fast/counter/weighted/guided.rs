@@ -24,7 +24,7 @@ const MOST_COST: f32 = 16.0;
 const BYTES_PER_CHOICE: usize = 64;
 
 /// A partial solution: a choice of adds that explains all reads up to some value.
-struct State {
+struct GuidedSolution {
     /// Started adds that are not counted yet, sorted by start.
     open: Vec<u32>,
     cost: f32,
@@ -33,7 +33,7 @@ struct State {
 
 /// The partial solutions that explain all reads up to some value.
 struct Layer {
-    states: Vec<State>,
+    states: Vec<GuidedSolution>,
     /// The number of adds that started early enough to be counted by these reads.
     started: usize,
 }
@@ -59,7 +59,7 @@ pub(super) fn find(history: &History, budget: &mut Budget<'_>) -> Result<Option<
     let gaps = gaps(&history.adds, &reads);
     let Some(beliefs) = Beliefs::new(&history.adds, &gaps, budget)? else { return Ok(None) };
     let mut search = Search { adds: &history.adds, gaps: &gaps, beliefs, choices: Vec::new() };
-    let first = State { open: Vec::new(), cost: 0.0, choice: NONE };
+    let first = GuidedSolution { open: Vec::new(), cost: 0.0, choice: NONE };
     let first = Layer { states: vec![first], started: 0 };
     let last = fill(gaps.len(), first, (WIDTH, &WIDER), |gap, layer, width| {
         let next = search.after(gap, layer, width, budget)?;
@@ -67,7 +67,7 @@ pub(super) fn find(history: &History, budget: &mut Budget<'_>) -> Result<Option<
         Ok((!next.states.is_empty()).then_some(next))
     })?;
     let Some(Layer { states, started }) = last else { return Ok(None) };
-    let State { open, choice, .. } = &states[0];
+    let GuidedSolution { open, choice, .. } = &states[0];
     let chosen = (&mut search.choices[..], *choice);
     Ok(Some(order(history, &reads, &gaps, chosen, (open, started))))
 }
@@ -93,7 +93,7 @@ impl Search<'_> {
         }
         extensions.sort_by(|a, b| a.cost.total_cmp(&b.cost));
         let least = extensions.first().map_or(0.0, |extension| extension.cost);
-        let mut states: Vec<State> = Vec::new();
+        let mut states: Vec<GuidedSolution> = Vec::new();
         for Extension { cost, state, adds } in extensions {
             if states.len() == width {
                 break;
@@ -103,7 +103,7 @@ impl Search<'_> {
             open.retain(|add| !adds.contains(add) && self.is_useful(*add, gap + 1));
             if states.iter().all(|other| other.open != open) {
                 let choice = self.choices.len() as u32;
-                states.push(State { open, cost: cost - least, choice });
+                states.push(GuidedSolution { open, cost: cost - least, choice });
                 self.choices.push(Choice { before: layer.states[state].choice, adds });
             }
         }

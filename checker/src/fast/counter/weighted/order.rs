@@ -43,7 +43,7 @@ const BYTES_PER_CHOICE: usize = 64;
 
 /// A partial solution: a choice of adds that explains all reads up to some value.
 #[derive(Clone)]
-struct State {
+struct PartialSolution {
     /// Started adds that are not counted yet, sorted by end.
     open: Vec<u32>,
     /// Started adds of unknown outcome that are not counted yet, sorted by start.
@@ -58,12 +58,12 @@ struct State {
 
 /// The partial solutions that explain all reads up to some value.
 struct Layer {
-    states: Vec<State>,
+    states: Vec<PartialSolution>,
     /// The number of adds that started early enough to be counted by these reads.
     started: usize,
 }
 
-struct Filling<'a> {
+struct GapFiller<'a> {
     adds: &'a [Add],
     gaps: &'a [Gap],
     choices: Vec<Choice>,
@@ -75,18 +75,18 @@ pub(super) fn find(history: &History, budget: &mut Budget<'_>) -> Result<Option<
     let reads = sorted_reads(history);
     budget.spend((history.adds.len() + reads.len()) as u64)?;
     let gaps = gaps(&history.adds, &reads);
-    let mut filling = Filling { adds: &history.adds, gaps: &gaps, choices: Vec::new() };
-    let Some(last) = filling.fill(budget)? else { return Ok(None) };
-    let State { open, choice, .. } = &last.states[0];
-    let chosen = (&mut filling.choices[..], *choice);
+    let mut filler = GapFiller { adds: &history.adds, gaps: &gaps, choices: Vec::new() };
+    let Some(last) = filler.fill(budget)? else { return Ok(None) };
+    let PartialSolution { open, choice, .. } = &last.states[0];
+    let chosen = (&mut filler.choices[..], *choice);
     Ok(Some(order(history, &reads, &gaps, chosen, (open, last.started))))
 }
 
-impl Filling<'_> {
+impl GapFiller<'_> {
     /// Finds the adds that each read has counted. Returns the partial solutions that are left after
     /// the last value, or `None` if there are none.
     fn fill(&mut self, budget: &mut Budget<'_>) -> Result<Option<Layer>, Halt> {
-        let first = State {
+        let first = PartialSolution {
             open: Vec::new(),
             unknown: Vec::new(),
             ahead: Vec::new(),
@@ -134,7 +134,7 @@ impl Filling<'_> {
             states.push(state);
         }
         choices.sort_unstable();
-        let mut next: Vec<State> = Vec::new();
+        let mut next: Vec<PartialSolution> = Vec::new();
         for (cost, place, subset) in choices {
             if next.len() == width {
                 break;
@@ -168,7 +168,7 @@ impl Filling<'_> {
     fn choices_for(
         &self,
         gap: usize,
-        state: &State,
+        state: &PartialSolution,
         most: usize,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<Subset>, Halt> {
@@ -221,10 +221,10 @@ impl Filling<'_> {
     fn with(
         &self,
         gap: usize,
-        state: &State,
+        state: &PartialSolution,
         chosen: &[u32],
         budget: &mut Budget<'_>,
-    ) -> Result<Option<State>, Halt> {
+    ) -> Result<Option<PartialSolution>, Halt> {
         let from = self.gaps[gap].from;
         let left = |adds: &[u32]| {
             adds.iter().copied().filter(|add| !chosen.contains(add)).collect::<Vec<u32>>()
@@ -256,7 +256,7 @@ impl Filling<'_> {
             }
         }
         let unknown = left(&state.unknown);
-        Ok(Some(State { open, unknown, ahead, extra, ..*state }))
+        Ok(Some(PartialSolution { open, unknown, ahead, extra, ..*state }))
     }
 }
 

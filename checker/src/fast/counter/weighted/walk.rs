@@ -6,11 +6,11 @@
 //! ends or when a read needs it (see `due`). With few clients, every open add is tried. Among adds
 //! of the same amount, the one that ends first comes first.
 //!
-//! A *way*, or partial solution, is a legal order of some of the calls. The algorithm compares the
-//! ways that wait for the same call to end, and continues with the most promising ones. A way is
-//! promising if it explains many reads, if its open adds end late, and if its sum is near the
-//! values of the reads that have to be explained soon. If no way is left, the algorithm backtracks
-//! and retries with a wider beam.
+//! A *legal prefix*, or partial solution, is a legal order of some of the calls. The algorithm
+//! compares the prefixes that wait for the same call to end, and continues with the most promising
+//! ones. A prefix is promising if it explains many reads, if its open adds end late, and if its sum
+//! is near the values of the reads that have to be explained soon. If no prefix is left, the
+//! algorithm backtracks and retries with a wider beam.
 
 mod due;
 
@@ -41,7 +41,7 @@ const DISTANCE: i64 = 62;
 /// available adds allow.
 const SHARE: i64 = 77;
 const BYTES_PER_STEP: usize = 48;
-const BYTES_PER_WAY: usize = 1_024;
+const BYTES_PER_PREFIX: usize = 1_024;
 
 /// An add, or a read with its value.
 struct Call {
@@ -54,7 +54,7 @@ struct Call {
 
 #[derive(Clone, Debug)]
 /// A legal order of some of the calls, and the open calls that can follow.
-struct Way {
+struct LegalPrefix {
     sum: i64,
     /// The number of calls that have been opened so far. Calls are opened in the order of their
     /// starts.
@@ -71,7 +71,7 @@ struct Way {
     step: u32,
 }
 
-impl Way {
+impl LegalPrefix {
     fn is_like(&self, other: &Self) -> bool {
         self.sum == other.sum
             && self.started == other.started
@@ -88,7 +88,7 @@ struct Step {
 }
 
 /// Partial solutions, by the earliest end among their open calls.
-type Ways = BTreeMap<u32, Vec<Way>>;
+type PrefixesByEnd = BTreeMap<u32, Vec<LegalPrefix>>;
 
 struct Walk {
     calls: Vec<Call>,
@@ -118,7 +118,7 @@ fn search(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
     let mut walk = Walk::new(history);
-    let mut first = Way {
+    let mut first = LegalPrefix {
         sum: 0,
         started: 0,
         adds: Vec::new(),
@@ -131,11 +131,11 @@ fn search(
     };
     let explained = walk.open(&mut first, budget)?;
     walk.steps.push(Step { before: 0, calls: explained });
-    let mut ways = Ways::from([(walk.next_end(&first), vec![first])]);
-    let mut places: Vec<Ways> = Vec::new();
+    let mut prefixes = PrefixesByEnd::from([(walk.next_end(&first), vec![first])]);
+    let mut places: Vec<PrefixesByEnd> = Vec::new();
     let (mut width, mut farthest, mut ends, mut back) = (WIDTH, 0, 0, 1);
     loop {
-        let Some((end, list)) = ways.pop_first() else {
+        let Some((end, list)) = prefixes.pop_first() else {
             // No partial solution is left. Continue from a restart point with a larger width. Each
             // attempt goes further back.
             if width == WIDEST {
@@ -144,7 +144,7 @@ fn search(
             width *= 4;
             places.truncate(places.len().saturating_sub(back).max(1));
             back += 1;
-            ways = places.last().expect("the beginning is one").clone();
+            prefixes = places.last().expect("the beginning is one").clone();
             ends = 1;
             continue;
         };
@@ -152,7 +152,7 @@ fn search(
             return Ok(Some(walk.order(list[0].step)));
         }
         if ends % ENDS == 0 {
-            let mut place = ways.clone();
+            let mut place = prefixes.clone();
             place.insert(end, list.clone());
             places.push(place);
             if places.len() > PLACES {
@@ -166,11 +166,11 @@ fn search(
         if width == WIDTH {
             farthest = farthest.max(end);
         }
-        let held = ways.values().map(Vec::len).sum::<usize>() * (places.len() + 1);
-        budget.hold((held * BYTES_PER_WAY + walk.steps.len() * BYTES_PER_STEP) as u64)?;
+        let held = prefixes.values().map(Vec::len).sum::<usize>() * (places.len() + 1);
+        budget.hold((held * BYTES_PER_PREFIX + walk.steps.len() * BYTES_PER_STEP) as u64)?;
         match only_due {
-            true => walk.pass_due(end, list, &mut ways, width, budget)?,
-            false => walk.pass(end, list, &mut ways, width, budget)?,
+            true => walk.pass_due(end, list, &mut prefixes, width, budget)?,
+            false => walk.pass(end, list, &mut prefixes, width, budget)?,
         }
     }
 }
@@ -217,58 +217,58 @@ impl Walk {
     }
 
     /// Returns the earliest end of an open call. Calls that started by then can come next.
-    fn next_end(&self, way: &Way) -> u32 {
-        let open = way.adds.iter().chain(&way.reads);
+    fn next_end(&self, prefix: &LegalPrefix) -> u32 {
+        let open = prefix.adds.iter().chain(&prefix.reads);
         open.map(|call| self.calls[*call as usize].end).min().unwrap_or(UNENDED)
     }
 
     /// Opens the calls that can come next. Adds the reads whose value is the current sum to the
     /// order, and returns them.
-    fn open(&self, way: &mut Way, budget: &mut Budget<'_>) -> Result<Vec<u32>, Halt> {
+    fn open(&self, prefix: &mut LegalPrefix, budget: &mut Budget<'_>) -> Result<Vec<u32>, Halt> {
         let mut explained = Vec::new();
         loop {
-            budget.spend((way.adds.len() + way.reads.len()) as u64)?;
-            let mut end = self.next_end(way);
-            while let Some(call) = self.calls.get(way.started).filter(|call| call.start <= end) {
+            budget.spend((prefix.adds.len() + prefix.reads.len()) as u64)?;
+            let mut end = self.next_end(prefix);
+            while let Some(call) = self.calls.get(prefix.started).filter(|call| call.start <= end) {
                 let list = match (call.value, call.end) {
-                    (Some(_), _) => &mut way.reads,
-                    (None, UNENDED) => &mut way.unknown,
-                    (None, _) => &mut way.adds,
+                    (Some(_), _) => &mut prefix.reads,
+                    (None, UNENDED) => &mut prefix.unknown,
+                    (None, _) => &mut prefix.adds,
                 };
-                list.push(way.started as u32);
-                way.started += 1;
+                list.push(prefix.started as u32);
+                prefix.started += 1;
                 end = end.min(call.end);
             }
-            let old = way.unknown.len().saturating_sub(MOST_UNKNOWN);
-            way.unknown.drain(..old);
+            let old = prefix.unknown.len().saturating_sub(MOST_UNKNOWN);
+            prefix.unknown.drain(..old);
             let before = explained.len();
-            way.reads.retain(|read| {
-                let is_now = self.calls[*read as usize].value == Some(way.sum);
+            prefix.reads.retain(|read| {
+                let is_now = self.calls[*read as usize].value == Some(prefix.sum);
                 explained.extend(is_now.then_some(*read));
                 !is_now
             });
             if explained.len() == before {
-                way.explained += before as i64;
+                prefix.explained += before as i64;
                 return Ok(explained);
             }
         }
     }
 
     /// Returns the score of a partial solution, or `None` if some read can no longer be explained.
-    fn promise(&self, way: &Way, end: u32) -> Option<i64> {
+    fn promise(&self, prefix: &LegalPrefix, end: u32) -> Option<i64> {
         let call = |call: &u32| &self.calls[*call as usize];
-        let mut promise = EXPLAINED * way.explained - UNKNOWN * way.used;
+        let mut promise = EXPLAINED * prefix.explained - UNKNOWN * prefix.used;
         let (mut up, mut down) = (0, 0);
-        for add in way.adds.iter().chain(&way.unknown).map(call) {
+        for add in prefix.adds.iter().chain(&prefix.unknown).map(call) {
             (up, down) = (up + add.amount.max(0), down + add.amount.min(0));
         }
-        promise += way.adds.iter().map(|add| cost(call(add).end - end)).sum::<i64>();
-        for read in way.reads.iter().map(call) {
-            let far = read.value.unwrap_or(0) - way.sum;
+        promise += prefix.adds.iter().map(|add| cost(call(add).end - end)).sum::<i64>();
+        for read in prefix.reads.iter().map(call) {
+            let far = read.value.unwrap_or(0) - prefix.sum;
             let by_then = self.calls.partition_point(|call| call.start <= read.end);
-            let [later_up, later_down] = match by_then > way.started {
+            let [later_up, later_down] = match by_then > prefix.started {
                 true => {
-                    [0, 1].map(|sign| self.parts[by_then][sign] - self.parts[way.started][sign])
+                    [0, 1].map(|sign| self.parts[by_then][sign] - self.parts[prefix.started][sign])
                 }
                 false => [0, 0],
             };
@@ -288,35 +288,35 @@ impl Walk {
     fn pass(
         &mut self,
         end: u32,
-        mut list: Vec<Way>,
-        ways: &mut Ways,
+        mut list: Vec<LegalPrefix>,
+        prefixes: &mut PrefixesByEnd,
         width: usize,
         budget: &mut Budget<'_>,
     ) -> Result<(), Halt> {
-        let mut tried: Vec<Way> = Vec::new();
+        let mut tried: Vec<LegalPrefix> = Vec::new();
         while tried.len() < width && !list.is_empty() {
-            list.sort_by_key(|way| std::cmp::Reverse(way.promise));
+            list.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
             let most = (width / 4).min(width - tried.len());
-            let mut now: Vec<Way> = Vec::new();
-            for way in std::mem::take(&mut list) {
+            let mut now: Vec<LegalPrefix> = Vec::new();
+            for prefix in std::mem::take(&mut list) {
                 budget.spend(1 + (tried.len() + now.len()) as u64 / 8)?;
                 if now.len() == most {
-                    list.push(way);
-                } else if !tried.iter().chain(&now).any(|other| other.is_like(&way)) {
-                    now.push(way);
+                    list.push(prefix);
+                } else if !tried.iter().chain(&now).any(|other| other.is_like(&prefix)) {
+                    now.push(prefix);
                 }
             }
-            for way in &now {
-                for next in self.after(way, budget)? {
+            for prefix in &now {
+                for next in self.after(prefix, budget)? {
                     let next_end = self.next_end(&next);
                     if next_end == end {
                         list.push(next);
                         continue;
                     }
-                    let later = ways.entry(next_end).or_default();
+                    let later = prefixes.entry(next_end).or_default();
                     later.push(next);
                     if later.len() > 8 * width {
-                        later.sort_by_key(|way| std::cmp::Reverse(way.promise));
+                        later.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
                         later.truncate(2 * width);
                     }
                 }
@@ -327,10 +327,14 @@ impl Walk {
     }
 
     /// Returns all partial solutions that extend this one by one more add.
-    fn after(&mut self, way: &Way, budget: &mut Budget<'_>) -> Result<Vec<Way>, Halt> {
-        let mut adds = way.adds.clone();
+    fn after(
+        &mut self,
+        prefix: &LegalPrefix,
+        budget: &mut Budget<'_>,
+    ) -> Result<Vec<LegalPrefix>, Halt> {
+        let mut adds = prefix.adds.clone();
         adds.sort_by_key(|add| self.calls[*add as usize].end);
-        adds.extend(way.unknown.iter().rev());
+        adds.extend(prefix.unknown.iter().rev());
         let mut amounts: Vec<i64> = Vec::new();
         let mut next = Vec::new();
         for add in adds {
@@ -339,19 +343,19 @@ impl Walk {
                 continue;
             }
             amounts.push(amount);
-            let mut way = way.clone();
-            way.sum += amount;
-            let list = if ends == UNENDED { &mut way.unknown } else { &mut way.adds };
+            let mut prefix = prefix.clone();
+            prefix.sum += amount;
+            let list = if ends == UNENDED { &mut prefix.unknown } else { &mut prefix.adds };
             list.retain(|other| *other != add);
-            way.used += i64::from(ends == UNENDED);
+            prefix.used += i64::from(ends == UNENDED);
             let mut calls = vec![add];
-            calls.extend(self.open(&mut way, budget)?);
-            let end = self.next_end(&way);
-            budget.spend(4 * (way.adds.len() + way.reads.len()) as u64)?;
-            let Some(promise) = self.promise(&way, end) else { continue };
-            self.steps.push(Step { before: way.step, calls });
-            (way.promise, way.step) = (promise, self.steps.len() as u32 - 1);
-            next.push(way);
+            calls.extend(self.open(&mut prefix, budget)?);
+            let end = self.next_end(&prefix);
+            budget.spend(4 * (prefix.adds.len() + prefix.reads.len()) as u64)?;
+            let Some(promise) = self.promise(&prefix, end) else { continue };
+            self.steps.push(Step { before: prefix.step, calls });
+            (prefix.promise, prefix.step) = (promise, self.steps.len() as u32 - 1);
+            next.push(prefix);
         }
         Ok(next)
     }

@@ -49,7 +49,7 @@ impl<'a> Changes<'a> {
             Group { answered, unknown }
         };
         let by_kind = |text| {
-            let (appends, all) = (texts.appends(text), texts.bringers(text));
+            let (appends, all) = (texts.appends(text), texts.writers_of(text));
             [appends, &all[appends.len()..]]
         };
         let numbers = 0..texts.count() as u32;

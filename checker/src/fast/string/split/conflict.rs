@@ -2,7 +2,7 @@
 
 use super::{Append, Read};
 use crate::budget::{Budget, Halt};
-use crate::fast::layers::{Arranged, Placed, Span, arrange};
+use crate::fast::layers::{LayerOrderResult, LayeredCall, Span, arrange};
 use crate::fast::string::texts::Texts;
 
 /// Returns the longest string that was read, or a counterexample. `reads` is sorted by end.
@@ -24,8 +24,8 @@ pub(super) fn find<'a>(
         }
     }
     let placed =
-        reads.iter().map(|read| Placed { layer: read.string.len() as u64, span: read.span });
-    if let Arranged::Conflict { early, late } = arrange(placed.collect(), budget)? {
+        reads.iter().map(|read| LayeredCall { layer: read.string.len() as u64, span: read.span });
+    if let LayerOrderResult::Conflict { early, late } = arrange(placed.collect(), budget)? {
         // One read ended before the other started, but shows the longer string.
         let both = reads.iter().filter(|read| [early.span, late.span].contains(&read.span));
         return Ok(Err(with_appends(appends, &both.copied().collect::<Vec<Read<'_>>>())));

@@ -8,7 +8,7 @@
 use super::super::cheapest::{Item, cheapest};
 use super::super::history::UNENDED;
 use super::super::order::cost;
-use super::{Step, UNKNOWN, Walk, Way, Ways};
+use super::{LegalPrefix, PrefixesByEnd, Step, UNKNOWN, Walk};
 use crate::{Budget, Halt};
 
 /// How many sets of adds are tried to reach the value of a read.
@@ -22,27 +22,27 @@ impl Walk {
     pub(super) fn pass_due(
         &mut self,
         end: u32,
-        mut list: Vec<Way>,
-        ways: &mut Ways,
+        mut list: Vec<LegalPrefix>,
+        prefixes: &mut PrefixesByEnd,
         width: usize,
         budget: &mut Budget<'_>,
     ) -> Result<(), Halt> {
-        list.sort_by_key(|way| std::cmp::Reverse(way.promise));
-        let mut tried: Vec<Way> = Vec::new();
-        for way in list {
+        list.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
+        let mut tried: Vec<LegalPrefix> = Vec::new();
+        for prefix in list {
             budget.spend(1 + tried.len() as u64 / 8)?;
-            if tried.iter().any(|other| other.is_like(&way)) {
+            if tried.iter().any(|other| other.is_like(&prefix)) {
                 continue;
             }
-            for next in self.after_due(&way, end, budget)? {
-                let later = ways.entry(self.next_end(&next)).or_default();
+            for next in self.after_due(&prefix, end, budget)? {
+                let later = prefixes.entry(self.next_end(&next)).or_default();
                 later.push(next);
                 if later.len() > 8 * width {
-                    later.sort_by_key(|way| std::cmp::Reverse(way.promise));
+                    later.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
                     later.truncate(2 * width);
                 }
             }
-            tried.push(way);
+            tried.push(prefix);
             if tried.len() == width {
                 break;
             }
@@ -54,59 +54,59 @@ impl Walk {
     /// read after some adds that lead to its value.
     fn after_due(
         &mut self,
-        way: &Way,
+        prefix: &LegalPrefix,
         end: u32,
         budget: &mut Budget<'_>,
-    ) -> Result<Vec<Way>, Halt> {
-        let mut open = way.adds.iter().chain(&way.reads);
+    ) -> Result<Vec<LegalPrefix>, Halt> {
+        let mut open = prefix.adds.iter().chain(&prefix.reads);
         let Some(due) = open.find(|call| self.calls[**call as usize].end == end) else {
             return Ok(Vec::new());
         };
         let choices = match self.calls[*due as usize].value {
-            Some(value) => self.ways_to(value, way, end, budget)?,
+            Some(value) => self.subsets_reaching(value, prefix, end, budget)?,
             None => vec![vec![*due]],
         };
         let mut next = Vec::new();
         for mut adds in choices {
-            let mut way = way.clone();
+            let mut prefix = prefix.clone();
             let mut calls = Vec::new();
             while !adds.is_empty() {
                 // Prefer an add that leads to the value of another open read.
                 let is_read = |add: &u32| {
-                    let sum = way.sum + self.calls[*add as usize].amount;
-                    way.reads.iter().any(|read| self.calls[*read as usize].value == Some(sum))
+                    let sum = prefix.sum + self.calls[*add as usize].amount;
+                    prefix.reads.iter().any(|read| self.calls[*read as usize].value == Some(sum))
                 };
                 let add = adds.swap_remove(adds.iter().position(is_read).unwrap_or(0));
-                way.sum += self.calls[add as usize].amount;
-                way.used += i64::from(self.calls[add as usize].end == UNENDED);
-                way.adds.retain(|other| *other != add);
-                way.unknown.retain(|other| *other != add);
+                prefix.sum += self.calls[add as usize].amount;
+                prefix.used += i64::from(self.calls[add as usize].end == UNENDED);
+                prefix.adds.retain(|other| *other != add);
+                prefix.unknown.retain(|other| *other != add);
                 calls.push(add);
-                calls.extend(self.open(&mut way, budget)?);
+                calls.extend(self.open(&mut prefix, budget)?);
             }
-            let end = self.next_end(&way);
-            budget.spend(4 * (way.adds.len() + way.reads.len()) as u64)?;
-            let Some(promise) = self.promise(&way, end) else { continue };
-            self.steps.push(Step { before: way.step, calls });
-            (way.promise, way.step) = (promise, self.steps.len() as u32 - 1);
-            next.push(way);
+            let end = self.next_end(&prefix);
+            budget.spend(4 * (prefix.adds.len() + prefix.reads.len()) as u64)?;
+            let Some(promise) = self.promise(&prefix, end) else { continue };
+            self.steps.push(Step { before: prefix.step, calls });
+            (prefix.promise, prefix.step) = (promise, self.steps.len() as u32 - 1);
+            next.push(prefix);
         }
         Ok(next)
     }
 
     /// Returns sets of open adds that change the sum to `value`. Adds that end soon come first.
-    fn ways_to(
+    fn subsets_reaching(
         &self,
         value: i64,
-        way: &Way,
+        prefix: &LegalPrefix,
         end: u32,
         budget: &mut Budget<'_>,
     ) -> Result<Vec<Vec<u32>>, Halt> {
         // Reduce to subset sum over positive amounts: start with all negative adds applied.
         // Choosing an item then applies a positive add or undoes a negative one.
-        let mut sum = value - way.sum;
+        let mut sum = value - prefix.sum;
         let mut items = Vec::new();
-        for add in way.adds.iter().chain(&way.unknown) {
+        for add in prefix.adds.iter().chain(&prefix.unknown) {
             let call = &self.calls[*add as usize];
             let price = if call.end == UNENDED { UNKNOWN } else { cost(call.end - end) };
             sum -= call.amount.min(0);

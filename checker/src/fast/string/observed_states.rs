@@ -23,7 +23,7 @@
 //! text.
 
 use super::texts::Texts;
-use super::{EMPTY, State};
+use super::{EMPTY, StringId};
 use crate::Call;
 use crate::budget::{Budget, Halt};
 use crate::hash::Table;
@@ -32,8 +32,8 @@ use std::collections::BTreeSet;
 
 /// An observed value of the string, described by the previous value and the text that was added.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Site {
-    pub(super) before: State,
+pub(super) struct ObservedState {
+    pub(super) before: StringId,
     /// The number of the text that was added.
     text: u32,
     /// The first read, by end, that shows this value as a prefix.
@@ -46,9 +46,9 @@ pub(super) struct Site {
 
 /// Which append led to which value of the string.
 #[derive(Default)]
-pub(super) struct Made {
+pub(super) struct StateOrigins {
     /// The state that each append led to.
-    pub(super) by: Table<u32, State>,
+    pub(super) by: Table<u32, StringId>,
     /// For each repeated text (by number), the calls that prove which append led to which state.
     pub(super) because: Table<u32, BTreeSet<u32>>,
 }
@@ -67,29 +67,29 @@ pub(super) enum Reads {
 /// in their number.
 const MOST_REPEATED: usize = 64;
 
-/// All observed values of the string, each identified by a `State`.
-pub(super) struct ShownStates<'a> {
+/// All observed values of the string, each identified by a `StringId`.
+pub(super) struct ObservedStates<'a> {
     pub(super) calls: &'a [Call<Text>],
     pub(super) texts: Texts<'a>,
     /// State n is at index n - 1. The empty state has no entry.
-    sites: Vec<Site>,
-    numbers: Table<(State, u32), State>,
+    entries: Vec<ObservedState>,
+    numbers: Table<(StringId, u32), StringId>,
     /// For each state, its first observed successor, or [`EMPTY`].
-    next: Vec<State>,
+    next: Vec<StringId>,
     /// For each text (by number), the states that its writes and appends lead to.
-    led_to: Table<u32, Vec<State>>,
+    led_to: Table<u32, Vec<StringId>>,
     /// The write or append that ended first.
     earliest: Option<u32>,
 }
 
-impl<'a> ShownStates<'a> {
+impl<'a> ObservedStates<'a> {
     pub(super) fn new(calls: &'a [Call<Text>], texts: Texts<'a>) -> Self {
         let end = |place: &u32| calls[*place as usize].answer.as_ref().map(|answer| answer.end);
         let answered = texts.all().iter().copied().filter(|place| end(place).is_some());
         let earliest = answered.min_by_key(end);
         let (numbers, led_to) = (Table::default(), Table::default());
-        let (sites, next) = (Vec::new(), vec![EMPTY]);
-        Self { calls, texts, sites, numbers, next, led_to, earliest }
+        let (entries, next) = (Vec::new(), vec![EMPTY]);
+        Self { calls, texts, entries, numbers, next, led_to, earliest }
     }
 
     /// Returns the answer of a read.
@@ -101,8 +101,8 @@ impl<'a> ShownStates<'a> {
     }
 
     /// Returns the description of a state, unless the state is the empty string.
-    pub(super) fn site(&self, state: State) -> Option<&Site> {
-        self.sites.get((state as usize).wrapping_sub(1))
+    pub(super) fn get(&self, state: StringId) -> Option<&ObservedState> {
+        self.entries.get((state as usize).wrapping_sub(1))
     }
 
     /// Splits a string into texts as far as possible. Returns the texts and the rest of the string.
@@ -113,26 +113,26 @@ impl<'a> ShownStates<'a> {
         let mut state = Some(EMPTY);
         loop {
             let known = state.map(|state| self.next[state as usize]).filter(|next| *next != EMPTY);
-            let text = known.and_then(|next| self.site(next)).map(|site| site.text);
+            let text = known.and_then(|next| self.get(next)).map(|entry| entry.text);
             if let Some((text, rest)) =
-                text.and_then(|text| Some((text, self.texts.behind(text, string)?)))
+                text.and_then(|text| Some((text, self.texts.strip_text_prefix(text, string)?)))
             {
                 (string, state) = (rest, known);
                 parts.push(text);
                 continue;
             }
             let Some(text) = self.texts.first(string) else { return (parts, string) };
-            string = self.texts.behind(text, string).unwrap_or_default();
+            string = self.texts.strip_text_prefix(text, string).unwrap_or_default();
             state = state.and_then(|state| self.state(state, text));
             parts.push(text);
         }
     }
 
     /// Returns the state after this text was added to the state `before`, if a read shows it.
-    pub(super) fn state(&self, before: State, text: u32) -> Option<State> {
+    pub(super) fn state(&self, before: StringId, text: u32) -> Option<StringId> {
         let known = self.next.get(before as usize).copied().filter(|next| *next != EMPTY);
         if let Some(next) = known
-            && self.site(next).is_some_and(|site| site.text == text)
+            && self.get(next).is_some_and(|entry| entry.text == text)
         {
             return known;
         }
@@ -140,8 +140,8 @@ impl<'a> ShownStates<'a> {
     }
 
     /// Returns the number of states, which is also the number of the next new state.
-    pub(super) fn states(&self) -> State {
-        self.sites.len() as State + 1
+    pub(super) fn states(&self) -> StringId {
+        self.entries.len() as StringId + 1
     }
 
     fn end(&self, place: u32) -> u64 {
@@ -153,8 +153,8 @@ impl<'a> ShownStates<'a> {
     }
 
     /// Returns whether the string certainly had this value at most once.
-    fn once(&self, state: State) -> bool {
-        self.site(state).map_or(self.texts.emptying.is_empty(), |site| site.once)
+    fn once(&self, state: StringId) -> bool {
+        self.get(state).map_or(self.texts.emptying.is_empty(), |entry| entry.once)
     }
 
     /// Collects the states that the reads show, in the order in which the reads ended.
@@ -177,12 +177,12 @@ impl<'a> ShownStates<'a> {
                 }
                 // Each state that this text leads to needs a call of its own.
                 let states = self.led_to.get(&text).map_or(&[][..], Vec::as_slice);
-                match (states, self.texts.bringers(text).len()) {
+                match (states, self.texts.writers_of(text).len()) {
                     ([first, _, ..], 1) => {
-                        let other = self.site(*first).map(|site| site.least);
+                        let other = self.get(*first).map(|entry| entry.least);
                         return Ok(Reads::Conflict(other.into_iter().chain([read]).collect()));
                     }
-                    (states, bringers) if states.len() > bringers => return Ok(Reads::TooMany),
+                    (states, writers) if states.len() > writers => return Ok(Reads::TooMany),
                     _ => {}
                 }
             }
@@ -192,48 +192,48 @@ impl<'a> ShownStates<'a> {
 
     /// Records that a read shows the state after this text was added to `before`. Returns that
     /// state.
-    fn see(&mut self, before: State, text: u32, read: u32) -> State {
+    fn see(&mut self, before: StringId, text: u32, read: u32) -> StringId {
         let next = self.states();
         let state = self.state(before, text).unwrap_or(next);
         if state == next {
             self.numbers.insert((before, text), state);
             self.next.push(EMPTY);
-            let behind = &mut self.next[before as usize];
-            if *behind == EMPTY {
-                *behind = state;
+            let next = &mut self.next[before as usize];
+            if *next == EMPTY {
+                *next = state;
             }
             let written = before == EMPTY && self.texts.is_written(text);
-            let once = self.texts.bringers(text).len() == 1 || self.once(before) && !written;
-            self.sites.push(Site { before, text, first: read, least: read, once });
+            let once = self.texts.writers_of(text).len() == 1 || self.once(before) && !written;
+            self.entries.push(ObservedState { before, text, first: read, least: read, once });
             self.led_to.entry(text).or_default().push(state);
             return state;
         }
         let shown = |place| self.answer(place).map_or(0, str::len);
-        let least = self.sites[state as usize - 1].least;
+        let least = self.entries[state as usize - 1].least;
         if shown(read) < shown(least) {
-            self.sites[state as usize - 1].least = read;
+            self.entries[state as usize - 1].least = read;
         }
         state
     }
 
     /// Finds which append led to which state. `None` if that is not certain.
-    pub(super) fn made(&self, budget: &mut Budget<'_>) -> Result<Option<Made>, Halt> {
-        let mut made = Made::default();
+    pub(super) fn origins(&self, budget: &mut Budget<'_>) -> Result<Option<StateOrigins>, Halt> {
+        let mut origins = StateOrigins::default();
         for (&text, states) in &self.led_to {
             budget.spend(1)?;
-            match (self.texts.appends(text), self.texts.bringers(text)) {
+            match (self.texts.appends(text), self.texts.writers_of(text)) {
                 ([], _) => {}
                 ([append], [_]) => {
-                    made.by.extend(states.iter().map(|state| (*append, *state)));
+                    origins.by.extend(states.iter().map(|state| (*append, *state)));
                 }
                 _ => {
-                    if !self.settle(text, states, &mut made, budget)? {
+                    if !self.settle(text, states, &mut origins, budget)? {
                         return Ok(None);
                     }
                 }
             }
         }
-        Ok(Some(made))
+        Ok(Some(origins))
     }
 
     /// Matches the appends of a repeated text to the states that end with that text. Returns
@@ -241,8 +241,8 @@ impl<'a> ShownStates<'a> {
     fn settle(
         &self,
         text: u32,
-        states: &[State],
-        made: &mut Made,
+        states: &[StringId],
+        origins: &mut StateOrigins,
         budget: &mut Budget<'_>,
     ) -> Result<bool, Halt> {
         let appends = self.texts.appends(text);
@@ -251,7 +251,7 @@ impl<'a> ShownStates<'a> {
         }
         let mut because = BTreeSet::new();
         // For each state, the appends that may have made it.
-        let mut left: Vec<(State, Vec<u32>)> = Vec::new();
+        let mut left: Vec<(StringId, Vec<u32>)> = Vec::new();
         for &state in states {
             budget.spend(appends.len() as u64)?;
             let mut possible = Vec::new();
@@ -261,7 +261,7 @@ impl<'a> ShownStates<'a> {
                     None => possible.push(append),
                 }
             }
-            let before = self.site(state).map(|site| site.before);
+            let before = self.get(state).map(|entry| entry.before);
             let written = before == Some(EMPTY) && self.texts.is_written(text);
             match (written, possible.is_empty()) {
                 // A write made the state.
@@ -272,25 +272,25 @@ impl<'a> ShownStates<'a> {
         }
         while let Some(sure) = left.iter().position(|(_, possible)| possible.len() == 1) {
             let (state, possible) = left.swap_remove(sure);
-            made.by.insert(possible[0], state);
-            because.extend(self.site(state).map(|site| site.least));
+            origins.by.insert(possible[0], state);
+            because.extend(self.get(state).map(|entry| entry.least));
             for (_, others) in &mut left {
                 budget.spend(others.len() as u64)?;
                 others.retain(|append| *append != possible[0]);
             }
         }
-        made.because.insert(text, because);
+        origins.because.insert(text, because);
         Ok(left.is_empty())
     }
 
     /// Returns a call that rules out `append` as the cause of `state`, if there is one.
-    fn rules_out(&self, append: u32, state: State) -> Option<u32> {
-        let site = self.site(state)?;
-        if self.once(site.before) && self.end(site.first) < self.start(append) {
-            return Some(site.first);
+    fn rules_out(&self, append: u32, state: StringId) -> Option<u32> {
+        let entry = self.get(state)?;
+        if self.once(entry.before) && self.end(entry.first) < self.start(append) {
+            return Some(entry.first);
         }
-        match self.site(site.before) {
-            Some(before) => match self.texts.bringers(before.text) {
+        match self.get(entry.before) {
+            Some(before) => match self.texts.writers_of(before.text) {
                 [only] => (self.end(append) < self.start(*only)).then_some(*only),
                 _ => None,
             },
