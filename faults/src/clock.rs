@@ -53,7 +53,7 @@ pub struct Clock;
 /// The options of a clock fault, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct ClockOptions {
     /// How far the wall clock is set forwards, in milliseconds. Negative values set it back.
     #[serde(default, skip_serializing_if = "is_zero")]
     step_ms: i64,
@@ -70,8 +70,8 @@ fn is_zero<T: PartialEq + Default>(number: &T) -> bool {
     *number == T::default()
 }
 
-impl How {
-    fn of(entry: &Entry) -> Result<Self, String> {
+impl ClockOptions {
+    fn from_entry(entry: &Entry) -> Result<Self, String> {
         options(entry).map_err(|error| format!("the {error}"))
     }
 
@@ -156,7 +156,7 @@ impl Fault for Clock {
         let choices = [(60, Target::Leader), (25, Target::One), (several, Target::All)];
         let target = random.weighted(&choices).unwrap_or(Target::One);
         let duration = random.between(Duration::from_secs(1), Duration::from_millis(2500));
-        let how = json!(How::draw(random, budget));
+        let how = json!(ClockOptions::draw(random, budget));
         Draft { target, shape: None, heal: None, duration, load: Load::Nodes(0), how }
     }
 
@@ -165,7 +165,7 @@ impl Fault for Clock {
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, budget: &Budget) -> Result<(), String> {
-        How::of(entry)?.check(budget)
+        ClockOptions::from_entry(entry)?.check(budget)
     }
 
     fn pairs_with_isolation(&self) -> bool {
@@ -192,7 +192,7 @@ impl Fault for Clock {
             if context.nodes.is_empty() {
                 return Err(EnvironmentError("every node was down already".to_owned()));
             }
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = ClockOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             let before = readings(context)?;
             set(context, how.skew())?;
             Ok(json!(before))
@@ -205,7 +205,7 @@ impl Fault for Clock {
         _seen: &'a mut Value,
     ) -> BoxFuture<'a, Result<(), EnvironmentError>> {
         Box::pin(async move {
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = ClockOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             let Some(strobe) = how.strobe_ms.map(Duration::from_millis) else {
                 context.sleep(context.entry.duration).await;
                 return Ok(());
@@ -230,7 +230,7 @@ impl Fault for Clock {
         Box::pin(async move {
             // Reset the clocks first, so that a failure to read the counters does not leave them skewed.
             set(context, Skew::default())?;
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = ClockOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             Ok(prove(how, seen, &readings(context)?))
         })
     }
@@ -257,8 +257,8 @@ struct NodeClock {
 
 fn readings(context: &Context<'_>) -> Result<Vec<NodeClock>, EnvironmentError> {
     let clocks = clocks(context)?;
-    let told = |&node: &NodeId| Ok(NodeClock { node, reading: clocks.reading(node)? });
-    context.nodes.iter().map(told).collect()
+    let read_clock = |&node: &NodeId| Ok(NodeClock { node, reading: clocks.reading(node)? });
+    context.nodes.iter().map(read_clock).collect()
 }
 
 /// The clock readings of one node while the fault lasted.
@@ -286,16 +286,16 @@ impl Difference {
     }
 }
 
-fn prove(how: How, seen: &Value, after: &[NodeClock]) -> Proof {
+fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Proof {
     let before = Vec::<NodeClock>::deserialize(seen).unwrap_or_default();
-    let told: Vec<Difference> =
+    let differences: Vec<Difference> =
         before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
-    let wall: u64 = told.iter().map(|one| one.wall_off).sum();
-    let drifted = told.iter().filter(|one| {
+    let wall: u64 = differences.iter().map(|one| one.wall_off).sum();
+    let drifted = differences.iter().filter(|one| {
         one.steady_off > 0 && one.steady_gained_us.signum() == i64::from(how.rate_ppm.signum())
     });
     let drifted = drifted.count();
-    let (effective, reason) = if told.is_empty() {
+    let (effective, reason) = if differences.is_empty() {
         (false, "it never took effect".to_owned())
     } else if how.step_ms != 0 && wall == 0 {
         (false, "no node asked for the time of day while its wall clock was off".to_owned())
@@ -308,5 +308,5 @@ fn prove(how: How, seen: &Value, after: &[NodeClock]) -> Proof {
         let step = how.step_ms;
         (true, format!("{wall} times the time of day was told {step} ms off"))
     };
-    Proof { effective, reason, evidence: json!({ "told": told }) }
+    Proof { effective, reason, evidence: json!({ "told": differences }) }
 }

@@ -270,7 +270,7 @@ impl<'a> Player<'a> {
         let has_no_choice = entry.same_as.is_some()
             || matches!(entry.target, Target::All | Target::Node(_))
             || down.len() == nodes.len();
-        if has_no_choice && fault.reaches_dead() {
+        if has_no_choice && fault.can_target_down_node() {
             down.clear();
         }
         let leader = self.environment.leader();

@@ -27,7 +27,7 @@ pub struct DiskFull;
 /// The options of a full disk, from the `how` of a schedule entry.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct DiskFullOptions {
     /// Whether the nodes are killed before space is available again, and restarted afterwards.
     restart: bool,
 }
@@ -57,7 +57,7 @@ impl Fault for DiskFull {
         ];
         let target = random.weighted(&choices).unwrap_or(Target::One);
         let duration = random.between(Duration::from_secs(4), Duration::from_secs(7));
-        let how = json!(How { restart: random.chance(70) });
+        let how = json!(DiskFullOptions { restart: random.chance(70) });
         let load = crash_load(target, nodes, budget);
         Draft { target, shape: None, heal: None, duration, load, how }
     }
@@ -67,7 +67,7 @@ impl Fault for DiskFull {
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
-        let How { .. } = options(entry)?;
+        let DiskFullOptions { .. } = options(entry)?;
         check_crash_budget(entry.target, nodes, budget)
     }
 
@@ -97,7 +97,7 @@ impl Fault for DiskFull {
         seen: &'a Value,
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
-            let How { restart } = options(context.entry).map_err(EnvironmentError)?;
+            let DiskFullOptions { restart } = options(context.entry).map_err(EnvironmentError)?;
             let killed = if restart { kill_all(context).await } else { Vec::new() };
             let after = heal_all(context).await?;
             let words = ("writes found no space", "nothing asked for space while there was none");

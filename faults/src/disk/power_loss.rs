@@ -33,7 +33,7 @@ pub struct PowerLoss;
 /// The options of a power loss, from the `how` of a schedule entry.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct PowerLossOptions {
     /// The delay of each sync just before the power loss, in milliseconds. Syncs are slowed for twice this long.
     slow_ms: u64,
     /// Which unsynced bytes survive.
@@ -86,7 +86,7 @@ impl Fault for PowerLoss {
         let torn =
             [(40, Torn::Nothing), (20, Torn::Sectors), (20, Torn::Pages), (20, Torn::Subset)];
         let torn = random.weighted(&torn).unwrap_or_default();
-        let how = json!(How { slow_ms: 100 + random.below(301), torn });
+        let how = json!(PowerLossOptions { slow_ms: 100 + random.below(301), torn });
         let load = crash_load(target, nodes, budget);
         Draft { target, shape: None, heal: None, duration, load, how }
     }
@@ -96,7 +96,7 @@ impl Fault for PowerLoss {
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
-        let How { slow_ms, .. } = options(entry)?;
+        let PowerLossOptions { slow_ms, .. } = options(entry)?;
         if slow_ms > MAX_SYNC_DELAY_MS {
             return Err(format!(
                 "a sync may take at most {MAX_SYNC_DELAY_MS} ms longer, not {slow_ms}"
@@ -118,7 +118,8 @@ impl Fault for PowerLoss {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let How { slow_ms, torn } = options(context.entry).map_err(EnvironmentError)?;
+            let PowerLossOptions { slow_ms, torn } =
+                options(context.entry).map_err(EnvironmentError)?;
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
             sleep(Duration::from_millis(slow_ms * 2)).await;
             command_all(context, DiskCommand::Hang).await?;
@@ -154,20 +155,19 @@ impl Fault for PowerLoss {
 
 fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) -> Proof {
     let mut all = LostData::default();
-    for lost in seen.lost.iter().filter_map(|told| told.answer.lost) {
+    for lost in seen.lost.iter().filter_map(|reply| reply.answer.lost) {
         all.bytes += lost.bytes;
         all.torn_bytes += lost.torn_bytes;
         all.names += lost.names;
     }
     let alive = seen.killed.iter().find(|one| one.state != ProcessState::Gone);
-    let differs = seen
-        .lost
-        .iter()
-        .find(|told| told.answer.digest.is_none() || told.answer.digest != told.answer.read_back);
+    let differs = seen.lost.iter().find(|reply| {
+        reply.answer.digest.is_none() || reply.answer.digest != reply.answer.read_back
+    });
     let (effective, reason) = if let Some(alive) = alive {
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
-    } else if let Some(told) = differs {
-        (false, format!("what is read of the disk of {} is not what was synced", told.node))
+    } else if let Some(reply) = differs {
+        (false, format!("what is read of the disk of {} is not what was synced", reply.node))
     } else if all.bytes + all.names == 0 {
         (false, "nothing that was not synced was there to lose".to_owned())
     } else if let Some(node) = first_not_running(context.nodes, restarted) {

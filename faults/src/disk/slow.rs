@@ -24,7 +24,7 @@ pub struct DiskSlow;
 /// The options of a slow disk, from the `how` of a schedule entry.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct DiskSlowOptions {
     /// The delay of each sync, in milliseconds.
     ms: u64,
 }
@@ -45,12 +45,12 @@ impl Fault for DiskSlow {
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
         let target = draw_target(random, nodes, budget, [40, 25, 25]);
         let duration = random.between(Duration::from_millis(800), Duration::from_secs(4));
-        let how = json!(How { ms: 100 + random.below(301) });
+        let how = json!(DiskSlowOptions { ms: 100 + random.below(301) });
         Draft { how, ..Draft::new(target, nodes, duration) }
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        let How { ms } = options(entry)?;
+        let DiskSlowOptions { ms } = options(entry)?;
         if (1..=MAX_SYNC_DELAY_MS).contains(&ms) {
             return Ok(());
         }
@@ -70,7 +70,7 @@ impl Fault for DiskSlow {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let How { ms } = options(context.entry).map_err(EnvironmentError)?;
+            let DiskSlowOptions { ms } = options(context.entry).map_err(EnvironmentError)?;
             Ok(json!(command_all(context, DiskCommand::Slow { ms }).await?))
         })
     }

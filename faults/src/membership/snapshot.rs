@@ -59,7 +59,7 @@ impl Fault for Snapshot {
         false
     }
 
-    fn reaches_dead(&self) -> bool {
+    fn can_target_down_node(&self) -> bool {
         true
     }
 

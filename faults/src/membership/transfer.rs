@@ -76,7 +76,7 @@ impl Fault for Transfer {
         false
     }
 
-    fn reaches_dead(&self) -> bool {
+    fn can_target_down_node(&self) -> bool {
         true
     }
 

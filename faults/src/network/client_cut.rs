@@ -54,12 +54,12 @@ enum HeldDirection {
 /// The options of a client cut, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct How {
+struct ClientCutOptions {
     whom: ClientScope,
     held: HeldDirection,
 }
 
-impl How {
+impl ClientCutOptions {
     fn holds_requests(self) -> bool {
         self.held != HeldDirection::Answers
     }
@@ -123,7 +123,7 @@ impl Fault for ClientCut {
             (15, HeldDirection::Requests),
             (40, HeldDirection::Answers),
         ];
-        let how = How { whom, held: random.weighted(&choices).unwrap_or_default() };
+        let how = ClientCutOptions { whom, held: random.weighted(&choices).unwrap_or_default() };
         let load = load(how, target.size(nodes));
         Draft { target, shape: None, heal, duration, load, how: json!(how) }
     }
@@ -133,7 +133,7 @@ impl Fault for ClientCut {
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        options_or_default::<How>(entry).map(drop)
+        options_or_default::<ClientCutOptions>(entry).map(drop)
     }
 
     fn heal_time(&self) -> Duration {
@@ -153,7 +153,8 @@ impl Fault for ClientCut {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let how: How = options_or_default(context.entry).map_err(EnvironmentError)?;
+            let how: ClientCutOptions =
+                options_or_default(context.entry).map_err(EnvironmentError)?;
             let network = context.environment.network();
             let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());
             let rule = how.rule(hold.seeded(context.entry.seed));
@@ -183,7 +184,7 @@ impl Fault for ClientCut {
         seen: &'a Value,
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
-            let how: How = options_or_default(context.entry).unwrap_or_default();
+            let how: ClientCutOptions = options_or_default(context.entry).unwrap_or_default();
             let seen = Observed::deserialize(seen).unwrap_or_default();
             let network = context.environment.network();
             // Read the counters while the connections are still held.
@@ -200,7 +201,7 @@ impl Fault for ClientCut {
 
 /// Returns the load of a client cut. Cutting off all clients of a node counts towards the budget; cutting a single
 /// connection does not.
-fn load(how: How, chosen: usize) -> Load {
+fn load(how: ClientCutOptions, chosen: usize) -> Load {
     Load::Nodes(if how.whom == ClientScope::All { chosen } else { 0 })
 }
 
@@ -244,7 +245,7 @@ fn prove_all(deltas: &[TrafficDelta]) -> Proof {
 }
 
 fn prove_one(
-    how: How,
+    how: ClientCutOptions,
     deltas: &[TrafficDelta],
     before: &[ConnectionBytes],
     after: &[ConnectionBytes],
@@ -296,7 +297,7 @@ mod tests {
     #[test]
     fn of_one_connection_only_what_is_held_must_stand_still() {
         let tried = delta(LinkCounters { held_bytes: 4, ..LinkCounters::default() });
-        let how = How { whom: ClientScope::One, held: HeldDirection::Answers };
+        let how = ClientCutOptions { whom: ClientScope::One, held: HeldDirection::Answers };
         let (before, asked) =
             (ConnectionBytes { id: 7, passed: [1, 1] }, ConnectionBytes { id: 7, passed: [9, 1] });
         assert!(prove_one(how, &tried, &[before], &[asked]).effective);
@@ -309,7 +310,10 @@ mod tests {
 
     #[test]
     fn one_connection_costs_the_system_no_node() {
-        assert_eq!(load(How::default(), 1), Load::Nodes(1));
-        assert_eq!(load(How { whom: ClientScope::One, ..How::default() }, 1), Load::Nodes(0));
+        assert_eq!(load(ClientCutOptions::default(), 1), Load::Nodes(1));
+        assert_eq!(
+            load(ClientCutOptions { whom: ClientScope::One, ..ClientCutOptions::default() }, 1),
+            Load::Nodes(0)
+        );
     }
 }

@@ -28,12 +28,12 @@ pub struct Flap;
 /// The options of a flap, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct How {
+struct FlapOptions {
     held_ms: u64,
     free_ms: u64,
 }
 
-impl Default for How {
+impl Default for FlapOptions {
     fn default() -> Self {
         Self { held_ms: 300, free_ms: 300 }
     }
@@ -67,13 +67,13 @@ impl Fault for Flap {
         let duration = random.between(Duration::from_secs(2), Duration::from_secs(5));
         let (deliver, mixed) = ((70, Heal::Deliver), (20, Heal::Mixed));
         let heal = random.weighted(&[deliver, mixed, (10, Heal::Cut)]);
-        let how = How { held_ms: 30 + random.below(301), free_ms: 30 + random.below(201) };
+        let how = FlapOptions { held_ms: 30 + random.below(301), free_ms: 30 + random.below(201) };
         let load = Load::Nodes(target.size(nodes));
         Draft { target, shape: None, heal, duration, load, how: json!(how) }
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        let How { held_ms, free_ms } = options_or_default(entry)?;
+        let FlapOptions { held_ms, free_ms } = options_or_default(entry)?;
         if !PERIOD_MS.contains(&held_ms) || !PERIOD_MS.contains(&free_ms) {
             return Err("`held_ms` and `free_ms` of a flap are between 10 and 10000".to_owned());
         }
@@ -112,7 +112,7 @@ impl Fault for Flap {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let how: How = options_or_default(context.entry).map_err(EnvironmentError)?;
+            let how: FlapOptions = options_or_default(context.entry).map_err(EnvironmentError)?;
             let ms = Duration::from_millis;
             let flap = Some(FlapPeriod { held: ms(how.held_ms), free: ms(how.free_ms) });
             let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());

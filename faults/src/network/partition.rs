@@ -70,7 +70,7 @@ fn survives_no_majority(nodes: usize, budget: &Budget) -> bool {
 /// The options of a partition, from the `how` of a schedule entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct How {
+struct PartitionOptions {
     /// How new connections over a held link are treated.
     accept: AcceptPolicy,
     /// For a split: the nodes of one side.
@@ -127,7 +127,7 @@ impl Fault for Partition {
         let (deliver, mixed) = ((60, Heal::Deliver), (20, Heal::Mixed));
         let heal = random.weighted(&[deliver, mixed, (20, Heal::Cut)]);
         let accept = if random.chance(50) { AcceptPolicy::Hang } else { AcceptPolicy::Serve };
-        let how = json!(How { accept, side: Vec::new() });
+        let how = json!(PartitionOptions { accept, side: Vec::new() });
         let load = partition_load(shape, target.size(nodes), nodes, budget);
         Draft { target, shape: Some(shape), heal, duration, load, how }
     }
@@ -140,7 +140,7 @@ impl Fault for Partition {
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
-        let How { accept, side } = options_or_default(entry)?;
+        let PartitionOptions { accept, side } = options_or_default(entry)?;
         if !matches!(accept, AcceptPolicy::Serve | AcceptPolicy::Hang) {
             return Err(
                 "over a held link a caller can only be `serve`d late or left to `hang`".to_owned()
@@ -192,7 +192,7 @@ impl Fault for Partition {
     fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
         let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
         let mut random = Random::new(entry.seed, crate::random::SHAPE_STREAM);
-        let how = options_or_default::<How>(entry).unwrap_or_default();
+        let how = options_or_default::<PartitionOptions>(entry).unwrap_or_default();
         let chosen = if how.side.is_empty() { chosen } else { &how.side };
         shape.links(nodes, chosen, &mut random).into_iter().collect()
     }
@@ -202,7 +202,8 @@ impl Fault for Partition {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let How { accept, .. } = options_or_default(context.entry).map_err(EnvironmentError)?;
+            let PartitionOptions { accept, .. } =
+                options_or_default(context.entry).map_err(EnvironmentError)?;
             let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());
             let rule = LinkRule { accept, ..hold.seeded(context.entry.seed) };
             traffic::hold_links(context, rule).await

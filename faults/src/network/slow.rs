@@ -24,7 +24,7 @@ pub struct Slow;
 /// The options of the fault `slow`, from the `how` of a schedule entry. At least one effect must be set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct How {
+struct SlowOptions {
     /// The constant delay in each direction.
     latency_ms: u64,
     /// The maximum of the random extra delay, or its mean if the distribution is exponential.
@@ -51,7 +51,7 @@ const MIN_SLICE_BYTES: u32 = 16;
 /// The lowest allowed rate. A slower link would carry next to nothing during a run.
 const MIN_BYTES_PER_SECOND: u64 = 1000;
 
-impl How {
+impl SlowOptions {
     fn rule(&self, seed: u64) -> LinkRule {
         let ms = Duration::from_millis;
         let pace = Pace {
@@ -150,17 +150,18 @@ impl Fault for Slow {
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
         let target = draw_target(random, nodes, budget, [50, 30, 20]);
         let duration = random.between(Duration::from_secs(2), Duration::from_secs(5));
-        let how = json!(How::draw(random));
+        let how = json!(SlowOptions::draw(random));
         Draft { how, ..Draft::new(target, nodes, duration) }
     }
 
     fn load(&self, entry: &Entry, nodes: usize, _budget: &Budget) -> Load {
-        let is_harmless = options_or_default::<How>(entry).is_ok_and(|how| how.is_harmless());
+        let is_harmless =
+            options_or_default::<SlowOptions>(entry).is_ok_and(|how| how.is_harmless());
         Load::Nodes(if is_harmless { 0 } else { entry.target.size(nodes) })
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        options_or_default::<How>(entry)?.check()
+        options_or_default::<SlowOptions>(entry)?.check()
     }
 
     fn heal_time(&self) -> Duration {
@@ -171,7 +172,7 @@ impl Fault for Slow {
         false
     }
 
-    fn reaches_dead(&self) -> bool {
+    fn can_target_down_node(&self) -> bool {
         true
     }
 
@@ -180,7 +181,7 @@ impl Fault for Slow {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let how = options_or_default::<How>(context.entry).map_err(EnvironmentError)?;
+            let how = options_or_default::<SlowOptions>(context.entry).map_err(EnvironmentError)?;
             let rule = how.rule(context.entry.seed);
             let links = traffic::links_touching(&context.environment.nodes(), context.nodes);
             let mut touched: Vec<TrafficDirection> =
@@ -252,7 +253,7 @@ mod tests {
         let mut random = Random::new(3, 1);
         let mut kinds = [0; 4];
         for _ in 0..200 {
-            let how = How::draw(&mut random);
+            let how = SlowOptions::draw(&mut random);
             assert_eq!(how.check(), Ok(()), "{how:?}");
             let asks = [
                 how.latency_ms > 0,
@@ -269,7 +270,7 @@ mod tests {
 
     #[test]
     fn what_makes_no_sense_is_refused() {
-        let check = |how: Value| serde_json::from_value::<How>(how).unwrap().check();
+        let check = |how: Value| serde_json::from_value::<SlowOptions>(how).unwrap().check();
         assert_eq!(check(json!({"latency_ms": 50, "clients": true})), Ok(()));
         assert!(check(json!({"clients": true})).unwrap_err().contains("asks for nothing"));
         assert!(check(json!({"latency_ms": 60_000})).is_err());
@@ -277,6 +278,9 @@ mod tests {
         assert!(check(json!({"slice_bytes": 2, "slice_pause_ms": 1})).is_err());
         assert!(check(json!({"bytes_per_second": 10})).is_err());
         assert!(check(json!({"stall_percent": 101})).is_err());
-        assert!(serde_json::from_value::<How>(json!({"latency": 50})).is_err(), "no such word");
+        assert!(
+            serde_json::from_value::<SlowOptions>(json!({"latency": 50})).is_err(),
+            "no such word"
+        );
     }
 }

@@ -33,7 +33,7 @@ pub struct Unreachable;
 /// What happens to existing connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum Established {
+enum ExistingConnections {
     /// Existing connections continue.
     #[default]
     Keep,
@@ -44,20 +44,20 @@ enum Established {
 /// The options of an unreachable node, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-struct How {
+struct UnreachableOptions {
     accept: AcceptPolicy,
-    established: Established,
+    established: ExistingConnections,
     /// Whether clients are blocked too.
     clients: bool,
 }
 
-impl Default for How {
+impl Default for UnreachableOptions {
     fn default() -> Self {
-        Self { accept: AcceptPolicy::Hang, established: Established::Keep, clients: false }
+        Self { accept: AcceptPolicy::Hang, established: ExistingConnections::Keep, clients: false }
     }
 }
 
-impl How {
+impl UnreachableOptions {
     /// Returns the plan that blocks new connections and applies `established` to existing ones.
     fn plan(&self, nodes: &[NodeId], chosen: &[NodeId], established: LinkRule) -> NetworkPlan {
         let dialled = LinkRule { accept: self.accept, ..established };
@@ -105,12 +105,16 @@ impl Fault for Unreachable {
         let choices =
             [(50, AcceptPolicy::Hang), (25, AcceptPolicy::Refuse), (25, AcceptPolicy::Reset)];
         let accept = random.weighted(&choices).unwrap_or(AcceptPolicy::Hang);
-        let how = How { accept, established: Established::Reset, clients: random.chance(50) };
+        let how = UnreachableOptions {
+            accept,
+            established: ExistingConnections::Reset,
+            clients: random.chance(50),
+        };
         Draft { how: json!(how), ..Draft::new(target, nodes, duration) }
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        match options_or_default::<How>(entry)?.accept {
+        match options_or_default::<UnreachableOptions>(entry)?.accept {
             AcceptPolicy::Serve => Err("an unreachable node does not `serve`".to_owned()),
             AcceptPolicy::Reset | AcceptPolicy::Refuse | AcceptPolicy::Hang => Ok(()),
         }
@@ -129,7 +133,8 @@ impl Fault for Unreachable {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let how: How = options_or_default(context.entry).map_err(EnvironmentError)?;
+            let how: UnreachableOptions =
+                options_or_default(context.entry).map_err(EnvironmentError)?;
             let (network, id) = (context.environment.network(), context.entry.id);
             let nodes = context.environment.nodes();
             let mut touched: Vec<TrafficDirection> =
@@ -143,8 +148,8 @@ impl Fault for Unreachable {
             );
             let plan = how.plan(&nodes, context.nodes, LinkRule::default());
             let begin = match how.established {
-                Established::Keep => context.wiring.add(network, id, plan).await?,
-                Established::Reset => {
+                ExistingConnections::Keep => context.wiring.add(network, id, plan).await?,
+                ExistingConnections::Reset => {
                     // To reset the existing connections, hold the links for a moment and let the heal reset them. New
                     // connections are blocked during the hold and after it.
                     let cut = how.plan(&nodes, context.nodes, LinkRule::hold(Heal::Cut));
@@ -164,7 +169,8 @@ impl Fault for Unreachable {
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
             let deltas = traffic::end_plan(context, seen).await?;
-            let accept = options_or_default::<How>(context.entry).unwrap_or_default().accept;
+            let accept =
+                options_or_default::<UnreachableOptions>(context.entry).unwrap_or_default().accept;
             Ok(prove(accept, &deltas))
         })
     }
@@ -251,7 +257,7 @@ mod tests {
     #[test]
     fn the_node_itself_may_dial_and_others_are_not_touched() {
         let nodes = [1, 2, 3].map(NodeId);
-        let how = How::default();
+        let how = UnreachableOptions::default();
         let plan = how.plan(&nodes, &[NodeId(2)], LinkRule::default());
         let links: Vec<Link> = plan.rules.keys().copied().collect();
         assert_eq!(links, [1, 3].map(|from| Link::new(NodeId(from), NodeId(2))));

@@ -54,7 +54,7 @@ pub trait Processors: Send + Sync {
     fn ration(
         &self,
         node: NodeId,
-        ration: Option<CpuShare>,
+        share: Option<CpuShare>,
     ) -> BoxFuture<'_, Result<(), EnvironmentError>>;
 
     /// Observes the node's process.

@@ -43,7 +43,7 @@ pub struct Crash;
 /// The options of a crash, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct CrashOptions {
     kind: CrashPattern,
     /// How many times a crash loop kills each node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,8 +58,8 @@ enum CrashPattern {
     Loop,
 }
 
-impl How {
-    fn of(entry: &Entry) -> Result<Self, String> {
+impl CrashOptions {
+    fn from_entry(entry: &Entry) -> Result<Self, String> {
         options(entry).map_err(|error| format!("the {error}"))
     }
 
@@ -130,18 +130,18 @@ impl Fault for Crash {
             CrashPattern::Loop if leader => (Target::Leader, Some(times), each * 3),
             CrashPattern::Loop => (Target::One, Some(times), each * 3),
         };
-        let how = How { kind, times };
+        let how = CrashOptions { kind, times };
         let load = how.load(target.size(nodes), budget);
         Draft { target, shape: None, heal: None, duration, load, how: json!(how) }
     }
 
     fn load(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Load {
         let chosen = entry.target.size(nodes);
-        How::of(entry).map_or(Load::Nodes(chosen), |how| how.load(chosen, budget))
+        CrashOptions::from_entry(entry).map_or(Load::Nodes(chosen), |how| how.load(chosen, budget))
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
-        let how = How::of(entry)?;
+        let how = CrashOptions::from_entry(entry)?;
         how.check()?;
         let (chosen, most) = (entry.target.size(nodes), budget.crash);
         if how.kind == CrashPattern::Together && chosen > most {
@@ -165,7 +165,7 @@ impl Fault for Crash {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = CrashOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             let first = match (how.kind, context.nodes) {
                 (_, []) => return Err(EnvironmentError("every node was down already".to_owned())),
                 (CrashPattern::Rolling, [first, ..]) => std::slice::from_ref(first),
@@ -183,7 +183,7 @@ impl Fault for Crash {
         seen: &'a mut Value,
     ) -> BoxFuture<'a, Result<(), EnvironmentError>> {
         Box::pin(async move {
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = CrashOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             match how.kind {
                 CrashPattern::Together => {
                     context.sleep(context.entry.duration).await;
@@ -213,7 +213,7 @@ impl Fault for Crash {
                     Err(error) => failed = failed.or(Some(error)),
                 }
             }
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = CrashOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             failed.map_or_else(|| Ok(prove(how, context.nodes, &kills)), Err)
         })
     }
@@ -294,7 +294,7 @@ async fn restart_and_kill(
     Ok((killed?, served))
 }
 
-fn prove(how: How, nodes: &[NodeId], kills: &KillsAndRestarts) -> Proof {
+fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Proof {
     let KillsAndRestarts { killed, in_recovery, restarted } = kills;
     let lives = |node: NodeId| killed.iter().filter(move |dead| dead.node == node);
     let again = |node: NodeId| {

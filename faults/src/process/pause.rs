@@ -32,7 +32,7 @@ const MAX_ALONE_PERCENT: u32 = 90;
 /// The options of a pause, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct PauseOptions {
     /// The final percentage of the fault during which the nodes are running again but still cut off from the others. If
     /// 0, the nodes are never cut off.
     #[serde(default)]
@@ -42,8 +42,8 @@ struct How {
     together: bool,
 }
 
-impl How {
-    fn of(entry: &Entry) -> Result<Self, EnvironmentError> {
+impl PauseOptions {
+    fn from_entry(entry: &Entry) -> Result<Self, EnvironmentError> {
         options_or_default(entry).map_err(EnvironmentError)
     }
 
@@ -98,11 +98,11 @@ impl Fault for Pause {
         // as a leader needs to step down by itself.
         let duration = random.between(Duration::from_millis(1500), Duration::from_secs(3));
         let alone_percent = 25 + u32::try_from(random.below(16)).unwrap_or(0);
-        Draft { duration, how: json!(How { alone_percent, together }), ..asleep }
+        Draft { duration, how: json!(PauseOptions { alone_percent, together }), ..asleep }
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        let How { alone_percent, .. } = options_or_default(entry)?;
+        let PauseOptions { alone_percent, .. } = options_or_default(entry)?;
         if alone_percent > MAX_ALONE_PERCENT {
             return Err(format!("an `alone_percent` of more than {MAX_ALONE_PERCENT}"));
         }
@@ -110,7 +110,8 @@ impl Fault for Pause {
     }
 
     fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
-        let How { alone_percent, together } = How::of(entry).unwrap_or_default();
+        let PauseOptions { alone_percent, together } =
+            PauseOptions::from_entry(entry).unwrap_or_default();
         if alone_percent == 0 {
             return Vec::new();
         }
@@ -159,7 +160,7 @@ impl Fault for Pause {
         _seen: &'a mut Value,
     ) -> BoxFuture<'a, Result<(), EnvironmentError>> {
         Box::pin(async move {
-            let alone = How::of(context.entry)?.alone(context.entry);
+            let alone = PauseOptions::from_entry(context.entry)?.alone(context.entry);
             let on = context.sleep(context.entry.duration.saturating_sub(alone)).await;
             if on && !alone.is_zero() {
                 resume_all(context).await?;

@@ -36,13 +36,13 @@ pub struct Starve;
 /// The options of a starved node, from the `how` of a schedule entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct How {
+struct StarveOptions {
     /// The percentage of time that each node runs, from 1 to 99.
     run_percent: u64,
 }
 
-impl How {
-    fn of(entry: &Entry) -> Result<Self, String> {
+impl StarveOptions {
+    fn from_entry(entry: &Entry) -> Result<Self, String> {
         let how: Self = options(entry).map_err(|error| format!("the {error}"))?;
         let percent = how.run_percent;
         let sensible = (1..=99).contains(&percent);
@@ -51,7 +51,7 @@ impl How {
             .ok_or_else(|| format!("a `run_percent` of {percent}, not of 1 to 99"))
     }
 
-    fn ration(self) -> CpuShare {
+    fn cpu_share(self) -> CpuShare {
         let run_ms = PERIOD_MS * self.run_percent / 100;
         CpuShare { run_ms, stop_ms: PERIOD_MS - run_ms }
     }
@@ -86,12 +86,12 @@ impl Fault for Starve {
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
         let target = draw_target(random, nodes, budget, [50, 35, 15]);
         let duration = random.between(Duration::from_secs(1), Duration::from_secs(4));
-        let how = json!(How { run_percent: 3 + random.below(38) });
+        let how = json!(StarveOptions { run_percent: 3 + random.below(38) });
         Draft { how, ..Draft::new(target, nodes, duration) }
     }
 
     fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
-        How::of(entry).map(drop)
+        StarveOptions::from_entry(entry).map(drop)
     }
 
     fn heal_time(&self) -> Duration {
@@ -112,7 +112,8 @@ impl Fault for Starve {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let ration = How::of(context.entry).map_err(EnvironmentError)?.ration();
+            let share =
+                StarveOptions::from_entry(context.entry).map_err(EnvironmentError)?.cpu_share();
             if context.nodes.is_empty() {
                 return Err(EnvironmentError("every node was down already".to_owned()));
             }
@@ -120,7 +121,7 @@ impl Fault for Starve {
             let mut watched = Vec::new();
             for &node in context.nodes {
                 let ProcessUsage { pid, cpu_ms, .. } = processors.look(node).await?;
-                processors.ration(node, Some(ration)).await?;
+                processors.ration(node, Some(share)).await?;
                 watched.push(ObservedNode {
                     node,
                     pid,
@@ -174,7 +175,7 @@ impl Fault for Starve {
             // Restore all nodes, continuing past errors.
             let healed: Vec<Result<(), EnvironmentError>> = run_all(whole.collect()).await;
             healed.into_iter().collect::<Result<(), _>>()?;
-            let how = How::of(context.entry).map_err(EnvironmentError)?;
+            let how = StarveOptions::from_entry(context.entry).map_err(EnvironmentError)?;
             Ok(prove(how, seen))
         })
     }
@@ -185,7 +186,7 @@ fn processors<'a>(context: &Context<'a>) -> Result<&'a dyn Processors, Environme
     context.environment.processors().ok_or_else(missing)
 }
 
-fn prove(how: How, seen: &Value) -> Proof {
+fn prove(how: StarveOptions, seen: &Value) -> Proof {
     let watched = Vec::<ObservedNode>::deserialize(seen).unwrap_or_default();
     let wanted = 100 - how.run_percent;
     let share = |one: &ObservedNode| 100 * one.stopped / one.looks.max(1);

@@ -299,8 +299,8 @@ impl Flow {
     /// Returns `true` on the first detection.
     fn notice_late_reset(&mut self, from: &ProxySocket, now: Instant) -> bool {
         let finishing = self.end.is_some_and(|(_, end)| end == StreamEnd::Finish);
-        let told = self.done == Some(StreamEnd::Reset);
-        let news = from.broken && finishing && !told && self.queue.is_empty();
+        let is_reset_sent = self.done == Some(StreamEnd::Reset);
+        let news = from.broken && finishing && !is_reset_sent && self.queue.is_empty();
         if news {
             self.abort(now);
         }

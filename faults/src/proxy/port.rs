@@ -157,7 +157,7 @@ pub(super) struct Port {
     network: SocketNetwork,
     address: SocketAddrV4,
     _reservation: OwnedFd,
-    state: RefCell<State>,
+    state: RefCell<PortState>,
 }
 
 impl std::fmt::Debug for Port {
@@ -167,7 +167,7 @@ impl std::fmt::Debug for Port {
 }
 
 #[derive(Debug)]
-struct State {
+struct PortState {
     accept: AcceptPolicy,
     /// The listening socket; `None` while the port refuses connections.
     listener: Option<TcpListener>,
@@ -192,7 +192,7 @@ impl Port {
             PortCallers::One(caller, route) => (vec![(caller, route)], None),
             PortCallers::Many(allowed_callers, callers) => (allowed_callers, Some(callers)),
         };
-        let state = State {
+        let state = PortState {
             accept: AcceptPolicy::Serve,
             listener: Some(TcpListener::from_std(listening.into())?),
             fillers: Vec::new(),
@@ -282,7 +282,7 @@ impl Port {
     }
 
     /// Fills the accept queue, so that the kernel leaves further connection attempts unanswered.
-    fn fill_queue(&self, state: &mut State) -> io::Result<()> {
+    fn fill_queue(&self, state: &mut PortState) -> io::Result<()> {
         let Some(listener) = &state.listener else { return Err(io::ErrorKind::NotFound.into()) };
         listen_with(listener, Backlog::new(0)?)?;
         let filler = self.network.stream_socket()?;

@@ -14,7 +14,7 @@ const LANE_STREAM: u64 = 200;
 /// The probability that two faults of one class overlap, if the class permits it, in percent.
 const OVERLAP_PERCENT: u64 = 15;
 /// The shortest gap that has room for another fault.
-const ROOM: Duration = Duration::from_secs(3);
+const MIN_USABLE_GAP: Duration = Duration::from_secs(3);
 /// The gap multiplier for non-core classes.
 const RARE_GAPS: u32 = 4;
 /// The gap multiplier for classes whose faults mostly accompany other faults. Their lanes add only the unpaired faults.
@@ -40,7 +40,7 @@ impl Lane {
 
     /// Like [`wait_after`](Self::wait_after), but does nothing if the lane has room for other faults before `placed`.
     pub(super) fn wait_after_next(&mut self, placed: &PlacedFault) {
-        if placed.start() <= self.next + ROOM {
+        if placed.start() <= self.next + MIN_USABLE_GAP {
             self.wait_after(placed);
         }
     }

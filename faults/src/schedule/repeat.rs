@@ -28,10 +28,10 @@ pub(crate) struct Repeats {
     budget: Budget,
     /// The time at which the last fault of the schedule has healed.
     end: Duration,
-    state: Mutex<State>,
+    state: Mutex<RepeatState>,
 }
 
-struct State {
+struct RepeatState {
     timeline: BudgetTimeline,
     /// The classes that have had an effect.
     effective: BTreeSet<String>,
@@ -49,7 +49,7 @@ impl Repeats {
             timeline.add(span);
         }
         let next_id = schedule.entries.iter().map(|entry| entry.id).max().unwrap_or(0) + 1;
-        let state = State { timeline, effective: BTreeSet::new(), next_id };
+        let state = RepeatState { timeline, effective: BTreeSet::new(), next_id };
         Self { nodes, budget: *budget, end, state: Mutex::new(state) }
     }
 
