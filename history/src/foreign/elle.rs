@@ -77,7 +77,7 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
     };
     let object = &rest[..length];
     let wrapped = exact::wrap_inexact_numbers(object);
-    let Unique(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(object))
+    let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(object))
         .map_err(|error| text.refuse(json_error(at, object, &error)))?;
     if wrapped.is_some() {
         exact::unwrap_numbers(&mut value);
@@ -100,9 +100,9 @@ pub(super) fn json_error(at: usize, text: &str, error: &serde_json::Error) -> Sy
 }
 
 /// A JSON value that fails to deserialize if an object has duplicate fields.
-struct Unique(Value);
+struct StrictValue(Value);
 
-impl<'de> Deserialize<'de> for Unique {
+impl<'de> Deserialize<'de> for StrictValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(UniqueVisitor).map(Self)
     }
@@ -143,7 +143,7 @@ impl<'de> Visitor<'de> for UniqueVisitor {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
         let mut array = Vec::new();
-        while let Some(Unique(item)) = items.next_element()? {
+        while let Some(StrictValue(item)) = items.next_element()? {
             array.push(item);
         }
         Ok(Value::Array(array))
@@ -155,7 +155,7 @@ impl<'de> Visitor<'de> for UniqueVisitor {
             if object.contains_key(&name) {
                 return Err(A::Error::custom(format_args!("the field `{name}` is there twice")));
             }
-            let Unique(value) = fields.next_value()?;
+            let StrictValue(value) = fields.next_value()?;
             object.insert(name, value);
         }
         Ok(Value::Object(object))
