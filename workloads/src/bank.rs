@@ -162,7 +162,7 @@ impl Bank {
 }
 
 /// How many reads are wrong, the first of them, and a read to compare it with.
-type Different<'a> = (usize, &'a Read<'a>, Option<&'a Read<'a>>);
+type MismatchedReads<'a> = (usize, &'a Read<'a>, Option<&'a Read<'a>>);
 
 /// Finds the reads whose `property` differs from `expected`, or from the most common value if
 /// `expected` is `None`. Also returns the remaining reads.
@@ -170,7 +170,7 @@ fn different<'a, T: Clone + Eq + std::hash::Hash>(
     reads: &[&'a Read<'a>],
     property: &dyn Fn(&Read<'_>) -> T,
     expected: Option<T>,
-) -> (Option<Different<'a>>, Vec<&'a Read<'a>>) {
+) -> (Option<MismatchedReads<'a>>, Vec<&'a Read<'a>>) {
     let mut counts: HashMap<T, (usize, usize)> = HashMap::new();
     for (place, read) in reads.iter().enumerate() {
         counts.entry(property(read)).or_insert((0, reads.len() - place)).0 += 1;

@@ -77,12 +77,12 @@ impl Workload for Echo {
                 continue;
             }
             wrong += 1;
-            let (who, told) = (process_and_node(operation), shortened(&operation.input));
+            let (caller, sent) = (process_and_node(operation), shortened(&operation.input));
             let said = shortened(answer_field(answer, "echo"));
             first.get_or_insert_with(|| PromiseViolation {
                 message: String::new(),
                 operations: vec![operation.index],
-                sentences: vec![format!("{who} said {told} and was answered {said}.")],
+                sentences: vec![format!("{caller} said {sent} and was answered {said}.")],
             });
         }
         let found = match first {
@@ -102,11 +102,11 @@ impl Workload for Echo {
     }
 
     fn describe(&self, operation: &Operation) -> String {
-        let told = format!("{} {}", operation.f, shortened(&operation.input));
+        let sent = format!("{} {}", operation.f, shortened(&operation.input));
         match answer_and_end(operation) {
-            Some((answer, _)) if is_echo(operation, answer) => told,
-            Some((answer, _)) => format!("{told} → {}", shortened(answer_field(answer, "echo"))),
-            None => told,
+            Some((answer, _)) if is_echo(operation, answer) => sent,
+            Some((answer, _)) => format!("{sent} → {}", shortened(answer_field(answer, "echo"))),
+            None => sent,
         }
     }
 }

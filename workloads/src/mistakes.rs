@@ -361,7 +361,7 @@ impl Explainer<'_> {
         item: WrittenValue<'_>,
     ) -> Option<(Vec<String>, Vec<u64>)> {
         let (list, value) = item;
-        let told = shortened(value);
+        let value_shown = shortened(value);
         let what = self.describe(case, case.operation);
         let puts = |one: &Operation, wanted: &dyn Fn(&WrittenValue<'_>) -> bool| {
             !failed(one) && one.f != "cas" && self.written_values(one).iter().any(wanted)
@@ -373,7 +373,7 @@ impl Explainer<'_> {
             let written = self.written_values(one);
             let written = written.iter().find(|other| are_alike(other.1, value))?;
             let advice = format!(
-                "{what} shows {told} where {} was written, by {}: these are different values. Does the client record \
+                "{what} shows {value_shown} where {} was written, by {}: these are different values. Does the client record \
                  what it reads as it records what it writes?",
                 shortened(written.1),
                 self.describe(case, one)
@@ -382,7 +382,7 @@ impl Explainer<'_> {
         }
         if let Some(one) = peer(&|other| *other == item) {
             let advice = format!(
-                "{what} shows {told} before {} began, which brought it. If the system is right, the clocks of the \
+                "{what} shows {value_shown} before {} began, which brought it. If the system is right, the clocks of the \
                  clients differ, or the events are not in the order in which they happened.",
                 self.describe(case, one)
             );
@@ -401,7 +401,7 @@ impl Explainer<'_> {
         let home = written_values.iter().find(|other| other.1 == value).and_then(|other| other.0);
         let home = home.map(value_text).or(one.key.as_deref().map(str::to_owned))?;
         let advice = format!(
-            "{what} shows {told}, which only {} brought, under key {}: are keys mixed up?",
+            "{what} shows {value_shown}, which only {} brought, under key {}: are keys mixed up?",
             self.describe(case, one),
             truncated(home)
         );

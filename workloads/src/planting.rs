@@ -15,7 +15,7 @@ use crate::judge::{judge, select};
 use crate::random::Random;
 use crate::{JudgeOptions, Workload, alternatives};
 use checker::Ruling;
-use edits::{Edit, Site};
+use edits::{Edit, EditLocation};
 use history::{History, Outcome};
 
 /// How many violations to plant, if the history has enough sites.
@@ -46,8 +46,8 @@ pub fn plant_violations(
     let objects = answers::by_object(history, source);
     let sites = objects
         .iter()
-        .flat_map(|answers| (0..answers.len()).map(|at| Site { history, answers, at }));
-    let sites: Vec<Site<'_>> = sites.collect();
+        .flat_map(|answers| (0..answers.len()).map(|at| EditLocation { history, answers, at }));
+    let sites: Vec<EditLocation<'_>> = sites.collect();
     let mut counts: Vec<PlantedCounts> =
         kinds.iter().map(|(kind, _)| PlantedCounts { kind, planted: 0, caught: 0 }).collect();
     let mut turns: std::collections::VecDeque<usize> = (0..kinds.len()).collect();
@@ -57,8 +57,8 @@ pub fn plant_violations(
             break;
         }
         let drawn = (0..ATTEMPTS).find_map(|_| {
-            let site = sites.get(random.below(sites.len() as u64) as usize)?;
-            let edits = kinds[kind].1(site, &mut random)?;
+            let location = sites.get(random.below(sites.len() as u64) as usize)?;
+            let edits = kinds[kind].1(location, &mut random)?;
             let identity = (edits.first()?.clone(), edits.len());
             (!planted.contains(&identity)).then_some((identity, edits))
         });

@@ -112,11 +112,11 @@ struct SetOperations<'a> {
     held: HashSet<Datum>,
     /// The adds and removes of each element, excluding failed ones.
     changes: HashMap<Datum, Vec<&'a Operation>>,
-    reads: Vec<(&'a Operation, Shown)>,
+    reads: Vec<(&'a Operation, ReadResult)>,
 }
 
 /// The answer of a read.
-enum Shown {
+enum ReadResult {
     /// The whole set.
     All(HashSet<Datum>),
     /// The element, and whether the read found it.
@@ -136,8 +136,8 @@ impl<'a> SetOperations<'a> {
                     let shown = match f {
                         "contains" => match (answer, answer.as_u64()) {
                             (Value::Null, _) => continue,
-                            (Value::Bool(found), _) => Shown::One(element()?, *found),
-                            (_, Some(found @ 0..=1)) => Shown::One(element()?, found == 1),
+                            (Value::Bool(found), _) => ReadResult::One(element()?, *found),
+                            (_, Some(found @ 0..=1)) => ReadResult::One(element()?, found == 1),
                             _ => return None,
                         },
                         "read" => {
@@ -145,7 +145,7 @@ impl<'a> SetOperations<'a> {
                             let count = shown.len();
                             let shown: HashSet<Datum> = shown.into_iter().collect();
                             // A set never shows an element twice, however weak the promise is.
-                            (shown.len() == count).then_some(Shown::All(shown))?
+                            (shown.len() == count).then_some(ReadResult::All(shown))?
                         }
                         _ => return None,
                     };
@@ -161,25 +161,25 @@ impl<'a> SetOperations<'a> {
         // about the same element and no later read showed the whole set.
         let mut asked: HashMap<&Datum, u64> = HashMap::new();
         for (read, shown) in &self.reads {
-            if let Shown::One(element, _) = shown {
+            if let ReadResult::One(element, _) = shown {
                 let start = asked.entry(element).or_default();
                 *start = read.start.max(*start);
             }
         }
-        let whole = self.reads.iter().filter(|(_, shown)| matches!(shown, Shown::All(_)));
+        let whole = self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
         let last =
             LastReads::of(whole.map(|read| read.0), self.changes.values().flatten().copied());
         self.reads.iter().all(|(read, shown)| match shown {
             // On timeout, treat the history as valid to avoid a false alarm.
             _ if stop() => true,
-            Shown::All(shown) => {
+            ReadResult::All(shown) => {
                 let changed = self.changes.keys().filter(|_| last.is_last(read));
                 let mut missing =
                     changed.chain(&self.held).filter(|element| !shown.contains(*element));
                 shown.iter().all(|element| self.may_be(read, element, true, last))
                     && missing.all(|element| self.may_be(read, element, false, last))
             }
-            Shown::One(element, there) => {
+            ReadResult::One(element, there) => {
                 let start = last.start.max(asked[element]);
                 self.may_be(read, element, *there, LastReads { start, ..last })
             }

@@ -77,7 +77,7 @@ impl QueueDecoder {
         if judgement.violations.iter().all(is_certain) {
             return Ok(judgement);
         }
-        let mut apart = super::judge(&Self, initial, &taken_apart(history, &drains), options)?;
+        let mut apart = super::judge(&Self, initial, &split_drains(history, &drains), options)?;
         if apart.ruling == Ruling::Invalid {
             for violation in &mut apart.violations {
                 violation.operations.dedup();
@@ -124,7 +124,7 @@ fn overlapping_drains(operations: &[Operation]) -> HashSet<u64> {
 
 /// Returns a copy of the history with each given drain split into one dequeue per item, plus a
 /// final dequeue of null. Each dequeue gets its own process and keeps the index of the drain.
-fn taken_apart(history: &History, drains: &HashSet<u64>) -> History {
+fn split_drains(history: &History, drains: &HashSet<u64>) -> History {
     let mut apart = History { operations: Vec::new(), ..history.clone() };
     let clients = history.operations.iter().filter_map(|operation| match operation.process {
         Process::Client(number) => Some(number),

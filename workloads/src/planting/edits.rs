@@ -19,7 +19,7 @@ pub(super) struct Edit<'a> {
 
 /// A place for a violation: one of the answers about an object.
 #[derive(Clone, Copy)]
-pub(super) struct Site<'a> {
+pub(super) struct EditLocation<'a> {
     pub(super) history: &'a History,
     pub(super) answers: &'a [AnswerPart<'a>],
     pub(super) at: usize,
@@ -28,7 +28,7 @@ pub(super) struct Site<'a> {
 /// The edits that plant one violation, or `None` if it does not apply to the site.
 type Edits<'a> = Option<Vec<Edit<'a>>>;
 /// The name of a kind of violation, and the function that plants it.
-type ViolationKind = (&'static str, for<'a> fn(&Site<'a>, &mut Random) -> Edits<'a>);
+type ViolationKind = (&'static str, for<'a> fn(&EditLocation<'a>, &mut Random) -> Edits<'a>);
 
 const LOST: &str = "lost write";
 const STALE: &str = "stale read";
@@ -82,7 +82,7 @@ pub(super) fn kinds(
     }
 }
 
-impl<'a> Site<'a> {
+impl<'a> EditLocation<'a> {
     fn value(&self) -> &'a Value {
         self.answers[self.at].value
     }
@@ -98,12 +98,12 @@ impl<'a> Site<'a> {
     /// Returns the answers that precede this one in real time, latest first.
     fn earlier(self) -> impl Iterator<Item = Self> {
         let sites = (0..self.at).rev().take(SEARCHED).map(move |at| Self { at, ..self });
-        sites.filter(move |site| precedes(site.operation(), self.operation()))
+        sites.filter(move |location| precedes(location.operation(), self.operation()))
     }
 
     /// Returns the latest of the earlier answers that differs from this one.
     fn previous(self) -> Option<Self> {
-        self.earlier().find(|site| site.value() != self.value())
+        self.earlier().find(|location| location.value() != self.value())
     }
 
     /// Returns this answer and all later ones.
@@ -137,107 +137,114 @@ impl<'a> Site<'a> {
 
 /// Loses an acknowledged write: the reads that returned its value return the previous value
 /// instead.
-fn lose_value<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
-    let writer = site.writer()?;
+fn lose_value<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
+    let writer = location.writer()?;
     // A transaction may have read the previous value itself.
-    let old = site
+    let old = location
         .previous()
         .filter(|old| old.operation().index == writer.index || precedes(old.operation(), writer))?;
-    let same =
-        old.onwards().skip(1).take_while(|one| one.at < site.at || one.value() == site.value());
+    let same = old
+        .onwards()
+        .skip(1)
+        .take_while(|one| one.at < location.at || one.value() == location.value());
     Some(
-        same.filter(|one| one.value() == site.value())
+        same.filter(|one| one.value() == location.value())
             .map(|one| one.edit(old.value().clone()))
             .collect(),
     )
 }
 
 /// Makes a read return an old state after an earlier read has observed the next one.
-fn stale_read<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
-    let old = site.earlier().next()?.previous()?.value();
-    (old != site.value()).then(|| vec![site.edit(old.clone())])
+fn stale_read<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
+    let old = location.earlier().next()?.previous()?.value();
+    (old != location.value()).then(|| vec![location.edit(old.clone())])
 }
 
-fn swap_answers<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
-    let other = site.previous()?;
-    Some(vec![other.edit(site.value().clone()), site.edit(other.value().clone())])
+fn swap_answers<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
+    let other = location.previous()?;
+    Some(vec![other.edit(location.value().clone()), location.edit(other.value().clone())])
 }
 
-fn repeat_answer<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
-    Some(vec![site.edit(site.previous()?.value().clone())])
+fn repeat_answer<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
+    Some(vec![location.edit(location.previous()?.value().clone())])
 }
 
-fn invent_value<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    site.previous()?;
-    Some(vec![site.edit((site.value().as_i64()? ^ (1 << (40 + random.below(2)))).into())])
+fn invent_value<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    location.previous()?;
+    Some(vec![location.edit((location.value().as_i64()? ^ (1 << (40 + random.below(2)))).into())])
 }
 
 /// Makes a dequeue return null instead of an acknowledged item.
-fn lose_item<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
-    site.writer().map(|_| vec![site.edit(Value::Null)])
+fn lose_item<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
+    location.writer().map(|_| vec![location.edit(Value::Null)])
 }
 
 /// Swaps the dequeues of two items that were enqueued one after the other.
-fn swap_items<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    precedes(site.previous()?.writer()?, site.writer()?).then(|| swap_answers(site, random))?
+fn swap_items<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    precedes(location.previous()?.writer()?, location.writer()?)
+        .then(|| swap_answers(location, random))?
 }
 
-fn lose_amount<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    shift_sums(site, random, i64::checked_sub)
+fn lose_amount<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    shift_sums(location, random, i64::checked_sub)
 }
 
-fn double_amount<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    shift_sums(site, random, i64::checked_add)
+fn double_amount<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    shift_sums(location, random, i64::checked_add)
 }
 
 /// Changes this sum and all later ones by the amount of a recent add or transfer.
 fn shift_sums<'a>(
-    site: &Site<'a>,
+    location: &EditLocation<'a>,
     random: &mut Random,
     shift: fn(i64, i64) -> Option<i64>,
 ) -> Edits<'a> {
-    let amounts =
-        site.acknowledged().filter_map(|one| one.input.as_i64().or(one.input["amount"].as_i64()));
+    let amounts = location
+        .acknowledged()
+        .filter_map(|one| one.input.as_i64().or(one.input["amount"].as_i64()));
     let amount = amounts.filter(|amount| *amount != 0).nth(random.below(8) as usize)?;
-    site.onwards().map(|one| Some(one.edit(shift(one.value().as_i64()?, amount)?.into()))).collect()
+    location
+        .onwards()
+        .map(|one| Some(one.edit(shift(one.value().as_i64()?, amount)?.into())))
+        .collect()
 }
 
 /// Edits a list at a random position that is followed by at least `after` elements.
 fn change_list<'a>(
-    site: &Site<'a>,
+    location: &EditLocation<'a>,
     random: &mut Random,
     after: usize,
     change: fn(&mut Vec<Value>, usize),
 ) -> Edits<'a> {
-    let mut list = site.value().as_array().filter(|list| list.len() > after)?.clone();
+    let mut list = location.value().as_array().filter(|list| list.len() > after)?.clone();
     let at = random.below((list.len() - after) as u64) as usize;
     change(&mut list, at);
-    Some(vec![site.edit(list.into())])
+    Some(vec![location.edit(list.into())])
 }
 
 /// Removes an element from the middle of a list. Removing it from either end could be legal.
-fn lose_element<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    change_list(site, random, 2, |list, at| drop(list.remove(at + 1)))
+fn lose_element<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    change_list(location, random, 2, |list, at| drop(list.remove(at + 1)))
 }
 
-fn swap_elements<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    change_list(site, random, 1, |list, at| list.swap(at, at + 1))
+fn swap_elements<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    change_list(location, random, 1, |list, at| list.swap(at, at + 1))
 }
 
-fn double_element<'a>(site: &Site<'a>, random: &mut Random) -> Edits<'a> {
-    change_list(site, random, 0, |list, at| list.insert(at, list[at].clone()))
+fn double_element<'a>(location: &EditLocation<'a>, random: &mut Random) -> Edits<'a> {
+    change_list(location, random, 0, |list, at| list.insert(at, list[at].clone()))
 }
 
 /// Removes an acknowledged element from this read of a set and from all later reads.
-fn lose_member<'a>(site: &Site<'a>, _: &mut Random) -> Edits<'a> {
-    let members = site.value().as_array()?;
+fn lose_member<'a>(location: &EditLocation<'a>, _: &mut Random) -> Edits<'a> {
+    let members = location.value().as_array()?;
     let lost =
-        &site.acknowledged().find(|one| one.f == "add" && members.contains(&one.input))?.input;
+        &location.acknowledged().find(|one| one.f == "add" && members.contains(&one.input))?.input;
     let without =
-        |one: Site<'a>| {
+        |one: EditLocation<'a>| {
             Some(one.edit(
                 one.value().as_array()?.iter().filter(|item| *item != lost).cloned().collect(),
             ))
         };
-    Some(site.onwards().filter_map(without).collect())
+    Some(location.onwards().filter_map(without).collect())
 }

@@ -2,7 +2,7 @@
 
 use super::explain::{Explainer, TransactionProof};
 use super::names::Names;
-use super::promise::{Promise, Question, STRONGEST_FIRST};
+use super::promise::{LevelsToCheck, Promise, STRONGEST_FIRST};
 use crate::decode::IMPOSSIBLE;
 use checker::transactions::{DataType, KeyId, Level, Report, TxnId, Undecided, ValueId};
 use checker::{Halt, Judgement, Ruling, UnknownKey, Violation};
@@ -158,8 +158,8 @@ impl Findings<'_> {
     }
 
     /// Returns the verdict on the promised level. Adds the findings on all levels if the promise was not stated.
-    pub(super) fn judgement(&self, question: Question) -> IsolationJudgement {
-        let Question { promise, is_stated } = question;
+    pub(super) fn judgement(&self, to_check: LevelsToCheck) -> IsolationJudgement {
+        let LevelsToCheck { promise, is_stated } = to_check;
         let levels = if is_stated { Vec::new() } else { self.levels() };
         let (ruling, message) = self.verdict(&promise);
         let (violations, proofs) = match ruling {

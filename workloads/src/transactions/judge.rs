@@ -3,7 +3,7 @@
 use super::collect::{Attribution, Rewrites, collect, collect_with};
 use super::findings::Findings;
 pub use super::findings::{IsolationJudgement, LevelFinding};
-use super::promise::Question;
+use super::promise::LevelsToCheck;
 use super::{StreamedTransactions, Transactions};
 use crate::decode::{self, append};
 use crate::{DecodeError, JudgeOptions};
@@ -32,13 +32,13 @@ pub(super) fn judge(
         return Err(DecodeError::of_initial(initial, problem));
     }
     let collected = collect(data_type, history)?;
-    let question = Question::new(workload.default_promise(), &history.header);
-    let levels = question.levels();
+    let to_check = LevelsToCheck::new(workload.default_promise(), &history.header);
+    let levels = to_check.levels();
     let report = match collected.rewrites.is_empty() {
         true => check(&collected.transactions, &levels, options.limits, options.stop),
         false => check_rewritten(history, &collected.rewrites, &levels, options)?,
     };
-    let promised = question.promise.sufficient;
+    let promised = to_check.promise.sufficient;
     let is_ambiguous = is_ambiguous(&report, promised);
     let needs_search = data_type == DataType::List
         && promised == Level::StrictSerializable
@@ -51,7 +51,7 @@ pub(super) fn judge(
         rewritten_initial: collected.rewrites.keys().next().copied(),
         operation: &|txn| history.operations.get(txn as usize),
     };
-    let mut judged = findings.judgement(question);
+    let mut judged = findings.judgement(to_check);
     if needs_search {
         let judgement = search(history, options)?;
         if is_ambiguous || judgement.ruling != Ruling::Unknown {
@@ -117,14 +117,14 @@ pub(super) fn judge_streamed<R: Read + Send>(
     again: impl FnOnce() -> Option<R>,
     options: &JudgeOptions<'_>,
 ) -> Option<(IsolationJudgement, History)> {
-    let question = Question::new(streamed.workload().default_promise(), &streamed.header);
-    let levels = question.levels();
+    let to_check = LevelsToCheck::new(streamed.workload().default_promise(), &streamed.header);
+    let levels = to_check.levels();
     let report = check(&streamed.transactions, &levels, options.limits, options.stop);
     // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
     let needs_more = |anomaly: &Anomaly| {
         anomaly.kind == AnomalyKind::UnwrittenValue && streamed.workload() != Transactions::Append
     };
-    if is_ambiguous(&report, question.promise.sufficient) || report.anomalies.iter().any(needs_more)
+    if is_ambiguous(&report, to_check.promise.sufficient) || report.anomalies.iter().any(needs_more)
     {
         return None;
     }
@@ -143,5 +143,5 @@ pub(super) fn judge_streamed<R: Read + Send>(
         rewritten_initial: None,
         operation: &|txn| history.operations.get(*places.get(&txn)?),
     };
-    Some((findings.judgement(question), history))
+    Some((findings.judgement(to_check), history))
 }

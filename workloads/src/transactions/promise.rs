@@ -68,13 +68,13 @@ pub(super) const STRONGEST_FIRST: [Level; 15] = [
 ];
 
 /// Which levels to check.
-pub(super) struct Question {
+pub(super) struct LevelsToCheck {
     pub(super) promise: Promise,
     /// Whether the history or the caller stated the promise. Otherwise all levels are checked.
     pub(super) is_stated: bool,
 }
 
-impl Question {
+impl LevelsToCheck {
     pub(super) fn new(default: Level, header: &Header) -> Self {
         let stated = header.consistency.as_deref().map(Promise::from_name);
         let is_stated = stated.is_some();
