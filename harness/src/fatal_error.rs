@@ -89,7 +89,7 @@ fn other(lines: &[&str], first: usize) -> Option<Found> {
     }
     let is_go = ["panic: ", "fatal error: "].iter().any(|start| line.starts_with(start));
     if is_go {
-        return Some(with_place(lines, first, line, go_place));
+        return Some(with_place(lines, first, line, go_source_location));
     }
     if let Some((_, error)) = line.split_once("Exception in thread \"") {
         let error = error.split_once("\" ").map_or(error, |(_, error)| error);
@@ -141,7 +141,7 @@ fn with_place(
 
 /// Returns the source location from a line of a Go stack trace, such as `/app/main.go:12 +0x1d`. Returns `None` for
 /// lines of the Go runtime, because they only show how the panic was raised.
-fn go_place(line: &str) -> Option<&str> {
+fn go_source_location(line: &str) -> Option<&str> {
     let place = line.strip_prefix('\t')?.split(' ').next()?;
     (place.contains(".go:") && !place.contains("/runtime/")).then_some(place)
 }

@@ -40,7 +40,7 @@ struct HuntRow<'a> {
 /// When a bug or fault is unknown, or the results cannot be written.
 pub fn execute(args: &HuntArgs) -> Result<Exit, Failure> {
     let signals = Signals::listen()?;
-    let journal = runner::run(plan(args)?, Shard::WHOLE, &args.night, &signals)?;
+    let journal = runner::run(plan(args)?, Shard::SINGLE, &args.night, &signals)?;
     let bugs: Vec<Option<&str>> =
         journal.header.plan.combinations.iter().map(|one| one.command.value("bug")).collect();
     let row = |bug| {

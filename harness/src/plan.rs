@@ -152,7 +152,7 @@ impl Plan {
     pub const FORMAT: u32 = 3;
     /// The oldest format version that can be replayed. Fields added since then have defaults that preserve the old
     /// behaviour.
-    pub const OLDEST_PLAYED: u32 = 2;
+    pub const OLDEST_REPLAYABLE_VERSION: u32 = 2;
 
     /// Returns the system with its program and arguments.
     #[must_use]

@@ -58,10 +58,10 @@ pub enum RecordError {
 /// The clock and the history of one run, shared by workers, the nemesis and the final phases.
 pub struct Recorder {
     origin: Instant,
-    state: Mutex<State>,
+    state: Mutex<RecorderState>,
 }
 
-struct State {
+struct RecorderState {
     writer: Writer<File>,
     /// The last timestamp, in nanoseconds; `None` before the first event.
     last: Option<u64>,
@@ -118,7 +118,7 @@ impl Recorder {
         let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
         Ok(Self {
             origin,
-            state: Mutex::new(State {
+            state: Mutex::new(RecorderState {
                 writer,
                 last: None,
                 next_process: 0,
@@ -316,13 +316,13 @@ impl Recorder {
         self.lock().live_counts.take_throughput()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, RecorderState> {
         // A panic in another thread leaves at worst an event that was written but not counted.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl RecorderState {
     /// Takes a timestamp, then writes and counts one event.
     fn record(&mut self, origin: Instant, mut event: Event) -> Result<Nanos, RecordError> {
         if let Some(why) = &self.broken {

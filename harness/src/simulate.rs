@@ -201,9 +201,9 @@ impl Totals {
             .filter(|name| self.event_counts.get(name).copied().unwrap_or(0) == 0)
             .collect();
         let mut check = if missing.is_empty() {
-            let told = |(name, count): (&&str, &u64)| format!("{count} {name}");
-            let told: Vec<String> = self.event_counts.iter().map(told).collect();
-            Check::new("coverage", Ruling::Valid, told.join(" · "))
+            let describe = |(name, count): (&&str, &u64)| format!("{count} {name}");
+            let counts: Vec<String> = self.event_counts.iter().map(describe).collect();
+            Check::new("coverage", Ruling::Valid, counts.join(" · "))
         } else {
             let text = format!("there were no {}", missing.join(", no "));
             let mut check = Check::new("coverage", Ruling::Unknown, text);

@@ -39,11 +39,11 @@ pub struct Terminal {
     style: Style,
     live: bool,
     quiet: bool,
-    state: Mutex<State>,
+    state: Mutex<ScreenState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct ScreenState {
     /// Whether the live line is on the screen.
     drawn: bool,
     /// When progress was last shown, as a time since the start of the run.
@@ -59,7 +59,7 @@ impl Terminal {
         Self { style, live, quiet, state: Mutex::default() }
     }
 
-    fn show(&self, state: &mut State, at: Duration, event: &Event) -> Option<String> {
+    fn show(&self, state: &mut ScreenState, at: Duration, event: &Event) -> Option<String> {
         let elapsed = match event {
             Event::Progress(progress) => Some(progress.elapsed),
             Event::Busy { elapsed, .. } => Some(*elapsed),

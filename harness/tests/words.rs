@@ -6,27 +6,46 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Type names that do not say what the value is, each with a suggestion for a better name.
-const NAMES: [(&str, &str); 20] = [
+const NAMES: [(&str, &str); 39] = [
+    ("Arranged", "a result or an order"),
     ("Asides", "what it observes"),
+    ("Beginning", "a prefix or a subset"),
     ("Deed", "a call or an operation"),
     ("Desk", "a context"),
     ("Doors", "a forwarder"),
     ("Ground", "a setup or a mode"),
     ("Heard", "a reply"),
     ("Homes", "a network or a namespace"),
+    ("How", "the options of its fault"),
+    ("Inside", "a body or a wrapper"),
+    ("Known", "a value or a point"),
+    ("Least", "a minimum, or its data structure"),
     ("Ledger", "a log"),
     ("Looker", "a search or an audit"),
+    ("Made", "origins or a result"),
+    ("Opened", "a file or an input"),
+    ("Placed", "a call or a position"),
+    ("Printed", "an output"),
     ("Purse", "a budget"),
+    ("Question", "a request, or what is checked"),
     ("Reign", "an interval or a term"),
     ("Room", "a buffer, a namespace or a budget"),
     ("Said", "an answer, a response or an output"),
+    ("Seen", "an observation or a summary"),
+    ("Served", "an outcome"),
+    ("Shown", "a result or an observation"),
+    ("Site", "a location"),
     ("Standing", "a role or a state"),
+    ("State", "its owner, as in `RecorderState`"),
+    ("Survives", "tolerated failures"),
     ("Tally", "counts, or the result of a vote"),
     ("Threshold", "a target or a limit"),
     ("Told", "a reply or a reading"),
+    ("Way", "a direction, a path or a prefix"),
     ("Whom", "a scope or a target"),
-    ("Witness", "an observer or an observation"),
     ("Wiring", "plans or addresses"),
+    ("Witness", "an observer or an observation"),
+    ("Written", "a write or a description"),
 ];
 
 /// Phrases to avoid, each with a plain one to use instead.

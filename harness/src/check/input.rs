@@ -91,27 +91,27 @@ pub(super) fn read(path: &Path, options: &CheckOptions) -> Result<History, Failu
 }
 
 /// An open file whose text needs no conversion after decompression.
-pub(super) struct Opened {
+pub(super) struct PlainInput {
     pub(super) format: Format,
     pub(super) input: Box<dyn Read + Send>,
 }
 
 /// Opens a file for streaming, and detects its format if `format` is `None`. Returns `None` if the caller must fall
 /// back to [`read`].
-pub(super) fn open_plain(path: &Path, format: Option<Format>) -> Option<Opened> {
+pub(super) fn open_plain(path: &Path, format: Option<Format>) -> Option<PlainInput> {
     let file = File::open(path).ok()?;
     let (beginning, rest) = decompressed(Box::new(file)).ok()?;
     if !history::is_plain(&beginning) {
         return None;
     }
     let format = format.or_else(|| Format::detect(&beginning))?;
-    Some(Opened { format, input: Box::new(Cursor::new(beginning).chain(rest)) })
+    Some(PlainInput { format, input: Box::new(Cursor::new(beginning).chain(rest)) })
 }
 
 /// Returns the line number of the event at `index`, or `None` if `path` is not a regular file that can be reread.
 pub(super) fn line_of_event(path: &Path, format: Option<Format>, index: u64) -> Option<u64> {
     let size = path.metadata().ok().filter(|file| file.is_file())?.len();
-    let Opened { format, mut input } = open_plain(path, format)?;
+    let PlainInput { format, mut input } = open_plain(path, format)?;
     history::line_of_event(&read_rest(path, Vec::new(), &mut input, size).ok()?, format, index)
 }
 

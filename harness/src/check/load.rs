@@ -141,7 +141,7 @@ fn find_history_file(path: PathBuf) -> Result<PathBuf, Failure> {
 /// When the plan is missing, malformed, or of a format version that would give a different run.
 pub fn read_plan(folder: &RunFolder) -> Result<Plan, Failure> {
     let (version, value) = plan_value(folder)?;
-    let (oldest, newest) = (Plan::OLDEST_PLAYED, Plan::FORMAT);
+    let (oldest, newest) = (Plan::OLDEST_REPLAYABLE_VERSION, Plan::FORMAT);
     if !(u64::from(oldest)..=u64::from(newest)).contains(&version) {
         let message = format!(
             "its format version is {version}, and this version of harness plays versions {oldest} to {newest}"

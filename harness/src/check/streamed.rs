@@ -3,7 +3,7 @@
 //! A second pass reads only the operations that prove a violation. Files that the fast reader does not support are left
 //! to the general reader, which gives the same verdict.
 
-use super::input::{self, Opened};
+use super::input::{self, PlainInput};
 use super::limited::LimitedReader;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason};
 use crate::verdict::{
@@ -27,7 +27,7 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
     if !is_supported || path.metadata().ok()?.len() < SMALLEST_BYTES {
         return None;
     }
-    let Opened { format, input } = input::open_plain(path, options.format)?;
+    let PlainInput { format, input } = input::open_plain(path, options.format)?;
     let (workload, consistency) = (options.workload.as_deref(), options.consistency.as_deref());
     let stop = super::stop(options);
     let mut input = LimitedReader::new(input, options.memory_bytes, &stop);

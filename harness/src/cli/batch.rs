@@ -33,7 +33,7 @@ pub struct Shard {
 
 impl Shard {
     /// An unsharded night.
-    pub const WHOLE: Self = Self { number: 1, count: 1 };
+    pub const SINGLE: Self = Self { number: 1, count: 1 };
 }
 
 fn shard(text: &str) -> Result<Shard, String> {

@@ -180,9 +180,9 @@ impl<W: RunObserver> Processors for RealEnvironment<W> {
     fn ration(
         &self,
         node: NodeId,
-        ration: Option<CpuShare>,
+        share: Option<CpuShare>,
     ) -> BoxFuture<'_, Result<(), EnvironmentError>> {
-        self.run_blocking(move |deployment| deployment.ration(node, ration))
+        self.run_blocking(move |deployment| deployment.ration(node, share))
     }
 
     fn look(&self, node: NodeId) -> BoxFuture<'_, Result<ProcessUsage, EnvironmentError>> {

@@ -97,9 +97,9 @@ impl Deployment {
     ///
     /// # Errors
     /// The node is not running, or did not resume in time.
-    pub fn ration(&self, node: NodeId, ration: Option<CpuShare>) -> Result<(), DeployError> {
-        match ration {
-            Some(_) => self.inner.guardian.ration(node, ration).map(drop).map_err(Into::into),
+    pub fn ration(&self, node: NodeId, share: Option<CpuShare>) -> Result<(), DeployError> {
+        match share {
+            Some(_) => self.inner.guardian.ration(node, share).map(drop).map_err(Into::into),
             // SIGCONT also removes the CPU limit.
             None => self.inner.signal_and_confirm(node, NodeSignal::Continue).map(drop),
         }

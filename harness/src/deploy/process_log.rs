@@ -255,9 +255,9 @@ fn cause(intents: &[Intent], status: ExitStatus) -> ExitCause {
     let killed = status == ExitStatus::Signal(libc::SIGKILL);
     // SIGTERM kills a process that has not installed its handler yet, and some programs turn the
     // signal into an exit code. A system may also stop its nodes with SIGINT.
-    let told = [libc::SIGTERM, libc::SIGINT];
+    let stop_signals = [libc::SIGTERM, libc::SIGINT];
     let stopped = status.is_success()
-        || told
+        || stop_signals
             .iter()
             .any(|n| [ExitStatus::Signal(*n), ExitStatus::Code(128 + *n)].contains(&status));
     // A Rust program that panics ends with code 101. A panic is never a valid way to exit.

@@ -169,13 +169,13 @@ pub struct Guardian {
 }
 
 struct Shared {
-    state: Mutex<State>,
+    state: Mutex<GuardianState>,
     changed: Condvar,
     on_exit: Mutex<Option<ExitHook>>,
 }
 
 #[derive(Default)]
-struct State {
+struct GuardianState {
     /// Whether the guardian has started. From then on, terminal signals cannot kill it.
     started: bool,
     /// Unread replies, by request ID.
@@ -231,7 +231,7 @@ impl Guardian {
             .map_err(GuardianError::Start)?;
         let process = Mutex::new(Some(process));
         let guardian = Self { socket, writing: Mutex::new(0), process, disks, shared };
-        let started = |state: &mut State| state.started.then_some(Ok(()));
+        let started = |state: &mut GuardianState| state.started.then_some(Ok(()));
         guardian.shared.wait("no word of the guardian", START_LIMIT, started)?;
         Ok(guardian)
     }
@@ -263,8 +263,8 @@ impl Guardian {
     ///
     /// # Errors
     /// The node is not running, or the guardian has ended.
-    pub fn ration(&self, node: NodeId, ration: Option<CpuShare>) -> Result<i32, GuardianError> {
-        self.request(|id| Request::Ration { id, node, ration })
+    pub fn ration(&self, node: NodeId, share: Option<CpuShare>) -> Result<i32, GuardianError> {
+        self.request(|id| Request::Ration { id, node, ration: share })
     }
 
     /// Registers files to remove after every descendant of the guardian has ended, however the run
@@ -429,7 +429,7 @@ impl Shared {
         &self,
         what: &str,
         limit: Duration,
-        mut look: impl FnMut(&mut State) -> Option<Result<T, GuardianError>>,
+        mut look: impl FnMut(&mut GuardianState) -> Option<Result<T, GuardianError>>,
     ) -> Result<T, GuardianError> {
         let deadline = Instant::now() + limit;
         let mut state = lock(&self.state);

@@ -228,7 +228,7 @@ impl GuardianProcess {
                 Ok(pid) => Notice::Done { id, pid },
                 Err(reason) => Notice::Failed { id, reason },
             },
-            Request::Ration { id, node, ration } => match self.ration(node, ration) {
+            Request::Ration { id, node, ration: share } => match self.set_cpu_share(node, share) {
                 Ok(pid) => Notice::Done { id, pid },
                 Err(reason) => Notice::Failed { id, reason },
             },
@@ -269,10 +269,10 @@ impl GuardianProcess {
 
     /// Sets or removes a node's CPU limit. A throttled node alternates between running and being
     /// stopped, and runs first.
-    fn ration(&mut self, node: NodeId, ration: Option<CpuShare>) -> Result<i32, String> {
+    fn set_cpu_share(&mut self, node: NodeId, share: Option<CpuShare>) -> Result<i32, String> {
         let pid = self.signal(node, NodeSignal::Continue)?;
-        if let (Some(child), Some(ration)) = (self.children.get_mut(&pid), ration) {
-            child.stop_schedule = Some(StopSchedule::start(ration, Instant::now()));
+        if let (Some(child), Some(share)) = (self.children.get_mut(&pid), share) {
+            child.stop_schedule = Some(StopSchedule::start(share, Instant::now()));
         }
         Ok(pid)
     }

@@ -48,7 +48,7 @@ impl NightHeader {
     fn folder_name(&self) -> String {
         let time = self.started.replace(['-', ':', 'Z'], "");
         let name = match self.shard {
-            Shard::WHOLE => format!("{time}-{}", self.plan.name),
+            Shard::SINGLE => format!("{time}-{}", self.plan.name),
             Shard { number, count } => format!("{time}-{}-{number}-of-{count}", self.plan.name),
         };
         name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")

@@ -26,7 +26,7 @@ pub(super) fn merge(
         ));
     };
     let count = first.shard.count;
-    let header = NightHeader { shard: Shard::WHOLE, ..first.clone() };
+    let header = NightHeader { shard: Shard::SINGLE, ..first.clone() };
     let total: usize = shards.values().map(|shard| shard.runs.len()).sum();
     if let Some(fuller) = NightJournal::similar(results, &header)
         .find(|one| one.header == header && one.runs.len() > total)
@@ -87,7 +87,7 @@ fn read_shards(
         };
         // The earlier nights in `results` are expected. Ignoring any other night could hide its failures.
         let is_earlier = fs::canonicalize(results).is_ok_and(|results| folder.starts_with(results));
-        if shard.header.shard == Shard::WHOLE && !is_earlier {
+        if shard.header.shard == Shard::SINGLE && !is_earlier {
             return Err(Failure::usage(format!(
                 "{} is a whole night, not a shard",
                 folder.display()
@@ -97,7 +97,7 @@ fn read_shards(
         // An upload may turn the link `latest` into a second copy of a shard.
         let is_copy =
             |other: &NightJournal| other.header == shard.header && other.runs == shard.runs;
-        if shard.header.shard == Shard::WHOLE || shards.values().any(is_copy) {
+        if shard.header.shard == Shard::SINGLE || shards.values().any(is_copy) {
             continue;
         }
         let conflicts = |other: &&NightJournal| {

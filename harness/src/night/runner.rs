@@ -25,7 +25,7 @@ pub(crate) fn run(
     signals: &Signals,
 ) -> Result<NightJournal, Failure> {
     let quiet = args.output.quiet;
-    let total = plan.runs(Shard::WHOLE).len();
+    let total = plan.runs(Shard::SINGLE).len();
     if total < shard.count {
         let message =
             format!("the plan has {} for {} shards", count(total as u64, "run"), shard.count);
@@ -104,7 +104,7 @@ fn open(header: NightHeader, args: &NightArgs) -> Result<JournalWriter, Failure>
         night.header.programs == header.programs && night.idle_time() < RESUME_LIMIT
     });
     // Do not restart a finished shard, so that it is safe to rerun the commands of all shards after a reboot.
-    let Some(night) = recent.filter(|night| !night.has_ended || header.shard != Shard::WHOLE)
+    let Some(night) = recent.filter(|night| !night.has_ended || header.shard != Shard::SINGLE)
     else {
         return JournalWriter::create(&args.results, header);
     };

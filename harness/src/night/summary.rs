@@ -116,7 +116,7 @@ impl<'a> NightSummary<'a> {
         Self {
             format: FORMAT,
             name: match shard {
-                Shard::WHOLE => plan.name.clone(),
+                Shard::SINGLE => plan.name.clone(),
                 Shard { number, count } => format!("{}, shard {number}/{count}", plan.name),
             },
             verdict: match &totals {

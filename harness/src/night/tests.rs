@@ -34,7 +34,7 @@ fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
     NightJournal {
         runs,
         has_ended: true,
-        ..NightJournal::new("night".into(), header(day, Shard::WHOLE))
+        ..NightJournal::new("night".into(), header(day, Shard::SINGLE))
     }
 }
 
@@ -94,7 +94,7 @@ fn shards_share_all_runs_and_take_about_equally_long() {
         }
         let mut all = shards.concat();
         all.sort();
-        assert_eq!((all.len(), &all), (80, &plan.runs(Shard::WHOLE)));
+        assert_eq!((all.len(), &all), (80, &plan.runs(Shard::SINGLE)));
     }
 }
 
@@ -176,7 +176,7 @@ fn the_text_of_a_system_stays_text() {
 fn a_journal_has_one_writer_and_survives_a_torn_line() {
     let results = tempfile::tempdir().unwrap();
     let run = || JournalLine::Run(Box::new(failed("lost", &[])));
-    let mut writer = JournalWriter::create(results.path(), header(1, Shard::WHOLE)).unwrap();
+    let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
     writer.append(run()).unwrap();
     assert!(JournalWriter::resume(&writer.journal.folder).is_err());
     // A copy has no lock, like the journal of a killed process.
@@ -212,8 +212,8 @@ fn merging_names_missing_shards_and_refuses_other_nights() {
 #[test]
 fn merging_drops_no_failure_silently() {
     let (shards, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let folders =
-        [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::WHOLE].map(|shard| {
+    let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
+        .map(|shard| {
             let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
             writer.append(JournalLine::Run(Box::new(failed("lost", &[])))).unwrap();
             writer.journal.folder

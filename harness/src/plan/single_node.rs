@@ -4,7 +4,7 @@ use crate::system::System;
 use faults::{Power, Schedule, ScheduleError, Settings};
 
 /// A single server has faults for at most `1 / STRETCH` of the time.
-const STRETCH: u32 = 3;
+const FAULT_TIME_DIVISOR: u32 = 3;
 
 /// Returns the default of `--faults`. A single server has no links to cut, so it is killed and paused if it allows that.
 pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
@@ -21,11 +21,13 @@ pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
 /// run and then spread over the whole run, provided all classes fit in that fraction.
 pub(super) fn schedule(settings: Settings) -> Result<Schedule, ScheduleError> {
     if settings.nodes == 1
-        && let Ok(mut schedule) =
-            faults::schedule(&Settings { work: settings.work / STRETCH, ..settings.clone() })
+        && let Ok(mut schedule) = faults::schedule(&Settings {
+            work: settings.work / FAULT_TIME_DIVISOR,
+            ..settings.clone()
+        })
     {
         for entry in &mut schedule.entries {
-            let time = entry.trigger.latest() * STRETCH;
+            let time = entry.trigger.latest() * FAULT_TIME_DIVISOR;
             entry.trigger = faults::Trigger::At { time };
         }
         return Ok(schedule);

@@ -13,10 +13,10 @@ use std::sync::{Mutex, PoisonError};
 
 /// A shared file of JSON values, one per line.
 pub struct JsonLines {
-    state: Mutex<State>,
+    state: Mutex<WriterState>,
 }
 
-struct State {
+struct WriterState {
     file: File,
     failure: Option<String>,
 }
@@ -27,7 +27,7 @@ impl JsonLines {
     /// # Errors
     /// When the header cannot be written.
     pub fn start(file: File, header: &impl Serialize) -> io::Result<Self> {
-        let lines = Self { state: Mutex::new(State { file, failure: None }) };
+        let lines = Self { state: Mutex::new(WriterState { file, failure: None }) };
         lines.append(header);
         match lines.failure() {
             None => Ok(lines),

@@ -31,11 +31,11 @@ pub(super) struct NemesisHooks {
     pub(super) receipts: Arc<JsonLines>,
     pub(super) sink: Arc<dyn Sink>,
     healed: Arc<Notify>,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<HookState>>,
 }
 
 #[derive(Default)]
-struct State {
+struct HookState {
     /// Faults that have started and not ended, by id.
     active: BTreeMap<u64, String>,
     failure: Option<String>,
@@ -96,7 +96,7 @@ impl NemesisHooks {
         self.sink.emit(Duration::from_nanos(self.recorder.now().0), event);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, HookState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -30,7 +30,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
 /// Records panics that did not end the process. If only one task of a node panics, the process continues, but this is
 /// still a crash.
 fn write_panics(run: &RunContext<'_>) {
-    let told: BTreeSet<NodeId> = run
+    let reported: BTreeSet<NodeId> = run
         .deployment
         .exits()
         .into_iter()
@@ -38,7 +38,7 @@ fn write_panics(run: &RunContext<'_>) {
         .map(|exit| exit.node)
         .collect();
     for panic in run.deployment.panics() {
-        if !told.contains(&panic.node) {
+        if !reported.contains(&panic.node) {
             run.journal.observe(Observed::Exit {
                 node: panic.node,
                 status: "a panic that its process survived".to_owned(),

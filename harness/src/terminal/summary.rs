@@ -198,9 +198,10 @@ fn row(check: &Check, width: usize, style: &Style) -> String {
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
 /// returns only the name of the algorithm.
 fn algorithms(check: &Check) -> Option<&str> {
-    let told = check.facts.get("algorithms")?.as_str().filter(|told| !told.is_empty())?;
+    let algorithms =
+        check.facts.get("algorithms")?.as_str().filter(|algorithms| !algorithms.is_empty())?;
     let one = check.facts.get("keys").and_then(serde_json::Value::as_u64) == Some(1);
-    Some(told.strip_suffix(" 1").filter(|_| one).unwrap_or(told))
+    Some(algorithms.strip_suffix(" 1").filter(|_| one).unwrap_or(algorithms))
 }
 
 /// Returns the lines about undecided keys: the reason, how far the search got, and why no faster

@@ -157,7 +157,7 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage) -> String {
         1 => "1 leader change".to_owned(),
         n => format!("{n} leader changes"),
     };
-    let told = [
+    let counts = [
         (coverage.log_truncations, ["log truncation", "log truncations"]),
         (coverage.snapshots_installed, ["snapshot installed", "snapshots installed"]),
         (
@@ -165,13 +165,13 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage) -> String {
             ["election without winner", "elections without winner"],
         ),
     ];
-    let told = told.into_iter().filter_map(|(told, [one, many])| match told? {
+    let counts = counts.into_iter().filter_map(|(count, [one, many])| match count? {
         0 => None,
         1 => Some(format!("1 {one}")),
         n => Some(format!("{n} {many}")),
     });
     let ok = format!("{} ok during faults", coverage.ok_during_faults);
-    let parts = [classes.join(", "), changes].into_iter().chain(told).chain([ok]);
+    let parts = [classes.join(", "), changes].into_iter().chain(counts).chain([ok]);
     parts.collect::<Vec<_>>().join(" · ")
 }
 
@@ -187,12 +187,12 @@ fn measure(facts: &Facts<'_>) -> Coverage {
     let across = ok_operations(operations).filter(|(op, time)| {
         only_reads(&op.f) && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
     });
-    let told = counter_totals(facts);
+    let totals = counter_totals(facts);
     Coverage {
         faults: by_class(facts),
-        log_truncations: told.map(|told| told.truncations),
-        snapshots_installed: told.map(|told| told.snapshots_installed),
-        elections_without_winner: told.map(|told| told.leaderless_elections),
+        log_truncations: totals.map(|totals| totals.truncations),
+        snapshots_installed: totals.map(|totals| totals.snapshots_installed),
+        elections_without_winner: totals.map(|totals| totals.leaderless_elections),
         ok_during_faults: during.count() as u64,
         ok_after_heal: facts.last_heal().map_or(0, after) as u64,
         leader_changes: changes.len() as u64,

@@ -40,10 +40,12 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
     let mut untried = Vec::new();
     for (what, took) in &served {
         match *took {
-            Served::After(took) if took <= limit => last = last.max(took),
-            Served::After(took) => missing.push(format!("{what} only after {}", short(took))),
-            Served::Never => missing.push(format!("no {what}")),
-            Served::Untried => untried.push(format!("no {what}")),
+            RecoveryOutcome::After(took) if took <= limit => last = last.max(took),
+            RecoveryOutcome::After(took) => {
+                missing.push(format!("{what} only after {}", short(took)))
+            }
+            RecoveryOutcome::Never => missing.push(format!("no {what}")),
+            RecoveryOutcome::Untried => untried.push(format!("no {what}")),
         }
     }
     if missing.is_empty() && !untried.is_empty() {
@@ -52,7 +54,9 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
             format!("{} was tried after the last heal", untried.join(", ")),
         );
     }
-    if served.len() == missing.len() && served.iter().all(|(_, served)| *served == Served::Never) {
+    if served.len() == missing.len()
+        && served.iter().all(|(_, served)| *served == RecoveryOutcome::Never)
+    {
         missing = vec!["nothing was answered".to_owned()];
     }
     if missing.is_empty() && !down.is_empty() {
@@ -125,7 +129,7 @@ fn unhealed(facts: &Facts<'_>) -> String {
 
 /// The result of the attempts after the heal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Served {
+enum RecoveryOutcome {
     /// There were no attempts.
     Untried,
     /// No attempt succeeded.
@@ -135,7 +139,11 @@ enum Served {
 }
 
 /// Returns the results of writes and of reads through each live node.
-fn served_after(facts: &Facts<'_>, live: &[NodeId], healed: Nanos) -> Vec<(String, Served)> {
+fn served_after(
+    facts: &Facts<'_>,
+    live: &[NodeId],
+    healed: Nanos,
+) -> Vec<(String, RecoveryOutcome)> {
     let tried = |node: NodeId, reads: bool| {
         let operations = facts.history.operations.iter();
         operations.filter(move |op| {
@@ -168,17 +176,17 @@ fn changes_nothing(operation: &Operation) -> bool {
     }
 }
 
-fn first_success<'a>(attempts: impl Iterator<Item = &'a Operation> + Clone) -> Served {
+fn first_success<'a>(attempts: impl Iterator<Item = &'a Operation> + Clone) -> RecoveryOutcome {
     let first = attempts.clone().map(|op| op.invoked).min();
     let ok = attempts.filter_map(|op| match op.outcome {
         Outcome::Ok { time, .. } => Some(time),
         _ => None,
     });
     match (first, ok.min()) {
-        (None, _) => Served::Untried,
-        (Some(_), None) => Served::Never,
+        (None, _) => RecoveryOutcome::Untried,
+        (Some(_), None) => RecoveryOutcome::Never,
         (Some(first), Some(ok)) => {
-            Served::After(Duration::from_nanos(ok.0.saturating_sub(first.0)))
+            RecoveryOutcome::After(Duration::from_nanos(ok.0.saturating_sub(first.0)))
         }
     }
 }

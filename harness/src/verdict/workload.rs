@@ -58,7 +58,7 @@ pub fn workload(
                 Judged::Isolation(judged) => isolation(workload, facts, judged, stopped),
             };
             let check = downgrade_if_weak(explained(check, workload, facts), facts);
-            Ok((wrong_answers::accuse(check, workload, facts), orders))
+            Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
         }
         Err(_) => unknown("the checker itself failed, please report it with this history"),
     }

@@ -23,11 +23,11 @@ pub struct Pace {
     mean_seconds: f64,
     /// The mean burst size.
     burst: u32,
-    state: Mutex<State>,
+    state: Mutex<PaceState>,
 }
 
 #[derive(Debug)]
-struct State {
+struct PaceState {
     rng: ChaCha8Rng,
     /// The next start time that no worker has taken; `None` before the first operation.
     next: Option<Instant>,
@@ -39,7 +39,7 @@ impl Pace {
     #[must_use]
     pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
-        Self { mean_seconds: mean, burst: 1, state: Mutex::new(State { rng, next: None }) }
+        Self { mean_seconds: mean, burst: 1, state: Mutex::new(PaceState { rng, next: None }) }
     }
 
     /// Starts operations in bursts of random size, at the same mean rate. More operations then overlap, and nodes

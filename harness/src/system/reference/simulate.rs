@@ -133,11 +133,11 @@ pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Opt
         (None, None) => translate(&outcome.history).is_ok_and(&mut invalid),
     };
     let (small, outcome) = simulator::shrink(&plan, MAX_SHRINK_RUNS, still)?;
-    let told = |(time, action): &simulator::Timed| {
+    let describe = |(time, action): &simulator::Timed| {
         format!("{:>8.3} s  {action}", *time as f64 / SECOND as f64)
     };
     Some(ShrunkEpisode {
-        actions: small.actions.iter().flatten().map(told).collect(),
+        actions: small.actions.iter().flatten().map(describe).collect(),
         of: failed.plan.actions.as_ref().map_or(0, Vec::len),
         broken: outcome.broken,
         steps: outcome.trace,

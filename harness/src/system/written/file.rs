@@ -61,7 +61,7 @@ pub(super) struct Description {
     pub(super) powers: Vec<Power>,
     /// What the nodes' file system guarantees after a power loss.
     pub(super) file_system: Promises,
-    pub(super) survives: Survives,
+    pub(super) survives: ToleratedFailures,
     pub(super) recovery_limit: Duration,
     /// Whether the file sets the recovery limit. Only then is a late recovery a violation.
     pub(super) claims_recovery: bool,
@@ -88,7 +88,9 @@ impl Description {
     /// losing data, unless the file says otherwise.
     pub(super) fn budget(&self, nodes: u16) -> Budget {
         match (self.nodes, nodes, self.survives) {
-            (Some(1), 1, Survives::Minority) => Budget { down: 1, crash: 1, ..Budget::default() },
+            (Some(1), 1, ToleratedFailures::Minority) => {
+                Budget { down: 1, crash: 1, ..Budget::default() }
+            }
             _ => self.survives.budget(nodes),
         }
     }
@@ -109,7 +111,7 @@ impl Description {
             ));
         }
         match self.survives {
-            Survives::Nodes(count) if count >= usize::from(nodes) => {
+            ToleratedFailures::Nodes(count) if count >= usize::from(nodes) => {
                 let (line, most) = (self.survives_line, nodes.saturating_sub(1));
                 Err(format!(
                     "line {line}: `survives`: with `--nodes {nodes}` no more than {most} can be away and the others go on; {count} is more"
@@ -133,14 +135,14 @@ pub(super) enum Version {
 
 /// How many nodes may be down or partitioned away at once while the others continue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Survives {
+pub(super) enum ToleratedFailures {
     /// Any number of nodes that leaves a majority.
     Minority,
     /// This number of nodes.
     Nodes(usize),
 }
 
-impl Survives {
+impl ToleratedFailures {
     /// Returns the fault budget. A system file makes no claims about damaged files or clocks. It
     /// claims that no data is lost as long as at most `survives` nodes have crashed.
     pub(super) fn budget(self, nodes: u16) -> Budget {
@@ -210,10 +212,10 @@ enum SurvivesValue {
 /// Says what is wrong, with its line.
 pub(super) fn parse(text: &str, here: &Path) -> Result<Description, String> {
     let at = |offset: usize, why: String| format!("line {}: {why}", line_of(text, offset));
-    let told = |(offset, why)| at(offset, why);
-    keys::check(text).map_err(told)?;
-    let file: File = toml::from_str(text).map_err(|error| told(keys::explain(text, &error)))?;
-    describe(file, here, &|offset| line_of(text, offset)).map_err(told)
+    let locate = |(offset, why)| at(offset, why);
+    keys::check(text).map_err(locate)?;
+    let file: File = toml::from_str(text).map_err(|error| locate(keys::explain(text, &error)))?;
+    describe(file, here, &|offset| line_of(text, offset)).map_err(locate)
 }
 
 fn describe(
@@ -260,7 +262,7 @@ fn describe(
         powers: powers(file.powers)?,
         // Most programs are run on ext4, and some rely on its guarantees without documenting it.
         file_system: file.file_system.map_or(Ok(Promises::Ext4), file_system)?,
-        survives: file.survives.map_or(Ok(Survives::Minority), survives)?,
+        survives: file.survives.map_or(Ok(ToleratedFailures::Minority), survives)?,
         claims_recovery: file.recovery_limit.is_some(),
         recovery_limit: file.recovery_limit.map_or(Ok(RECOVERY_LIMIT), recovery_limit)?,
         shareable: file.shared_network,
@@ -382,11 +384,11 @@ fn file_system(value: Spanned<String>) -> Result<Promises, FileError> {
     }
 }
 
-fn survives(value: Spanned<SurvivesValue>) -> Result<Survives, FileError> {
+fn survives(value: Spanned<SurvivesValue>) -> Result<ToleratedFailures, FileError> {
     let start = value.span().start;
     match value.into_inner() {
-        SurvivesValue::Nodes(count) => Ok(Survives::Nodes(count)),
-        SurvivesValue::Word(word) if word == "minority" => Ok(Survives::Minority),
+        SurvivesValue::Nodes(count) => Ok(ToleratedFailures::Nodes(count)),
+        SurvivesValue::Word(word) if word == "minority" => Ok(ToleratedFailures::Minority),
         SurvivesValue::Word(word) => {
             let why = format!("`survives`: `{word}` is neither \"minority\" nor a number of nodes");
             Err((start, why))

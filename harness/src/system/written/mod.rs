@@ -385,9 +385,15 @@ mod tests {
 
     #[test]
     fn a_claim_never_takes_all_nodes() {
-        use super::file::Survives;
-        let down = |claim: Survives, nodes| claim.budget(nodes).down;
-        assert_eq!((down(Survives::Minority, 5), down(Survives::Minority, 1)), (2, 0));
-        assert_eq!((down(Survives::Nodes(9), 3), down(Survives::Nodes(0), 3)), (2, 0));
+        use super::file::ToleratedFailures;
+        let down = |claim: ToleratedFailures, nodes| claim.budget(nodes).down;
+        assert_eq!(
+            (down(ToleratedFailures::Minority, 5), down(ToleratedFailures::Minority, 1)),
+            (2, 0)
+        );
+        assert_eq!(
+            (down(ToleratedFailures::Nodes(9), 3), down(ToleratedFailures::Nodes(0), 3)),
+            (2, 0)
+        );
     }
 }

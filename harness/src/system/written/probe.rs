@@ -49,7 +49,7 @@ pub(super) struct LastAnswer {
     asked: Option<Instant>,
     /// Whether the command is still running.
     running: bool,
-    answer: Option<Result<Printed, String>>,
+    answer: Option<Result<ProbeOutput, String>>,
     /// When the answer arrived.
     answered: Option<Instant>,
 }
@@ -79,7 +79,7 @@ impl CommandProbe {
 
     /// Returns the last answer of the command. The command may already be running again for the
     /// next answer.
-    fn last_answer(&self) -> Result<Printed, String> {
+    fn last_answer(&self) -> Result<ProbeOutput, String> {
         self.ask();
         let answer = lock(&self.last).answer.clone();
         answer.unwrap_or_else(|| Err("the probe has not ended yet".to_owned()))
@@ -117,7 +117,7 @@ impl Probe for CommandProbe {
 
 /// What the probe command prints.
 #[derive(Clone, Debug, Deserialize)]
-struct Printed {
+struct ProbeOutput {
     role: Role,
     term: u64,
     /// The index of the last entry that the node had applied when it computed `digest`.
@@ -125,7 +125,7 @@ struct Printed {
     digest: Option<String>,
 }
 
-impl Printed {
+impl ProbeOutput {
     fn status(&self) -> NodeStatus {
         NodeStatus::of(self.role, self.term)
     }
@@ -136,16 +136,17 @@ impl Printed {
     }
 }
 
-fn parse(printed: &str) -> Result<Printed, String> {
+fn parse(printed: &str) -> Result<ProbeOutput, String> {
     let unusable = |why: &dyn std::fmt::Display| {
         let quoted = quoted(printed.trim());
         format!("the probe printed {quoted}, expected {{\"role\":\"leader\",\"term\":1}}: {why}")
     };
-    let told: Printed = serde_json::from_str(printed.trim()).map_err(|error| unusable(&error))?;
-    if told.applied.is_some() != told.digest.is_some() {
+    let parsed: ProbeOutput =
+        serde_json::from_str(printed.trim()).map_err(|error| unusable(&error))?;
+    if parsed.applied.is_some() != parsed.digest.is_some() {
         return Err(unusable(&"`applied` and `digest` need each other"));
     }
-    Ok(told)
+    Ok(parsed)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

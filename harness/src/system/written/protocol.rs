@@ -92,16 +92,16 @@ pub(super) fn answer<R: Request>(
     let value: Value = serde_json::from_str(line).map_err(|_| "is not JSON".to_owned())?;
     let Value::Object(fields) = value else { return Err("is no JSON object".to_owned()) };
     match fields.get("id") {
-        Some(told) if told.as_u64() == Some(id) => {}
-        Some(told) => return Err(format!("answers {told}, and {id} was asked")),
+        Some(answered_id) if answered_id.as_u64() == Some(id) => {}
+        Some(answered_id) => return Err(format!("answers {answered_id}, and {id} was asked")),
         None => return Err("has no `id`".to_owned()),
     }
     let node = match fields.get("node") {
         None | Some(Value::Null) => None,
-        Some(told) => {
-            let node = told.as_str().and_then(|name| name.parse::<NodeId>().ok());
+        Some(named) => {
+            let node = named.as_str().and_then(|name| name.parse::<NodeId>().ok());
             let node = node.filter(|node| nodes.contains(node));
-            Some(node.ok_or_else(|| format!("names {told}, which is no node"))?)
+            Some(node.ok_or_else(|| format!("names {named}, which is no node"))?)
         }
     };
     let error = || match fields.get("error").and_then(Value::as_str) {

@@ -12,7 +12,11 @@ const LISTED: usize = 10;
 
 /// Marks the check invalid if the system gave a malformed answer. This applies only to histories from the harness's own
 /// clients, because other clients' errors need not describe the system's answers.
-pub(super) fn accuse(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
+pub(super) fn invalidate_on_wrong_answer(
+    mut check: Check,
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+) -> Check {
     if !facts.own_clients {
         return check;
     }
@@ -84,7 +88,7 @@ mod tests {
             observations: &[],
         };
         let check = Check::new("linearizable", before, "as before");
-        accuse(check, workloads::by_name("kv").unwrap(), &facts)
+        invalidate_on_wrong_answer(check, workloads::by_name("kv").unwrap(), &facts)
     }
 
     #[test]

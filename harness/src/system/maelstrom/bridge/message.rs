@@ -65,11 +65,12 @@ impl Message {
     /// Says why the body cannot be parsed, as a sentence fragment.
     pub(super) fn body(&self) -> Result<Value, String> {
         #[derive(Deserialize)]
-        struct Inside {
+        struct BodyWrapper {
             body: Value,
         }
-        let inside: Inside = serde_json::from_slice(&self.line).map_err(|error| wrong(&error))?;
-        Ok(inside.body)
+        let wrapper: BodyWrapper =
+            serde_json::from_slice(&self.line).map_err(|error| wrong(&error))?;
+        Ok(wrapper.body)
     }
 
     /// Returns the line as the node wrote it.

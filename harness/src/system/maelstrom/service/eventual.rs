@@ -32,9 +32,9 @@ impl Eventual {
             return;
         }
         for key in std::mem::take(&mut self.differ) {
-            let told = self.replicas[from].values.get(&key).cloned();
+            let gossiped = self.replicas[from].values.get(&key).cloned();
             let known = &mut self.replicas[to].values;
-            match told {
+            match gossiped {
                 Some((time, value)) if known.get(&key).is_none_or(|(own, _)| *own <= time) => {
                     let old = known.get(&key).map_or(0, |(_, old)| entry_bytes(&key, old));
                     size.replace_unlimited(old, entry_bytes(&key, &value));

@@ -1,6 +1,6 @@
 //! Tests of valid files, and of the error message for each mistake.
 
-use super::{Description, Survives, Version, parse};
+use super::{Description, ToleratedFailures, Version, parse};
 use crate::system::written::command::Command;
 use faults::Power;
 use faults::disk::Promises;
@@ -25,7 +25,7 @@ fn five_words_are_a_system() {
     assert_eq!(said.start, Command::Words(vec!["node".to_owned(), "{data}".to_owned()]));
     assert_eq!(said.client, Command::Line("exec client".to_owned()));
     assert_eq!((said.peer_ports, said.client_port), (vec![7000], 7001));
-    assert_eq!((said.version, said.survives), (Version::Unknown, Survives::Minority));
+    assert_eq!((said.version, said.survives), (Version::Unknown, ToleratedFailures::Minority));
     assert_eq!(said.powers, [Power::Cut, Power::Kill, Power::Pause]);
     assert_eq!(said.file_system, Promises::Ext4);
     assert_eq!((said.recovery_limit, said.claims_recovery), (Duration::from_secs(30), false));
@@ -57,7 +57,10 @@ fn the_other_words_say_more() {
     assert!(said.stop.is_some() && said.probe.is_some());
     assert_eq!(said.environment["A"], "b");
     assert_eq!((said.powers, said.file_system), (vec![Power::Disk, Power::Kill], Promises::Posix));
-    assert_eq!((said.survives, said.recovery_limit), (Survives::Nodes(1), Duration::from_secs(60)));
+    assert_eq!(
+        (said.survives, said.recovery_limit),
+        (ToleratedFailures::Nodes(1), Duration::from_secs(60))
+    );
     assert!(said.claims_recovery);
     assert_eq!(said.operations, Some(vec!["read", "write", "cas"]));
     assert_eq!((said.workloads, said.crashes), (vec!["register"], vec!["PANIC".to_owned()]));
