@@ -27,6 +27,8 @@ pub(super) struct RawEvent {
     pub(super) index: Option<u64>,
     /// The time, if the format has one.
     pub(super) time: Option<Nanos>,
+    /// The recorded time if it is not a whole number, such as fractional seconds or a date.
+    pub(super) other_time: Option<Box<Value>>,
     pub(super) process: RecordedProcess,
     pub(super) kind: Kind,
     pub(super) f: Option<String>,
@@ -49,12 +51,13 @@ impl RawEvent {
     /// Converts a map into an event. The error says what is missing or wrong. It has no column, so
     /// the caller reports the start of the map.
     pub(super) fn from_map(mut map: Map<String, Value>, line: u64) -> Result<Self, String> {
-        let process = match map.remove("process") {
+        let recorded = map.remove("process");
+        let process = match &recorded {
             None | Some(Value::Null) if map.get("value").is_some_and(is_transaction) => {
                 RecordedProcess::Unnamed
             }
             None | Some(Value::Null) => return Err("an operation needs :process".to_owned()),
-            Some(process) => parse_process(&process)?,
+            Some(process) => parse_process(process)?,
         };
         let kind = match map.remove("type") {
             Some(Value::String(name)) => kind(&name)?,
@@ -63,6 +66,9 @@ impl RawEvent {
             }
             None => return Err(format!("an operation needs :type, {KINDS}")),
         };
+        if let Some(Value::String(name)) = &recorded {
+            refuse_named_client(name, kind)?;
+        }
         let f = match map.remove("f") {
             None | Some(Value::Null) => None,
             Some(Value::String(f)) => Some(f),
@@ -77,11 +83,13 @@ impl RawEvent {
                 "an ok read needs the :value it returned (nil if there was none)".to_owned()
             );
         }
+        let other_time = map.get("time").filter(|time| !time.is_u64() && !time.is_null());
         let unsigned = |name| map.get(name).and_then(Value::as_u64);
         Ok(Self {
             line,
             index: unsigned("index"),
             time: unsigned("time").map(Nanos),
+            other_time: other_time.cloned().map(Box::new),
             process,
             kind,
             f,
@@ -135,6 +143,19 @@ pub(super) fn parse_process(process: &Value) -> Result<RecordedProcess, String> 
             shortened(&other.to_string())
         )),
     }
+}
+
+/// Refuses a named process that completes operations, unless its name says that it is a nemesis.
+/// Such a process is a client, and its operations must not be dropped from the check.
+pub(super) fn refuse_named_client(name: &str, kind: Kind) -> Result<(), String> {
+    if matches!(kind, Kind::Invoke | Kind::Info) || name.to_lowercase().contains("nemesis") {
+        return Ok(());
+    }
+    Err(format!(
+        "the process `{}` completes an operation, but a client needs a whole number as its \
+         process; only a nemesis has a name",
+        shortened(name)
+    ))
 }
 
 /// Returns a value as text, for display.

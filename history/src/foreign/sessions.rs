@@ -125,6 +125,7 @@ fn collect(
                 key: None,
                 value,
                 error: None,
+                other_time: None,
                 is_final: false,
             },
         )

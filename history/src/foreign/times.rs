@@ -5,10 +5,13 @@
 //! every event has a time and the times ever decrease, the history is ordered by time and gets a
 //! warning. Events with equal times are concurrent, as in native files, because a coarse clock
 //! cannot order them.
+//!
+//! Fractions and dates have no known unit. They are accepted only if they agree with the lines.
 
 use super::raw::RawEvent;
+use super::scalar::shortened;
 use crate::header::EXAMPLE;
-use crate::{Nanos, Order};
+use crate::{HistoryError, Nanos, Order, value_text};
 
 /// Sorts the events. Returns whether they are ordered by time or by line.
 pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Order {
@@ -35,4 +38,37 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
         "{equal} events have the time of the one before: such events count as concurrent"
     ));
     Order::Time
+}
+
+/// Refuses times that are not whole numbers, unless they increase from line to line or are all
+/// equal. Otherwise the order of the lines could contradict the times, and give a wrong verdict.
+pub(super) fn check_other_times(events: &[RawEvent]) -> Result<(), HistoryError> {
+    if events.iter().all(|event| event.other_time.is_none()) {
+        return Ok(());
+    }
+    let time = |event: &RawEvent| match &event.other_time {
+        Some(time) => Some((event.line, value_text(time))),
+        None => Some((event.line, event.time?.0.to_string())),
+    };
+    let times: Vec<(u64, String)> = events.iter().filter_map(time).collect();
+    let increases = |pair: &&[(u64, String)]| {
+        let [(_, earlier), (_, later)] = pair else { return true };
+        let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
+        match (number(earlier), number(later)) {
+            (Some(earlier), Some(later)) => earlier < later,
+            // Dates in ISO 8601 sort like their texts.
+            _ => earlier < later,
+        }
+    };
+    match times.windows(2).find(|pair| !increases(pair)) {
+        Some([_, (line, time)]) if times.iter().any(|(_, other)| other != time) => {
+            let problem = format!(
+                "the time {} is not later than the one before, so the times must decide the order; \
+                 write them as whole numbers, such as nanoseconds",
+                shortened(time)
+            );
+            Err(HistoryError::Event { line: *line, column: 1, problem })
+        }
+        _ => Ok(()),
+    }
 }

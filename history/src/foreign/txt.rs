@@ -117,12 +117,11 @@ fn has_whole_number(event: &RawEvent, earlier: &[RawEvent]) -> bool {
 pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEvent, SyntaxError> {
     let place = |cell: &str| line.at + (cell.as_ptr() as usize - line.text.as_ptr() as usize);
     let cells = cells(operation_text);
-    let (process, typed, f, rest) = match cells[..] {
+    let (name, typed, f, rest) = match cells[..] {
         [process, typed, f, value] => (process, typed, f, value),
         _ => return Err(SyntaxError::new(place(operation_text), CELLS)),
     };
-    let process =
-        parse_process(process).map_err(|problem| SyntaxError::new(place(process), problem))?;
+    let process = parse_process(name).map_err(|problem| SyntaxError::new(place(name), problem))?;
     let kind = typed
         .strip_prefix(':')
         .ok_or_else(|| format!("`{}` is not a type; {CELLS}", scalar::shortened(typed)))
@@ -139,6 +138,8 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
             })?
         }
         RecordedProcess::Nemesis => {
+            raw::refuse_named_client(name, kind)
+                .map_err(|problem| SyntaxError::new(place(name), problem))?;
             let (report, error) = rest.split_once('\t').unwrap_or((rest, ""));
             // Some nemeses record a sentence as their value. It is printed without quotes.
             let value = value(report, Kind::Ok).map(|(value, _)| value);
@@ -149,6 +150,7 @@ pub(super) fn operation(line: &Line<'_>, operation_text: &str) -> Result<RawEven
         line: line.number,
         index: None,
         time: None,
+        other_time: None,
         process,
         kind,
         f: Some(f.to_owned()),

@@ -19,9 +19,10 @@ pub(super) struct UnclearWorkload {
 pub(super) const EVENTUAL: [&str; 4] = ["broadcast", "g-set", "g-counter", "pn-counter"];
 
 /// The workloads that can be deduced, with their functions.
-const WORKLOADS: [(&str, &[&str]); 15] = [
-    ("register", &["read", "write", "cas", "delete"]),
-    ("set", &["add", "read"]),
+const WORKLOADS: [(&str, &[&str]); 17] = [
+    ("register", &["read", "write", "cas"]),
+    ("kv", &["read", "write", "cas", "delete"]),
+    ("set", &["add", "remove", "contains", "read"]),
     ("counter", &["add", "read"]),
     ("g-set", &["add", "read"]),
     ("pn-counter", &["add", "read"]),
@@ -35,6 +36,7 @@ const WORKLOADS: [(&str, &[&str]); 15] = [
     ("unique-ids", &["generate"]),
     ("broadcast", &["broadcast", "read"]),
     ("echo", &["echo"]),
+    ("kafka", &["send", "poll", "commit_offsets", "list_committed_offsets"]),
 ];
 
 /// Infers the workload from the functions and the answers. `has_final_reads` says whether any reads
@@ -63,7 +65,8 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     let has = |f| invoked.contains(f);
     let fits = |workload: &str| match workload {
         "register" => has("write") || has("cas"),
-        "set" => has("add") && !has_final_reads && is_set,
+        "kv" => has("delete"),
+        "set" => has("remove") || has("contains") || has("add") && !has_final_reads && is_set,
         "counter" => has("add") && !has_final_reads && numbers > lists,
         "g-set" => has("add") && has_final_reads && is_set,
         "pn-counter" => has("add") && has_final_reads && numbers > lists,
@@ -74,6 +77,7 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         "bank" => has("transfer"),
         "porcupine-kv" => has("append") && arguments("append", Value::is_string),
         "broadcast" => has("broadcast"),
+        "kafka" => has("send") && has("poll"),
         _ => true,
     };
     let mut possible = WORKLOADS

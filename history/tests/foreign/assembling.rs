@@ -295,3 +295,45 @@ fn options_replace_what_the_bytes_do_not_say() {
     let given = ForeignOptions { independent: true, ..options(Format::Jsonl) };
     assert!(refused_with(&given, ours).contains("its keys are in its `key` fields"));
 }
+
+#[test]
+fn a_client_with_a_name_is_refused_and_not_dropped() {
+    let edn = "{:process \"c2\", :type :invoke, :f :write, :value 1}\n\
+               {:process \"c2\", :type :ok, :f :write, :value 1}\n";
+    let txt = ":c2\t:invoke\t:write\t1\n:c2\t:fail\t:write\t1\n";
+    for (format, text) in [(Format::Edn, edn), (Format::Txt, txt)] {
+        let error = refused(format, text);
+        assert!(error.starts_with("line 2") && error.contains("c2` completes"), "{error}");
+    }
+}
+
+#[test]
+fn fractions_and_dates_as_times_must_agree_with_the_lines() {
+    let text = |invoked: &str, ended: &str| {
+        let line = |kind, time| {
+            format!(r#"{{"process":0,"type":"{kind}","f":"write","value":1,"time":{time}}}"#)
+        };
+        [line("invoke", invoked), line("ok", ended), line("invoke", "null")].join("\n")
+    };
+    let dates = (r#""2024-01-01T00:00:09Z""#, r#""2024-01-01T00:00:10Z""#);
+    for (earlier, later) in [("9.5", "10.25"), ("9.5", "10"), (r#""9""#, r#""10""#), dates] {
+        assert_eq!(read(Format::Elle, &text(earlier, later)).operations.len(), 2);
+        let error = refused(Format::Elle, &text(later, earlier));
+        assert!(error.starts_with("line 2") && error.contains("whole numbers"), "{error}");
+    }
+    assert_eq!(read(Format::Elle, &text("0.5", "0.5")).operations.len(), 2, "there is no clock");
+}
+
+#[test]
+fn removals_and_lookups_tell_the_workload() {
+    for (functions, workload) in [
+        (["write", "delete"], "kv"),
+        (["add", "remove"], "set"),
+        (["add", "contains"], "set"),
+        (["send", "poll"], "kafka"),
+    ] {
+        let line = |(process, f)| format!("{process}\t:invoke\t:{f}\t1\n");
+        let text: String = functions.into_iter().enumerate().map(line).collect();
+        assert_eq!(read(Format::Txt, &text).header.workload, workload);
+    }
+}
