@@ -15,7 +15,7 @@ use crate::promise::{
 use crate::random::WorkerStreams;
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
 use checker::Judgement;
-use history::{History, NodeId, Operation, value_text};
+use history::{Header, History, NodeId, Operation, value_text};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
@@ -98,7 +98,7 @@ impl Workload for Bank {
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
-        let initial = match &history.header.initial {
+        let initial = match &opening_balances(&history.header) {
             Value::Null => None,
             value => Some(balances(value).map_err(|why| {
                 let problem = format!("it {why}; expected balances such as {{\"a\":10,\"b\":10}}");
@@ -135,6 +135,18 @@ impl Workload for Bank {
             (Err(_), None) => operation.f.to_string(),
         }
     }
+}
+
+/// Returns the opening balances that the header states, or null. An entry of `initial_values` is the
+/// balance of one account.
+fn opening_balances(header: &Header) -> Value {
+    let mut opening = header.initial.clone();
+    if opening.is_null() || opening.is_object() {
+        for (account, balance) in &header.initial_values {
+            opening[account] = balance.clone();
+        }
+    }
+    opening
 }
 
 impl Bank {

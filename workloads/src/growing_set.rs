@@ -3,7 +3,8 @@
 //! Reads may be stale, and nodes may disagree for a while. But a read must never show an element
 //! before its add has started. After the same quiet period as in Maelstrom ([`QUIET_PERIOD`]), each
 //! node gets a final read ([`FINAL`]), which must show every acknowledged element. Only final reads
-//! can detect lost elements. As in Maelstrom, duplicate elements are not a violation. Operations
+//! can detect lost elements. A broadcast may deliver a message twice, but a set holds an element
+//! once. Operations
 //! with equal times may have happened in either order.
 //!
 //! Reads of a large set are long, so reads become rarer as the set grows. In this workload, even the read-only clients
@@ -169,6 +170,12 @@ impl Workload for GrowingSet {
                     }
                     match shown {
                         Ok(shown) => {
+                            if *self == Self::Set
+                                && let Some(element) = shown.as_deref().and_then(first_repeated)
+                            {
+                                let element = truncated(element.to_string());
+                                wrong.record(operation, &format!("shows {element} twice"));
+                            }
                             seen.reads.extend(shown.map(|shown| SetRead {
                                 operation,
                                 last,
@@ -198,6 +205,11 @@ impl Workload for GrowingSet {
             _ => operation.f.to_string(),
         }
     }
+}
+
+fn first_repeated(elements: &[Datum]) -> Option<&Datum> {
+    let mut seen = HashSet::with_capacity(elements.len());
+    elements.iter().find(|element| !seen.insert(*element))
 }
 
 struct SetRead<'a> {

@@ -6,7 +6,7 @@
 
 use crate::promise::{FINAL, answer_and_end};
 use crate::{DecodeError, JudgeOptions, Workload};
-use checker::{Earlier, Judgement};
+use checker::{Earlier, Judgement, Ruling};
 use history::{Header, History, Operation, Order};
 
 /// The workloads that need final reads.
@@ -24,7 +24,11 @@ pub fn judge(
     if EVENTUAL.contains(&workload.name())
         && let Some(marked) = with_final_reads(history)
     {
-        return workload.judge(&marked, options);
+        let mut judgement = workload.judge(&marked, options)?;
+        if judgement.ruling == Ruling::Valid {
+            judgement.message += "; no read is marked `:final?`, so only the very last ones count";
+        }
+        return Ok(judgement);
     }
     workload.judge(history, options)
 }
@@ -90,7 +94,7 @@ mod tests {
     use super::*;
     use crate::by_name;
     use crate::promise::tests::{Line, Line::*, history};
-    use checker::{Limits, Ruling};
+    use checker::Limits;
 
     /// The last read counts as final if it began after the last add had ended.
     #[test]

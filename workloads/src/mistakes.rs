@@ -303,8 +303,9 @@ impl Explainer<'_> {
             operations.extend(failures.iter().flat_map(|one| self.cas_dependencies(case, one)));
             let mut part = part(case.history, &operations);
             part.operations.retain(|one| failures.iter().all(|failure| failure.index != one.index));
-            part.operations.extend(failures.iter().map(|one| of_unknown_outcome(one)));
+            part.operations.extend(failures.iter().copied().cloned());
             part.operations.sort_by_key(|one| one.index);
+            make_outcomes_unknown(&mut part.operations, failures);
             self.ruling(&part) == Some(Ruling::Valid)
         };
         if failures.is_empty() || !explains(&failures) {
@@ -528,14 +529,20 @@ fn reason(operation: &Operation) -> &str {
     .unwrap_or_default()
 }
 
-fn of_unknown_outcome(operation: &Operation) -> Operation {
-    Operation {
-        // The checker does not allow a process to continue after an open operation, so move this
-        // one to an unused process number.
-        process: Process::Client(u64::MAX - operation.index),
-        end: None,
-        outcome: Outcome::Info { index: None, time: None, error: None },
-        ..operation.clone()
+/// Changes the `failures` among the `operations` into operations that never completed.
+fn make_outcomes_unknown(operations: &mut [Operation], failures: &[&Operation]) {
+    let mut continuing = HashSet::new();
+    for operation in operations.iter_mut().rev() {
+        let continues = !continuing.insert(operation.process);
+        if failures.iter().any(|failure| failure.index == operation.index) {
+            operation.end = None;
+            operation.outcome = Outcome::Info { index: None, time: None, error: None };
+            // A process cannot continue after an open operation. Other operations keep their
+            // process, because only the owner can release a lock.
+            if continues {
+                operation.process = Process::Client(u64::MAX - operation.index);
+            }
+        }
     }
 }
 

@@ -1,12 +1,12 @@
 //! `unique-ids`: nodes generate ids, and no two requests may get the same id.
 //!
-//! As in Maelstrom, an id can be any JSON value. Two ids are equal if their JSON texts are equal.
+//! As in Maelstrom, an id can be any JSON value except null. Two ids are equal if their JSON texts are equal.
 //! Requests without an answer are ignored, because their ids are unknown.
 
 use crate::decode::unknown_function;
 use crate::promise::{
-    PromiseViolation, WorkloadVerdict, answer_and_end, answer_field, pluralized, process_and_node,
-    shortened,
+    ImpossibleAnswers, PromiseViolation, WorkloadVerdict, answer_and_end, answer_field, pluralized,
+    process_and_node, shortened,
 };
 use crate::store::{self, StoreProgram, StoreStep};
 use crate::{
@@ -79,12 +79,17 @@ impl Workload for UniqueIds {
         let mut given: HashMap<String, &Operation> = HashMap::new();
         let mut again = 0;
         let mut first = None;
+        let mut impossible = ImpossibleAnswers::default();
         for operation in &history.operations {
             if operation.f != "generate" {
                 return Err(DecodeError::new(operation, unknown_function(operation, FUNCTIONS)));
             }
             let Some((answer, _)) = answer_and_end(operation) else { continue };
             let id = answer_field(answer, "id");
+            if id.is_null() {
+                impossible.record(operation, "is not an id");
+                continue;
+            }
             let Some(before) = given.insert(value_text(id), operation) else { continue };
             again += 1;
             first.get_or_insert_with(|| PromiseViolation {
@@ -108,7 +113,7 @@ impl Workload for UniqueIds {
                 pluralized(given.len(), "id")
             )),
         };
-        Ok(found.into())
+        Ok(impossible.and(found).into())
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -1,6 +1,6 @@
 //! Tests that an impossible answer is a violation of its own and does not hide other violations.
 
-use crate::promise::tests::{Line, Line::*, judge};
+use crate::promise::tests::{Line, Line::*, judge, read};
 
 #[test]
 fn impossible_answers_are_violations() {
@@ -16,6 +16,7 @@ fn impossible_answers_are_violations() {
         ("kv", "cas", "[1,2]", "[1,3]", "answers another value than was written"),
         ("porcupine-kv", "read", "null", "[\"x\"]", "is not a string"),
         ("lock", "acquire", "null", "1.5", "is not a whole number"),
+        ("lock", "acquire", "null", "\"3\"", "is not a whole number"),
         ("append", "txn", r#"[["r","x",null]]"#, "7", "is not a list of micro-operations"),
         ("append", "txn", r#"[["r","x",null]]"#, "[]", "answers 0 micro-operations, not 1"),
         (
@@ -83,4 +84,14 @@ fn an_impossible_answer_hides_no_other_violation() {
     }
     let judged = judge("register", &lines[..3]);
     assert_eq!(judged.matches("cannot follow").count(), 0, "{judged}");
+}
+
+#[test]
+fn a_missing_id_and_an_element_twice_in_a_growing_set_are_violations() {
+    let judged = judge("unique-ids", &[Ok("generate", "null", "null")]);
+    assert!(judged.starts_with("invalid") && judged.ends_with("is not an id."), "{judged}");
+    let twice = |add| [Ok(add, "1", "1"), Ok("read", "\"final\"", "[1,1]")];
+    let judged = read("g-set", &twice("add")).unwrap();
+    assert!(judged.violations[0].sentences[0].ends_with("shows 1 twice."), "{judged:?}");
+    assert!(judge("broadcast", &twice("broadcast")).starts_with("valid"));
 }

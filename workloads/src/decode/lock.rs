@@ -38,7 +38,11 @@ impl Decode for LockDecoder {
             {
                 Ok(Response::Answer(Ret::Token(None)))
             }
-            (Op::Acquire(_), Some(value)) if value.is_f64() => {
+            // Other texts may name the holder, so they are refused and not taken for a violation.
+            (Op::Acquire(_), Some(value))
+                if value.is_f64()
+                    || value.as_str().is_some_and(|text| text.parse::<f64>().is_ok()) =>
+            {
                 Ok(Response::Impossible("is not a whole number".to_owned()))
             }
             (Op::Acquire(_), Some(value)) => {

@@ -7,7 +7,7 @@
 //! recorded reason is an empty queue, because Jepsen's tests record other errors in the same way.
 
 use super::{
-    Decode, Response, acknowledged, answer, datum, elements, response_without_answer,
+    Decode, Response, acknowledged, answer, datum, datum_list, elements, response_without_answer,
     unknown_function,
 };
 use crate::{Datum, DecodeError, JudgeOptions};
@@ -29,6 +29,10 @@ pub(crate) struct QueueDecoder;
 
 impl Decode for QueueDecoder {
     type Spec = Queue<Datum>;
+
+    fn initial_state(&self, value: &Value) -> Result<Self::Spec, String> {
+        Ok(Queue(datum_list(value, "the initial value")?.into()))
+    }
 
     fn op(&self, operation: &Operation) -> Result<Op<Datum>, String> {
         match operation.f.as_str() {
@@ -210,6 +214,10 @@ impl UnorderedQueueDecoder {
 
 impl Decode for UnorderedQueueDecoder {
     type Spec = UnorderedQueue<Datum>;
+
+    fn initial_state(&self, value: &Value) -> Result<Self::Spec, String> {
+        Ok(UnorderedQueue::new(datum_list(value, "the initial value")?))
+    }
 
     fn op(&self, operation: &Operation) -> Result<unordered_queue::Op<Datum>, String> {
         use unordered_queue::Op;

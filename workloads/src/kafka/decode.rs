@@ -58,6 +58,15 @@ impl<'a> LogHistory<'a> {
     }
 
     fn add(&mut self, by: &'a Operation) -> Result<(), String> {
+        if by.f == "poll"
+            && by.input.as_array().is_some_and(|steps| steps.iter().any(Value::is_array))
+        {
+            return Err(
+                "Jepsen's lists of steps, such as `[[:poll]]`, are not supported for `kafka`; \
+                        `harness help histories` shows the operations"
+                    .to_owned(),
+            );
+        }
         let asked =
             || offsets(&by.input).ok_or_else(|| format!("`{}` needs {{log: offset}}", by.f));
         match by.f.as_str() {

@@ -59,6 +59,16 @@ type Mistake = (&'static str, &'static [Row], &'static [u64], &'static [&'static
 
 const MISTAKES: &[Mistake] = &[
     (
+        "lock",
+        &[
+            (0, "acquire", "a", "null", "ok", "null"),
+            (0, "release", "a", "null", "fail", "timeout"),
+            (1, "acquire", "a", "null", "ok", "null"),
+        ],
+        &[0, 2, 4],
+        &["could follow if release (c0) had happened.", DOUBTFUL],
+    ),
+    (
         "register",
         &[
             (0, "write", "a", "1", "ok", "1"),

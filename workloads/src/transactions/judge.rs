@@ -13,6 +13,7 @@ use checker::transactions::{
 };
 use checker::{Judgement, Ruling};
 use history::{History, Order};
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::Read;
 
@@ -26,9 +27,13 @@ pub(super) fn judge(
     options: &JudgeOptions<'_>,
 ) -> Result<IsolationJudgement, DecodeError> {
     let data_type = workload.data_type();
-    let initial = &history.header.initial;
-    if data_type == DataType::List && !initial.is_null() {
-        let problem = "this workload begins with nothing".to_owned();
+    let header = &history.header;
+    let mut stated = std::iter::once(&header.initial).chain(header.initial_values.values());
+    let is_empty = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
+    if data_type == DataType::List
+        && let Some(initial) = stated.find(|value| !is_empty(value))
+    {
+        let problem = "lists must start empty; record their first elements as appends".to_owned();
         return Err(DecodeError::of_initial(initial, problem));
     }
     let collected = collect(data_type, history)?;
