@@ -140,7 +140,7 @@ fn render(
     let orders = std::mem::take(&mut judgement.orders);
     replace_stop_reason(&mut judgement, stopped);
     let ruling = ruling(judgement.ruling);
-    let hints = hints(&judgement);
+    let hints = hints(&judgement, workload.name());
     let mut check = Check::new(workload.check(), ruling, judgement.message)
         .fact("algorithms", algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
@@ -176,7 +176,7 @@ fn ruling(ruling: checker::Ruling) -> Ruling {
 }
 
 /// Returns hints on how to decide the keys that are still undecided.
-fn hints(judgement: &Judgement) -> Vec<String> {
+fn hints(judgement: &Judgement, workload: &str) -> Vec<String> {
     let ended_by = |halt| judgement.unknown.iter().any(|one| one.halt == Some(halt));
     let mut hints = Vec::new();
     if ended_by(Halt::Stopped) {
@@ -187,8 +187,20 @@ fn hints(judgement: &Judgement) -> Vec<String> {
     }
     if !hints.is_empty() {
         hints.push("fewer clients or more keys lead to fewer concurrent operations".to_owned());
+        hints.extend(easier_values(workload).map(str::to_owned));
     }
     hints
+}
+
+/// Returns how to choose values so that a fast algorithm decides the history.
+fn easier_values(workload: &str) -> Option<&'static str> {
+    match workload {
+        "counter" => Some("a counter is decided quickly if all adds have the same amount"),
+        "kv" | "register" | "set" | "queue" | "append" | "porcupine-kv" => {
+            Some("a history is decided fastest if each value is written only once")
+        }
+        _ => None,
+    }
 }
 
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`.

@@ -318,6 +318,7 @@ fn a_budget_that_ends_says_which_and_how_far_it_came() {
         "answered operations were put in order; ",
         "looked at",
         "hint: search longer",
+        "if each value is written only once",
     ] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
     }
