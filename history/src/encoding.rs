@@ -183,6 +183,6 @@ fn not_utf16(before: &str) -> HistoryError {
     HistoryError::Event {
         line: 1 + before.matches('\n').count() as u64,
         column: 1 + line.chars().count() as u64,
-        problem: "this is not UTF-16 text, as its byte order mark says".to_owned(),
+        problem: "the byte order mark says UTF-16, but the text is not valid UTF-16".to_owned(),
     }
 }

@@ -44,7 +44,7 @@ pub enum HistoryError {
         problem: String,
     },
     /// The history does not name its workload, and the workload cannot be inferred.
-    #[error("line {line}: cannot tell the workload: {problem}; name it with --workload")]
+    #[error("line {line}: cannot determine the workload: {problem}; name it with --workload")]
     Workload {
         /// The line of the first client event.
         line: u64,

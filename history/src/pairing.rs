@@ -203,7 +203,7 @@ impl Pairing {
         let client = self.clients.get(process);
         let ClientState::Open(place) = *client else {
             return Err(format!(
-                "{} of process {process}, which has nothing open",
+                "{} of process {process}, which has no open operation",
                 kind_name(line.kind)
             ));
         };

@@ -400,7 +400,7 @@ fn events_that_cannot_follow_each_other_are_named() {
             &["0 invoke read a", "0 invoke read a"][..],
             "line 3: process 0 invokes again while its operation 0 is open",
         ),
-        (&["0 ok read a"], "line 2: ok of process 0, which has nothing open"),
+        (&["0 ok read a"], "line 2: ok of process 0, which has no open operation"),
         (
             &["0 invoke read a", "0 ok write a"],
             "line 3: ok of `write`, but process 0 had invoked `read` (index 0)",
@@ -415,7 +415,7 @@ fn events_that_cannot_follow_each_other_are_named() {
         ),
         (
             &["0 invoke read a", "0 info read a", "0 ok read a"],
-            "line 4: ok of process 0, which has nothing open",
+            "line 4: ok of process 0, which has no open operation",
         ),
     ] {
         let message = brief(lines).unwrap_err().to_string();

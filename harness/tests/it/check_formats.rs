@@ -192,7 +192,7 @@ fn keys_within_values_are_taken_apart_when_told() {
 {:process 0, :type :ok, :f :read, :value [2 nil]}
 ";
     place.file("h.edn", text);
-    refused(&place.harness("check h.edn"), "say --independent");
+    refused(&place.harness("check h.edn"), "pass --independent");
     let left = place.harness("check h.edn --independent --json");
     assert_eq!(left.code, 0, "{left:?}");
     let document: serde_json::Value = serde_json::from_str(&left.stdout).unwrap();
@@ -212,7 +212,7 @@ fn what_the_caller_says_is_believed() {
         )
     };
     place.file("h.edn", read("read", "0"));
-    refused(&place.harness("check h.edn"), "cannot tell the workload");
+    refused(&place.harness("check h.edn"), "cannot determine the workload");
     assert_eq!(place.harness("check h.edn --workload register").code, 2, "it may have been 0");
     assert_eq!(place.harness("check h.edn --workload register --initial null").code, 1);
     assert_eq!(place.harness("check h.edn --workload register --initial 0").code, 0);
@@ -244,7 +244,7 @@ fn what_is_no_history_is_refused() {
         ("empty", "empty is not a history: the history is empty"),
         ("empty.gz", "empty.gz is not a history: the history is empty"),
         ("blank", "blank does not begin like a history"),
-        ("wide", "wide is no text in UTF-8"),
+        ("wide", "wide is not UTF-8 text"),
         ("noise", "noise does not begin like a history"),
         ("prose", "prose does not begin like a history"),
         ("noise.gz", "its compressed data is damaged"),

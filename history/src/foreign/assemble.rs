@@ -60,8 +60,8 @@ pub(super) fn assemble(
         return Err(HistoryError::Workload {
             line: 1,
             problem:
-                "a process goes on after an operation of unknown outcome, so it cannot be told who \
-                      holds the lock"
+                "a process continues after an operation of unknown outcome, so the lock holder cannot be \
+                      determined"
                     .to_owned(),
         });
     }
@@ -138,7 +138,7 @@ fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
     if count > 0 {
         history.null_reads_are_unknown = true;
         history.warnings.push(format!(
-            "null was the answer of {count} of the reads, which no key ever holds: such answers are taken as not known"
+            "{count} of the reads returned null, which no key ever holds: their results are treated as unknown"
         ));
     }
 }
@@ -160,8 +160,8 @@ fn convert_events(
     }
     if clients.reused > 0 {
         warnings.push(format!(
-            "{} {REUSED}: that one stays \
-             open for ever, and the process goes on under a fresh number",
+            "{} {REUSED}: that operation stays \
+             open forever, and the process continues under a new number",
             clients.reused
         ));
     }
@@ -294,8 +294,8 @@ impl<'a> ClientProcesses<'a> {
             None => return Err("an operation needs :f".to_owned()),
         };
         if kind == Kind::Invoke && f == "read" && asks_for_key(&value) {
-            return Err("this read asks with a pair: if that is its key and a value to be read, \
-                        say --independent"
+            return Err("this read is invoked with a pair: if that is [key value], pass \
+                        --independent"
                 .to_owned());
         }
         let error = error.map(|error| error_code(error, self.options.format));

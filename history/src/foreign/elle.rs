@@ -59,7 +59,7 @@ fn end(text: &Text<'_>, at: usize) -> Result<(), HistoryError> {
     match at == text.as_str().len() {
         true => Ok(()),
         false => {
-            Err(text.refuse(SyntaxError::new(at, "something follows the array of operations")))
+            Err(text.refuse(SyntaxError::new(at, "unexpected text after the array of operations")))
         }
     }
 }
@@ -156,7 +156,7 @@ impl<'de> Visitor<'de> for UniqueVisitor {
         let mut object = Map::new();
         while let Some(name) = fields.next_key::<String>()? {
             if object.contains_key(&name) {
-                return Err(A::Error::custom(format_args!("the field `{name}` is there twice")));
+                return Err(A::Error::custom(format_args!("the field `{name}` appears twice")));
             }
             let StrictValue(value) = fields.next_value()?;
             object.insert(name, value);

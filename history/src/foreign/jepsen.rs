@@ -20,7 +20,7 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             b'[' => b']',
             b'(' => b')',
             _ if enclosed => {
-                let problem = "something follows the one vector or list of operations";
+                let problem = "unexpected text after the vector or list of operations";
                 return Err(refuse(SyntaxError::new(reader.at(), problem)));
             }
             _ => {

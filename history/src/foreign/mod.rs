@@ -119,7 +119,7 @@ fn reader(format: Format) -> Option<Reader> {
 
 fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, HistoryError> {
     if options.independent {
-        let problem = "this is a history of our own: its keys are in its `key` fields";
+        let problem = "this history is in the native format: its keys are in its `key` fields";
         return Err(HistoryError::Header { column: 1, problem: problem.to_owned() });
     }
     let mut history = read_jsonl(encoding::without_mark(bytes))?;

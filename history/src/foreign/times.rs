@@ -35,7 +35,7 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
         return Order::Position;
     }
     warnings.push(format!(
-        "{equal} events have the time of the one before: such events count as concurrent"
+        "{equal} events have the same time as the previous event, and count as concurrent"
     ));
     Order::Time
 }

@@ -205,7 +205,7 @@ fn value(rest: &str, kind: Kind) -> Result<(Value, &str), SyntaxError> {
         }
         None => {
             let at = reader.at() + behind.len() - behind.trim_start().len();
-            Err(SyntaxError::new(at, "something follows the value"))
+            Err(SyntaxError::new(at, "unexpected text after the value"))
         }
     }
 }

@@ -106,7 +106,7 @@ fn binary(start: &[u8]) -> Option<Unrecognised> {
     let is_zero = |half| start.iter().skip(half).step_by(2).take(8).all(|byte| *byte == 0);
     (start.len() >= 4 && is_zero(0) != is_zero(1)).then(|| {
         let advice = "if it is UTF-16, save it as UTF-8 or with a byte order mark";
-        Unrecognised::new("is no text in UTF-8", advice)
+        Unrecognised::new("is not UTF-8 text", advice)
     })
 }
 
@@ -141,9 +141,9 @@ fn json(text: &Text<'_>, at: usize) -> Option<Unrecognised> {
         Ok(fields) => Some(run_file(&fields).unwrap_or_else(|| {
             let problem = match RawEvent::from_map(fields, 0) {
                 Err(problem) => problem,
-                Ok(_) => "this is no operation".to_owned(),
+                Ok(_) => "this is not an operation".to_owned(),
             };
-            let advice = format!("our own format begins with a header such as {EXAMPLE}");
+            let advice = format!("the native format begins with a header such as {EXAMPLE}");
             Unrecognised { advice, ..Unrecognised::damaged(text, SyntaxError::new(at, problem)) }
         })),
         Err(error) => Some(Unrecognised::damaged(text, json_error(at, object, &error))),
@@ -157,11 +157,9 @@ fn reformatted(is_array: bool) -> Unrecognised {
             "write each object on a line of its own, without the brackets and the commas between them",
             "'.[]'",
         ),
-        false => (
-            "is a history whose header goes over several lines",
-            "write each object on one line",
-            ".",
-        ),
+        false => {
+            ("is a history whose header spans several lines", "write each object on one line", ".")
+        }
     };
     // Older versions of jq round large numbers.
     let command = format!("`jq -c {filter} FILE` (jq 1.7 or later)");

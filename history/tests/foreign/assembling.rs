@@ -81,11 +81,11 @@ fn what_cannot_have_happened_is_refused_with_its_line() {
     let ok = "{:process 0, :type :ok, :f :write, :value 1}\n";
     for (text, said) in [
         (format!("\n{invoke}\n{invoke}"), "line 4: process 0 invokes again while"),
-        (format!("{invoke}{ok}{ok}"), "line 3: ok of process 0, which has nothing open"),
+        (format!("{invoke}{ok}{ok}"), "line 3: ok of process 0, which has no open operation"),
         (format!("{invoke}{}", ok.replace("write", "cas")), "line 2: ok of `cas`"),
         (
             format!("{invoke}{}{ok}", ok.replace(":ok", ":info")),
-            "line 3: ok of process 0, which has nothing open",
+            "line 3: ok of process 0, which has no open operation",
         ),
     ] {
         let found = refused(Format::Edn, &text);
@@ -130,7 +130,7 @@ fn pairs_are_keys_only_where_the_caller_says_so() {
     // Without `--independent`, the two keys would be one register, and a correct history would look
     // wrong.
     let said = refused_with(&named(Format::Edn, "register"), PAIRS);
-    assert!(said.starts_with("line 2, column 1: this read asks with a pair"), "{said}");
+    assert!(said.starts_with("line 2, column 1: this read is invoked with a pair"), "{said}");
 
     for (text, said) in [
         (PAIRS.replace("[1 5]", "5"), "line 1, column 1: with --independent a value is a pair"),
@@ -200,7 +200,7 @@ fn the_workload_is_deduced_only_where_one_is_possible() {
         match (deduced(lines), workload) {
             (Ok(found), Some(workload)) => assert_eq!(found, workload, "{lines:?}"),
             (Err(said), None) => assert!(
-                said.starts_with("line 1: cannot tell the workload: ")
+                said.starts_with("line 1: cannot determine the workload: ")
                     && said.ends_with("; name it with --workload")
                     && said.contains(why_not(lines)),
                 "{lines:?}: {said}"

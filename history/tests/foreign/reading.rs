@@ -30,7 +30,7 @@ fn edn_refuses_what_is_no_operation() {
     let op = "{:process 0, :type :invoke, :f :write, :value 1}";
     for (text, place, problem) in [
         (format!("{op}\n[{op}]"), "line 2, column 1: ", "one operation after another"),
-        (format!("[{op}]\n{op}"), "line 2, column 1: ", "something follows"),
+        (format!("[{op}]\n{op}"), "line 2, column 1: ", "unexpected text after"),
         (format!("[{op}]\n[{op}]"), "line 2, column 1: ", "one vector or list"),
         (format!("[{op} 3]"), "line 1, column 51: ", "expected an operation"),
         (format!("{op} ]"), "line 1, column 50: ", "`]` where a value"),
@@ -82,7 +82,7 @@ fn txt_is_cells_between_tabs() {
         ("0\t:invok\t:read\tnil\n", "line 1, column 3: :type is :invok"),
         ("0\tinvoke\t:read\tnil\n", "line 1, column 3: `invoke` is not a type"),
         ("\n0\t:invoke\tread\tnil\n", "line 2, column 11: `read` is not a function"),
-        ("0\t:invoke\t:write\t1 2\n", "line 1, column 20: something follows the value"),
+        ("0\t:invoke\t:write\t1 2\n", "line 1, column 20: unexpected text after the value"),
         ("0\t:invoke\t:write\t[1 (]\n", "line 1, column 22: `]` where a value"),
         ("0\t:invoke\t:write\t\n", "line 1, column 18: the input ends where a value"),
         ("a b\t:invoke\t:write\t1\n", "line 1, column 1: `a b` is not a process"),
@@ -127,7 +127,7 @@ fn txt_may_have_blanks_for_tabs() {
     let indented = format!("    {}", blanks.replace('\n', "\n    "));
     assert_eq!(read(Format::Txt, &indented), read(Format::Txt, tabs));
     let said = refused(Format::Txt, "0 :invoke :write 1 2\n");
-    assert!(said.starts_with("line 1, column 20: something follows the value"), "{said}");
+    assert!(said.starts_with("line 1, column 20: unexpected text after the value"), "{said}");
 }
 
 /// The last line is cut off: `3` may be the start of `34`.
@@ -306,19 +306,19 @@ fn elle_goes_by_times_where_they_go_back() {
     let warning = &read(Format::Elle, &text([10, 40, 22, 50])).warnings[0];
     assert!(warning.starts_with("line 3: the time goes back"), "{warning}");
     let said = refused(Format::Elle, &text([10, 40, 22, 20]));
-    assert!(said.starts_with("line 4: ok of process 1, which has nothing open"), "{said}");
+    assert!(said.starts_with("line 4: ok of process 1, which has no open operation"), "{said}");
 }
 
 #[test]
 fn elle_refuses_what_json_readers_forgive() {
     let op = r#"{"process":0,"type":"invoke","f":"write","value":1}"#;
     for (text, said) in [
-        (op.replace("1}", "1,\"value\":2}"), "line 1, column 58: the field `value` is there twice"),
-        (op.replace(":1}", ":{\"a\":1,\n\"a\":2}}"), "line 2, column 3: the field `a` is there"),
+        (op.replace("1}", "1,\"value\":2}"), "line 1, column 58: the field `value` appears twice"),
+        (op.replace(":1}", ":{\"a\":1,\n\"a\":2}}"), "line 2, column 3: the field `a` appears"),
         (format!("[{op},\n{op} {op}]"), "line 2, column 53: expected `,` or `]`"),
         (format!("[{op},\n"), "line 2, column 1: the input ends within its array"),
         (format!("[{op}"), "line 1, column 53: expected `,` or `]`"),
-        (format!("[{op}] x"), "line 1, column 55: something follows the array"),
+        (format!("[{op}] x"), "line 1, column 55: unexpected text after the array"),
         (format!("[{op}, 3]"), "line 1, column 55: expected an operation"),
         (op.replace("1}", "[1}"), "line 1, column 52: expected `,` or `]`"),
         (op.replace("1}", "tru}"), "line 1, column 53: expected ident"),
@@ -343,7 +343,7 @@ fn utf16_is_read_where_its_mark_says_so() {
             assert_eq!(Format::detect(bytes), Some(format));
             assert_eq!(read_foreign(bytes, &options(format)).unwrap(), read(format, text));
             let cut = read_foreign(&bytes[..bytes.len() - 1], &options(format)).unwrap_err();
-            assert!(cut.to_string().contains("this is not UTF-16 text"), "{cut}");
+            assert!(cut.to_string().contains("is not valid UTF-16"), "{cut}");
         }
     }
 }

@@ -63,7 +63,7 @@ fn our_own_format_in_other_forms() {
             "is a history within one JSON array",
             "`jq -c '.[]' FILE`",
         ),
-        (&pretty, "is a history whose header goes over several lines", "`jq -c . FILE`"),
+        (&pretty, "is a history whose header spans several lines", "`jq -c . FILE`"),
         (table, "is a table with an operation in each row (line 1)", own),
         (&table.replace(',', ";"), "is a table with an operation in each row (line 1)", own),
         (&quoted, "has quotes around its lines and doubled ones in them (line 1)", own),
@@ -109,7 +109,7 @@ fn a_damaged_beginning_has_its_place() {
         (
             "{\"name\":\"a\"}",
             &begins("line 1, column 1: an operation needs :process"),
-            "our own format begins with a header such as",
+            "the native format begins with a header such as",
         ),
     ]);
 }
@@ -136,7 +136,7 @@ fn files_that_are_taken_for_a_history() {
         ("PK\x03\x04\x14\0", "is a zip archive, as spreadsheets are (.xlsx, .ods)", "extract"),
         ("BZh91AY&SY", "is compressed with bzip2, and only gzip is read", "`bzip2 -dc FILE |"),
         ("JEPSEN\0\0\0\x01", "is the binary file of a Jepsen test", "history.edn"),
-        ("{\0:\0p\0", "is no text in UTF-8", "if it is UTF-16, save it as UTF-8"),
+        ("{\0:\0p\0", "is not UTF-8 text", "if it is UTF-16, save it as UTF-8"),
         (&format!("{:\0<257}ustar\x0000", "run/"), "is a tar archive", "extract it"),
     ]);
     let zstd = Unrecognised::explain(b"\x28\xb5\x2f\xfd\x04\x58").unwrap();
