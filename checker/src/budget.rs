@@ -220,7 +220,7 @@ impl<'a> Budget<'a> {
         match halt {
             Halt::Stopped => "the check was stopped before this key was decided".to_owned(),
             Halt::Violated => {
-                "another key is illegal, so this one was not searched any longer".to_owned()
+                "another key is illegal, so the search of this one was stopped".to_owned()
             }
             Halt::Steps => format!("the search budget of {} steps is spent", self.limits.steps),
             Halt::Bytes => {

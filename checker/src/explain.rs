@@ -138,7 +138,7 @@ fn why<S: Spec>(history: &KeyHistory<S>, place: u32, state: &S) -> Option<String
         }
         Needs::Nothing | Needs::Unclear => {
             let would = state.clone().invoke(&call.op);
-            format!("finds {finds}, where it would be {}", S::describe(&call.op, Some(&would)))
+            format!("finds {finds}, so the result would be {}", S::describe(&call.op, Some(&would)))
         }
     })
 }

@@ -286,14 +286,14 @@ fn panicked(key: Option<String>, panic: &(dyn Any + Send)) -> Decision {
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("it did not say why");
+        .unwrap_or("no message");
     Decision::Unknown(UnknownKey {
         key,
         reason: format!("the check panicked: {message}"),
         halt: None,
         declined: None,
         explored: 0,
-        reached: "nothing is known of how far it got".to_owned(),
+        reached: "progress is unknown".to_owned(),
     })
 }
 

@@ -158,7 +158,7 @@ pub(crate) fn from_specialised<S: Spec>(
             halt: Some(halt),
             declined: None,
             explored: 0,
-            reached: "a violation was found, and not looked at again".to_owned(),
+            reached: "a violation was found, but not confirmed".to_owned(),
         }),
     }
 }
@@ -274,8 +274,8 @@ fn disagreement<S: Spec>(
     Decision::Unknown(UnknownKey {
         key: history.key.clone(),
         reason: format!(
-            "{by} called {} of its operations illegal, and {other} does not call them so: this is \
-             a mistake of the checker or of the spec",
+            "{by} found {} of its operations illegal, but {other} disagrees: this is a bug in the \
+             checker or the spec",
             counterexample.calls.len()
         ),
         halt: None,

@@ -192,7 +192,10 @@ impl<S: Spec> SentenceWriter<'_, S> {
                 format!("The longest legal order is {}; it leaves {leaves}.", order.join(", then "))
             }
             (false, false) => {
-                format!("A legal order of some is {}; it leaves {leaves}.", order.join(", then "))
+                format!(
+                    "A legal order of some of them is {}; it leaves {leaves}.",
+                    order.join(", then ")
+                )
             }
         })
     }
@@ -207,7 +210,7 @@ impl<S: Spec> SentenceWriter<'_, S> {
                     .iter()
                     .map(|(place, blocked)| format!("{} {}", self.name(*place), blocked.why))
                     .collect();
-            format!("{} comes as far: {}.", texts.join(", then "), reasons.join("; "))
+            format!("{} gets equally far: {}.", texts.join(", then "), reasons.join("; "))
         };
         self.found.others.iter().take(MOST_OTHERS).map(tell).collect()
     }
@@ -235,19 +238,27 @@ impl<S: Spec> SentenceWriter<'_, S> {
         Some(match &done[..] {
             // State 0 is the initial state.
             [] if needed == 0 => {
-                format!("The state was {state} at the very beginning, and nothing brings it back.")
+                format!("The state was {state} at the start, and nothing restores it.")
             }
             [] => match self
                 .last_change_before(place)
                 .filter(|_| self.may_have_occurred(place, needed))
             {
                 Some(shield) => {
-                    format!("What left {state} had finished before {} began.", self.name(shield))
+                    format!(
+                        "Every operation that left {state} had finished before {} began.",
+                        self.name(shield)
+                    )
                 }
-                None => format!("Nothing ever left {state}."),
+                None => format!("No operation ever produced {state}."),
             },
-            [one] => format!("Only {} leaves {state}, and it has been.", self.name(*one)),
-            many => format!("All {} operations that leave {state} have been.", many.len()),
+            [one] => {
+                format!("Only {} leaves {state}, and it is already in the order.", self.name(*one))
+            }
+            many => format!(
+                "All {} operations that leave {state} are already in the order.",
+                many.len()
+            ),
         })
     }
 

@@ -40,10 +40,13 @@ impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Backwards { now, time } => write!(f, "time went back from {now} to {time}"),
-            Self::Busy { process } => write!(f, "process {process} has an open call already"),
+            Self::Busy { process } => write!(f, "process {process} already has an open call"),
             Self::Idle { process } => write!(f, "process {process} has no open call"),
             Self::Gone { process } => {
-                write!(f, "process {process} made a call of unknown outcome and may call no more")
+                write!(
+                    f,
+                    "process {process} made a call of unknown outcome and cannot make another"
+                )
             }
             Self::Retired { key } => write!(f, "key {key} is retired"),
             Self::Mixed => f.write_str("some operations have a key and some have none"),

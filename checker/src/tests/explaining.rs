@@ -50,7 +50,7 @@ fn a_stale_read_is_told_step_by_step() {
             "write 7 (c3 → n2) had finished 8.0 ms before read → 3 (c1 → n3) began.",
             "The longest legal order is write 3, then write 7; it leaves 7.",
             "read → 3 (c1 → n3) cannot follow: it needs 3, finds 7.",
-            "Only write 3 (c5 → n2) leaves 3, and it has been.",
+            "Only write 3 (c5 → n2) leaves 3, and it is already in the order.",
             "So no order of these 3 operations is legal.",
         ]
     );
@@ -75,7 +75,8 @@ fn nothing_is_said_of_states_that_cannot_be_told() {
     let sentences = &judgement.violations[0].sentences;
     let order = "The longest legal order is append \"a\", then append \"b\"; it leaves \"ab\".";
     assert!(sentences.iter().any(|sentence| sentence == order), "{sentences:#?}");
-    let untrue = |sentence: &String| sentence.contains("ever left") || sentence.contains("Only");
+    let untrue =
+        |sentence: &String| sentence.contains("ever produced") || sentence.contains("Only");
     assert!(!sentences.iter().any(untrue), "{sentences:#?}");
 }
 
@@ -117,7 +118,7 @@ fn a_value_from_nowhere_needs_no_other_operation() {
         [
             "Nothing can come first: the state is null.",
             "read → 4 cannot follow: it needs 4, finds null.",
-            "Nothing ever left 4.",
+            "No operation ever produced 4.",
             "So no order is legal.",
         ]
     );

@@ -153,7 +153,7 @@ fn nobody_is_accused_by_the_rules_alone() {
     ];
     let judgement = linearizable::<WrongShapes>(&WrongShapes(EMPTY), retype(&calls), &options());
     assert_eq!(judgement.ruling, Ruling::Unknown);
-    assert!(judgement.unknown[0].reason.contains("this is a mistake"), "{judgement:?}");
+    assert!(judgement.unknown[0].reason.contains("this is a bug"), "{judgement:?}");
 }
 
 /// A register whose specialised algorithm reports every history as illegal.
@@ -195,7 +195,7 @@ fn nobody_is_accused_by_an_algorithm_alone() {
         let judgement =
             linearizable::<AlwaysIllegal>(&AlwaysIllegal(EMPTY), retype(&calls), &options());
         assert_eq!(judgement.ruling, Ruling::Unknown, "{count} calls");
-        assert!(judgement.unknown[0].reason.contains("this is a mistake"), "{judgement:?}");
+        assert!(judgement.unknown[0].reason.contains("this is a bug"), "{judgement:?}");
     }
 }
 

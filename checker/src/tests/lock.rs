@@ -159,5 +159,5 @@ fn a_violation_is_told() {
     assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
     let blocked = &judgement.violations[0].blocked[0];
     assert_eq!(blocked.text, "acquire → 34");
-    assert_eq!(blocked.why, "finds held by c3, token 33, where it would be acquire refused");
+    assert_eq!(blocked.why, "finds held by c3, token 33, so the result would be acquire refused");
 }

@@ -130,7 +130,7 @@ fn a_violation_is_told() {
     assert_eq!(judgement.ruling, Ruling::Invalid);
     assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
     let why = &judgement.violations[0].blocked[0].why;
-    assert_eq!(why, "finds {1, 2}, where it would be read → {1, 2}");
+    assert_eq!(why, "finds {1, 2}, so the result would be read → {1, 2}");
 }
 
 /// If no operation reads the whole set, checking each element separately gives the same ruling as
