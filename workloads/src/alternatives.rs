@@ -256,7 +256,7 @@ fn other_initial_values(
             DefaultAssumption { condition: "it was 0 at first", flag: "--initial 0".to_owned() }
         }
         _ => DefaultAssumption {
-            condition: "nothing was there at first",
+            condition: "it was empty at first",
             flag: "--initial null".to_owned(),
         },
     };
@@ -302,7 +302,7 @@ fn weaker_promise(
     flags: &str,
 ) -> Option<(Assumption, DefaultAssumption)> {
     const EVENTUAL: (&str, &str) = (
-        "reads may be old and all nodes agree in the end",
+        "reads may be stale and all nodes eventually agree",
         "each read must show all that was acknowledged before it",
     );
     const UNORDERED: (&str, &str) = (
@@ -322,7 +322,7 @@ fn weaker_promise(
         // For sets and counters, `eventual` has already checked this promise. Queues are only
         // checked here.
         None | Some(Ruling::Invalid) if case.workload.name() == "queue" => return None,
-        _ => "then nothing speaks against it",
+        _ => "then no violation is known",
     };
     let hint = weaker.map(|name| format!("`--workload {name}{flags}` if {condition} ({then})"));
     let flag = format!("--workload {}", case.workload.name());

@@ -60,7 +60,7 @@ impl Workload for Bank {
     fn about(&self) -> &'static str {
         match self {
             Self::Covered => {
-                "accounts: transfer, read of all; the total stays, nothing is below zero"
+                "accounts: transfer, read of all; the total is constant, no balance is negative"
             }
             Self::Overdraft => "the same, but balances may be below zero",
         }
@@ -284,7 +284,7 @@ fn balances(value: &Value) -> Result<Balances, String> {
     let balance = |(account, balance): (&String, &Value)| {
         let number = value_text(balance).parse::<i64>().map(i128::from);
         let number = number.map_err(|_| {
-            format!("has {} in account {account}, which is no whole number", shortened(balance))
+            format!("has {} in account {account}, which is not a whole number", shortened(balance))
         });
         Ok((account.clone(), number?))
     };
@@ -352,7 +352,7 @@ mod tests {
     #[test]
     fn what_is_no_balance_is_an_impossible_answer_and_what_is_no_transfer_is_refused() {
         let judged = judge("bank", &[FIRST, Ok("read", "null", r#"{"1":null,"2":20}"#)]);
-        assert!(judged.contains("has null in account 1, which is no whole number"), "{judged}");
+        assert!(judged.contains("has null in account 1, which is not a whole number"), "{judged}");
         assert!(read("bank", &[Ok("transfer", "5", "5")]).is_err());
     }
 }

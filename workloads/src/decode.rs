@@ -96,7 +96,7 @@ pub(crate) trait Decode: Sync {
     /// Converts a key's initial value to its initial state. The error says why the value is
     /// invalid.
     fn initial_state(&self, _value: &Value) -> Result<Self::Spec, String> {
-        Err("keys of this workload have no start values of their own".to_owned())
+        Err("this workload does not support per-key initial values".to_owned())
     }
 
     /// Returns the key under which the operation is judged. For some workloads this is not the key that the history
@@ -160,7 +160,7 @@ pub(crate) fn acknowledged<R>(operation: &Operation, ret: R) -> Result<Response<
         _ => false,
     };
     match repeats {
-        true => Ok(Response::Impossible("answers another value than was written".to_owned())),
+        true => Ok(Response::Impossible("returns a different value than was written".to_owned())),
         false => Err(format!(
             "an ok {} repeats its value or has none; {} is neither",
             operation.f,
@@ -258,7 +258,7 @@ pub(crate) fn call<D: Decode>(
         }
         (Response::Answer(ret), Some(end)) => Some(Answer { end, ret }),
         (Response::Answer(_), None) => {
-            return Err(refuse("it completed, but nobody knows when".to_owned()));
+            return Err(refuse("it completed, but has no completion time".to_owned()));
         }
     };
     Ok(Decoded::Call(Call { index, process, start, op, answer }))

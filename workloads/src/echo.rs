@@ -45,7 +45,7 @@ impl Workload for Echo {
     }
 
     fn about(&self) -> &'static str {
-        "words that nodes give back as they came: echo (Maelstrom)"
+        "text that nodes return unchanged: echo (Maelstrom)"
     }
 
     fn check(&self) -> &'static str {
@@ -82,19 +82,19 @@ impl Workload for Echo {
             first.get_or_insert_with(|| PromiseViolation {
                 message: String::new(),
                 operations: vec![operation.index],
-                sentences: vec![format!("{caller} said {sent} and was answered {said}.")],
+                sentences: vec![format!("{caller} sent {sent} and received {said}.")],
             });
         }
         let found = match first {
             Some(finding) => WorkloadVerdict::Invalid(vec![PromiseViolation {
                 message: format!(
-                    "{wrong} of {} is not what was told",
+                    "{wrong} of {} did not match the request",
                     pluralized(right + wrong, "answer")
                 ),
                 ..finding
             }]),
             None => WorkloadVerdict::Valid(format!(
-                "{}, each as it was told",
+                "{}, each matching its request",
                 pluralized(right, "answer")
             )),
         };
@@ -124,11 +124,11 @@ mod tests {
     #[test]
     fn an_answer_is_what_was_told() {
         let right = [Ok("echo", "\"a\"", "\"a\""), Info("echo", "\"b\""), Ok("echo", "{}", "{}")];
-        assert_eq!(judge("echo", &right), "valid: 2 answers, each as it was told []");
+        assert_eq!(judge("echo", &right), "valid: 2 answers, each matching its request []");
         let mut wrong = right.to_vec();
         wrong.push(Ok("echo", "\"c\"", "\"b\""));
-        let said = "invalid: 1 of 3 answers is not what was told [6] \
-                    c3 on n1 said \"c\" and was answered \"b\".";
+        let said = "invalid: 1 of 3 answers did not match the request [6] \
+                    c3 on n1 sent \"c\" and received \"b\".";
         assert_eq!(judge("echo", &wrong), said);
         assert!(read("echo", &[Ok("generate", "1", "1")]).is_err());
     }
@@ -137,9 +137,9 @@ mod tests {
     fn the_whole_answer_of_a_node_holds_its_echo() {
         let whole = |answer| judge("echo", &[Ok("echo", "\"a\"", answer)]);
         let right = r#"{"type":"echo_ok","in_reply_to":1,"echo":"a"}"#;
-        assert_eq!(whole(right), "valid: 1 answer, each as it was told []");
-        let said = "invalid: 1 of 1 answer is not what was told [0] \
-                    c0 on n1 said \"a\" and was answered \"b\".";
+        assert_eq!(whole(right), "valid: 1 answer, each matching its request []");
+        let said = "invalid: 1 of 1 answer did not match the request [0] \
+                    c0 on n1 sent \"a\" and received \"b\".";
         assert_eq!(whole(r#"{"type":"echo_ok","in_reply_to":1,"echo":"b"}"#), said);
         let error = whole(r#"{"type":"error","in_reply_to":1,"echo":"a"}"#);
         assert!(error.starts_with("invalid"), "{error}");

@@ -121,7 +121,7 @@ impl Workload for EventualCounter {
                 "a counter that only grows: add, read; in the end all nodes show the sum (Maelstrom)"
             }
             Self::Signed => {
-                "a counter up and down: add, read; in the end all nodes show the sum (Maelstrom)"
+                "a counter that grows and shrinks: add, read; in the end all nodes show the sum (Maelstrom)"
             }
         }
     }
@@ -237,7 +237,7 @@ fn verdict(
                 let mut operations: Vec<u64> = adds.iter().map(|(add, _)| add.index).collect();
                 operations.push(read.index);
                 let mut sentences = vec![format!(
-                    "The final read of {} shows {sum}, and it may be {possible}.",
+                    "The final read of {} shows {sum}; expected {possible}.",
                     process_and_node(read)
                 )];
                 // The usual mistake is an add that happened and is recorded as failed.
@@ -262,10 +262,10 @@ fn verdict(
             WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }])
         }
         (None, Some(silent), _) => WorkloadVerdict::Unknown(format!(
-            "what {silent} shows is not known: no final read was answered there"
+            "the sum on {silent} is unknown: no final read was answered there"
         )),
         (None, None, Some((.., possible))) => WorkloadVerdict::Valid(format!(
-            "{} in {reads}, as it may be: {possible}",
+            "{} in {reads}; expected {possible}",
             summarize_sums(last)
         )),
         (None, None, None) => WorkloadVerdict::Unknown("no sum is known".to_owned()),
@@ -392,8 +392,7 @@ mod tests {
         };
         for right in ["-2", "2", "8", "12"] {
             let judged = judge("pn-counter", &adds(right));
-            let said =
-                format!("valid: {right} in 1 final read, as it may be: -2 or 2 or 8 or 12 []");
+            let said = format!("valid: {right} in 1 final read; expected -2 or 2 or 8 or 12 []");
             assert_eq!(judged, said);
         }
         for wrong in ["-3", "4", "0", "22"] {
@@ -409,7 +408,7 @@ mod tests {
         let judged = judge("pn-counter", &more);
         assert!(judged.starts_with("valid: 2 in 1"), "what comes later is not shown: {judged}");
         more.push(On("n2", "read", "\"final\""));
-        let said = "unknown: what n2 shows is not known: no final read was answered there []";
+        let said = "unknown: the sum on n2 is unknown: no final read was answered there []";
         assert_eq!(judge("pn-counter", &more), said);
         assert!(history_of("g-counter", &adds("2")).is_err(), "it goes down");
     }
@@ -423,7 +422,7 @@ mod tests {
             Ok("read", "\"final\"", "2"),
         ];
         let said = "invalid: 1 of 1 final read shows a wrong sum; 2 answers are impossible [0, 6] \
-                    The final read of c3 on n1 shows 2, and it may be 1. \
+                    The final read of c3 on n1 shows 2; expected 1. \
                     [2] read → 1.5 (c1 → n1) is not a whole number.";
         assert_eq!(judge("g-counter", &lines), said);
         let whole = [
@@ -438,10 +437,10 @@ mod tests {
     fn an_add_that_happened_and_is_recorded_as_fail_is_named() {
         let lines = [Ok("add", "1", "1"), Fail("add", "4"), Ok("read", "\"final\"", "5")];
         let said = "invalid: 1 of 1 final read shows a wrong sum [0, 2, 4] \
-                    The final read of c2 on n1 shows 5, and it may be 1. \
+                    The final read of c2 on n1 shows 5; expected 1. \
                     It would be right if c1 on n1 had added 4. \
                     That is recorded as `fail`, which says that it certainly did not happen. \
-                    Either the system refused it and applied it all the same, or the client was \
+                    Either the system refused it and applied it anyway, or the client was \
                     not certain and should have recorded `info`.";
         assert_eq!(judge("pn-counter", &lines), said);
     }

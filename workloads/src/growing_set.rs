@@ -126,7 +126,7 @@ impl Workload for GrowingSet {
                 "a set that only grows: add, read; in the end all nodes show all of it (Maelstrom)"
             }
             Self::Broadcast => {
-                "messages for everybody: broadcast, read; in the end all nodes show all of them (Maelstrom)"
+                "messages sent to all nodes: broadcast, read; in the end all nodes show all of them (Maelstrom)"
             }
         }
     }
@@ -243,13 +243,11 @@ impl SetHistory<'_> {
         let kept = pluralized(lost.acknowledged, "acknowledged element");
         match (last, lost.acknowledged, self.final_read_nodes.unanswered()) {
             (0, ..) => WorkloadVerdict::Unknown(
-                "no final read was answered, so what is lost is not known".to_owned(),
+                "no final read was answered, so lost elements cannot be detected".to_owned(),
             ),
-            (_, 0, _) => {
-                WorkloadVerdict::Unknown("nothing that was added was acknowledged".to_owned())
-            }
+            (_, 0, _) => WorkloadVerdict::Unknown("no add was acknowledged".to_owned()),
             (.., Some(silent)) => WorkloadVerdict::Unknown(format!(
-                "what {silent} holds is not known: no final read was answered there"
+                "the contents of {silent} are unknown: no final read was answered there"
             )),
             (last, _, None) => WorkloadVerdict::Valid(format!(
                 "{kept}, none missing from {}",
@@ -289,12 +287,12 @@ impl SetHistory<'_> {
                 more => format!("{element} and {} more are", more - 1),
             };
             let sentence = format!(
-                "{} added {element} and was told that it is there; the final read of {} does not show it.",
+                "{} added {element} and the add was acknowledged; the final read of {} does not show it.",
                 process_and_node(add),
                 process_and_node(read)
             );
             PromiseViolation {
-                message: format!("{from} lost: acknowledged, and not there at the end"),
+                message: format!("{from} lost: acknowledged, but missing at the end"),
                 operations: vec![add.index, read.index],
                 sentences: vec![sentence],
             }
@@ -309,7 +307,7 @@ impl SetHistory<'_> {
             let (element, reader) =
                 (truncated(element.to_string()), process_and_node(read.operation));
             Some(PromiseViolation {
-                message: format!("{element} is lost: there at first, and not there at the end"),
+                message: format!("{element} is lost: present at first, but missing at the end"),
                 operations: vec![read.operation.index],
                 sentences: vec![format!("The final read of {reader} does not show {element}.")],
             })
@@ -339,10 +337,10 @@ impl SetHistory<'_> {
             let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
             operations.push(read.operation.index);
             let (why, advice) = match self.adds.get(stranger) {
-                None => ("which nobody added", None),
+                None => ("which no client added", None),
                 Some(adds) => match adds.iter().find(|add| failed(add)) {
                     Some(add) if adds.iter().all(|add| failed(add)) => {
-                        ("and to add it had failed", explain_failure(add))
+                        ("although adding it had failed", explain_failure(add))
                     }
                     _ => ("which was added only later", None),
                 },
@@ -387,18 +385,18 @@ mod tests {
         assert_eq!(judge("g-set", &stale), right);
         let mut lost = stale.to_vec();
         lost.push(Ok("read", "\"final\"", "[4]"));
-        let said = "invalid: 1 is lost: acknowledged, and not there at the end [0, 16] \
-                    c0 on n1 added 1 and was told that it is there; the final read of c8 on n1 \
+        let said = "invalid: 1 is lost: acknowledged, but missing at the end [0, 16] \
+                    c0 on n1 added 1 and the add was acknowledged; the final read of c8 on n1 \
                     does not show it.";
         assert_eq!(judge("g-set", &lost), said);
-        let unread = "unknown: no final read was answered, so what is lost is not known []";
+        let unread = "unknown: no final read was answered, so lost elements cannot be detected []";
         assert_eq!(judge("g-set", &stale[..6]), unread);
         let mut silent = stale.to_vec();
         silent.push(On("n3", "read", "\"final\""));
-        let said = "unknown: what n3 holds is not known: no final read was answered there []";
+        let said = "unknown: the contents of n3 are unknown: no final read was answered there []";
         assert_eq!(judge("g-set", &silent), said);
         let nothing = [Fail("add", "1"), Ok("read", "\"final\"", "[]")];
-        assert_eq!(judge("g-set", &nothing), "unknown: nothing that was added was acknowledged []");
+        assert_eq!(judge("g-set", &nothing), "unknown: no add was acknowledged []");
     }
 
     #[test]
@@ -406,11 +404,11 @@ mod tests {
         for (lines, said) in [
             (
                 vec![Ok("broadcast", "1", "1"), Ok("read", "null", "[1,7]")],
-                "a read shows 7, which nobody added [0, 2]",
+                "a read shows 7, which no client added [0, 2]",
             ),
             (
                 vec![Fail("broadcast", "7"), Ok("read", "null", "[7]")],
-                "a read shows 7, and to add it had failed [0, 2]",
+                "a read shows 7, although adding it had failed [0, 2]",
             ),
             (
                 vec![Ok("read", "null", "[7]"), Ok("broadcast", "7", "7")],
@@ -434,8 +432,8 @@ mod tests {
             Ok("read", "\"final\"", "null"),
             Ok("read", "null", "[null]"),
         ];
-        let said = "invalid: 1 is lost: acknowledged, and not there at the end; 2 answers are \
-                    impossible [0, 4] c0 on n1 added 1 and was told that it is there; the final \
+        let said = "invalid: 1 is lost: acknowledged, but missing at the end; 2 answers are \
+                    impossible [0, 4] c0 on n1 added 1 and the add was acknowledged; the final \
                     read of c2 on n1 does not show it. [2] read → 3 (c1 → n1) is not a list.";
         assert_eq!(judge("g-set", &lines), said);
         let whole = [

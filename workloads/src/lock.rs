@@ -66,7 +66,7 @@ impl Workload for Locks {
             return judge_with_leases(history, options);
         }
         if !history.header.initial.is_null() {
-            let problem = "this workload begins with nothing".to_owned();
+            let problem = "this workload takes no initial value".to_owned();
             return Err(DecodeError::of_initial(&history.header.initial, problem));
         }
         decode::judge(&LockDecoder, &Lock::default(), history, options)

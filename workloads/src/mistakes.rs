@@ -269,7 +269,7 @@ impl Explainer<'_> {
         };
         let witness = case.peers.iter().filter(may_see).take(MAX_VALUES).find(saw_it)?;
         let mut advice = vec![format!(
-            "{} shows what only {} can have brought.",
+            "{} shows a value that only {} could have written.",
             self.describe(case, witness),
             self.describe(case, case.operation)
         )];
@@ -383,7 +383,7 @@ impl Explainer<'_> {
         }
         if let Some(one) = peer(&|other| *other == item) {
             let advice = format!(
-                "{what} shows {value_shown} before {} began, which brought it. If the system is right, the clocks of the \
+                "{what} shows {value_shown} before {} began, which wrote it. If the system is right, the clocks of the \
                  clients differ, or the events are not in the order in which they happened.",
                 self.describe(case, one)
             );
@@ -402,7 +402,7 @@ impl Explainer<'_> {
         let home = written_values.iter().find(|other| other.1 == value).and_then(|other| other.0);
         let home = home.map(value_text).or(one.key.as_deref().map(str::to_owned))?;
         let advice = format!(
-            "{what} shows {value_shown}, which only {} brought, under key {}: are keys mixed up?",
+            "{what} shows {value_shown}, which only {} wrote, under key {}: are keys mixed up?",
             self.describe(case, one),
             truncated(home)
         );

@@ -183,12 +183,12 @@ pub(crate) fn explain_failure(operation: &Operation) -> Option<String> {
     };
     Some(match may_have_happened(reason) {
         true => format!(
-            "That is recorded as {fail}, but who hears nothing in time cannot know whether it happened: \
-             a time-out or a lost connection belongs to `info`."
+            "That is recorded as {fail}, but a client that gets no answer cannot know whether it \
+             happened: record a timeout or a lost connection as `info`."
         ),
         false => format!(
             "That is recorded as {fail}, which says that it certainly did not happen. Either the system refused \
-             it and applied it all the same, or the client was not certain and should have recorded `info`."
+             it and applied it anyway, or the client was not certain and should have recorded `info`."
         ),
     })
 }

@@ -46,7 +46,7 @@ impl Workload for UniqueIds {
     }
 
     fn about(&self) -> &'static str {
-        "names that nodes make up: generate; none may be given twice"
+        "ids that nodes create: generate; no id may be returned twice"
     }
 
     fn check(&self) -> &'static str {
@@ -96,7 +96,7 @@ impl Workload for UniqueIds {
                 message: String::new(),
                 operations: vec![before.index, operation.index],
                 sentences: vec![format!(
-                    "{} was given the id {}, and {} was given it, too.",
+                    "{} received the id {}, and so did {}.",
                     process_and_node(before),
                     shortened(id),
                     process_and_node(operation)
@@ -105,13 +105,12 @@ impl Workload for UniqueIds {
         }
         let found = match first {
             Some(finding) => {
-                let message = format!("{} given before", pluralized(again, "id"));
+                let message = format!("{} issued more than once", pluralized(again, "id"));
                 WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }])
             }
-            None => WorkloadVerdict::Valid(format!(
-                "{}, no two the same",
-                pluralized(given.len(), "id")
-            )),
+            None => {
+                WorkloadVerdict::Valid(format!("{}, all unique", pluralized(given.len(), "id")))
+            }
         };
         Ok(impossible.and(found).into())
     }
@@ -137,21 +136,20 @@ mod tests {
             Fail("generate", "null"),
             Ok("generate", "null", "[1,2]"),
         ];
-        assert_eq!(judge("unique-ids", &right), "valid: 3 ids, no two the same []");
+        assert_eq!(judge("unique-ids", &right), "valid: 3 ids, all unique []");
         let mut wrong = right.to_vec();
         wrong.push(Ok("generate", "null", "\"1\""));
         wrong.push(Ok("generate", "null", "[1, 2]"));
-        let said = "invalid: 2 ids given before [2, 10] c1 on n1 was given the id \"1\", \
-                    and c5 on n1 was given it, too.";
+        let said = "invalid: 2 ids issued more than once [2, 10] c1 on n1 received the id \"1\", \
+                    and so did c5 on n1.";
         assert_eq!(judge("unique-ids", &wrong), said);
         let large = [
             Ok("generate", "null", "[18446744073709551616]"),
             Ok("generate", "null", "[18446744073709551617]"),
         ];
-        assert_eq!(judge("unique-ids", &large), "valid: 2 ids, no two the same []");
+        assert_eq!(judge("unique-ids", &large), "valid: 2 ids, all unique []");
         let judged = judge("unique-ids", &[large[0], large[0]]);
-        let said =
-            "invalid: 1 id given before [0, 2] c0 on n1 was given the id [18446744073709551616],";
+        let said = "invalid: 1 id issued more than once [0, 2] c0 on n1 received the id [18446744073709551616],";
         assert!(judged.starts_with(said), "{judged}");
         assert!(read("unique-ids", &[Ok("write", "1", "1")]).is_err());
         let whole = [
@@ -159,6 +157,6 @@ mod tests {
             Ok("generate", "null", r#"{"type":"generate_ok","id":7,"in_reply_to":2}"#),
         ];
         let judged = judge("unique-ids", &whole);
-        assert!(judged.starts_with("invalid: 1 id given before [0, 2]"), "{judged}");
+        assert!(judged.starts_with("invalid: 1 id issued more than once [0, 2]"), "{judged}");
     }
 }

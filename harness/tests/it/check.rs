@@ -179,9 +179,9 @@ fn nobody_is_accused_on_an_assumption() {
     let left = place.harness("check register.edn");
     assert_eq!(left.code, 2, "{left:?}");
     for part in [
-        "legal if the register held 4 at first, illegal if nothing was there at first",
+        "legal if the register held 4 at first, illegal if it was empty at first",
         "hint: `--initial 4` if the register held 4 at first (then it is valid)",
-        "hint: `--initial null` if nothing was there at first (then it is invalid)",
+        "hint: `--initial null` if it was empty at first (then it is invalid)",
         "these contradict each other: read → 4 (c0, operation 0)",
     ] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);

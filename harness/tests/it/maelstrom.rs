@@ -223,9 +223,9 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
 #[test]
 fn nodes_with_a_bug_are_found_in_every_workload() {
     for (workload, bin, name, bug, said) in [
-        ("unique-ids", "gossip", "unique", "--short", "given before"),
-        ("echo", "gossip", "echoed", "--mumble", "is not what was told"),
-        ("g-set", "gossip", "complete", "--silent", "lost: acknowledged, and not there at the end"),
+        ("unique-ids", "gossip", "unique", "--short", "issued more than once"),
+        ("echo", "gossip", "echoed", "--mumble", "did not match the request"),
+        ("g-set", "gossip", "complete", "--silent", "lost: acknowledged, but missing at the end"),
         ("g-counter", "counter", "sum", "--shared", "shows a wrong sum"),
     ] {
         let place = Place::new();

@@ -122,18 +122,18 @@ fn a_register_may_have_held_something() {
         ("", 4, 5, "read", "null", "7"),
     ];
     let message =
-        "unknown: legal if the register held 0 at first, illegal if nothing was there at first";
+        "unknown: legal if the register held 0 at first, illegal if it was empty at first";
     let expected = [
         &format!("{message}{WHICH}"),
         "`--initial 0` if the register held 0 at first (then it is valid)",
-        "`--initial null` if nothing was there at first (then it is invalid)",
+        "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("register", &lines, &expected);
     let mut stated = history("register", &lines);
     stated.initial_assumed = false;
     assert_eq!(told(&stated), "invalid", "what was stated is not doubted");
     let (_, found) = judge(&history("register", &lines));
-    let conflict = "if nothing was there at first, these contradict each other: \
+    let conflict = "if it was empty at first, these contradict each other: \
                     read → 0 (c0, operation 0)";
     assert_eq!(found.unwrap().conflict, conflict);
 }
@@ -202,11 +202,11 @@ fn keys_may_have_held_different_values_and_the_others_must_be_legal() {
     );
     lines[1].5 = "5";
     let expected = [
-        "unknown: legal if key a held 0 and key b held 5 at first, illegal if nothing was there at \
+        "unknown: legal if key a held 0 and key b held 5 at first, illegal if it was empty at \
          first; the file does not say which",
         "`\"initial_values\":{\"a\":0,\"b\":5}` in the header of a JSON Lines history if key a held \
          0 and key b held 5 at first (then it is valid)",
-        "`--initial null` if nothing was there at first (then it is invalid)",
+        "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("register", &lines, &expected);
     // This compare-and-set succeeded, so key b must have started out empty.
@@ -251,11 +251,11 @@ fn sets_may_be_behind_until_the_end() {
         ("", 4, 5, "add", "2", "2"),
         ("", 6, 7, "read", "null", "[1,2]"),
     ];
-    let message = "unknown: legal if reads may be old and all nodes agree in the end, illegal if \
+    let message = "unknown: legal if reads may be stale and all nodes eventually agree, illegal if \
                    each read must show all that was acknowledged before it";
     let strict = "`--workload set` if each read must show all that was acknowledged before it (then \
                   it is invalid)";
-    let weaker = "`--workload g-set` if reads may be old and all nodes agree in the end";
+    let weaker = "`--workload g-set` if reads may be stale and all nodes eventually agree";
     let expected = [&format!("{message}{WHICH}"), &format!("{weaker} (then it is valid)"), strict];
     assert_told("set", &old, &expected);
     let mut marked = old;
@@ -300,10 +300,10 @@ fn a_set_may_have_held_something() {
         ("", 4, 5, "read", "null", "[1,7,8]"),
     ];
     let expected = [
-        "unknown: legal if the set held [7,8] at first, illegal if nothing was there at first; the \
+        "unknown: legal if the set held [7,8] at first, illegal if it was empty at first; the \
          file does not say which",
         "`--initial '[7,8]'` if the set held [7,8] at first (then it is valid)",
-        "`--initial null` if nothing was there at first (then it is invalid)",
+        "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("set", &lines, &expected);
 }
@@ -318,9 +318,9 @@ fn counters_may_be_behind_until_the_end() {
         ("", 8, 9, "read", "\"final\"", "5"),
     ];
     let expected = [
-        "unknown: legal if reads may be old and all nodes agree in the end, illegal if each read \
+        "unknown: legal if reads may be stale and all nodes eventually agree, illegal if each read \
          must show all that was acknowledged before it; the file does not say which",
-        "`--workload g-counter` if reads may be old and all nodes agree in the end (then it is valid)",
+        "`--workload g-counter` if reads may be stale and all nodes eventually agree (then it is valid)",
         "`--workload counter` if each read must show all that was acknowledged before it (then it is \
          invalid)",
     ];
@@ -363,10 +363,10 @@ fn a_queue_may_have_held_something() {
         ("", 6, 7, "dequeue", "null", "1"),
     ];
     let expected = [
-        "unknown: legal if the queue held [8,9] at first, illegal if nothing was there at first; the \
+        "unknown: legal if the queue held [8,9] at first, illegal if it was empty at first; the \
          file does not say which",
         "`--initial '[8,9]'` if the queue held [8,9] at first (then it is valid)",
-        "`--initial null` if nothing was there at first (then it is invalid)",
+        "`--initial null` if it was empty at first (then it is invalid)",
     ];
     assert_told("queue", &lines, &expected);
     let twice = [lines[0], lines[3], lines[3]];

@@ -74,7 +74,7 @@ pub(super) async fn perform(
     let (entries, guards) = store::read_for_update(store, &keys).await?;
     let before = balances(&entries)?;
     if before[0] < amount && !allows_overdraft {
-        return Err(ClientError::definite("insufficient-funds", "the account holds too little"));
+        return Err(ClientError::definite("insufficient-funds", "insufficient funds"));
     }
     let after = [before[0].saturating_sub(amount), before[1].saturating_add(amount)];
     let writes =

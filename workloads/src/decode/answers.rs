@@ -12,8 +12,8 @@ fn impossible_answers_are_violations() {
         ("counter", "read", "null", "1.5", "is not a whole number"),
         ("counter", "read", "null", "\"5\"", "is not a number"),
         ("counter", "read", "null", "1e+30", "is larger than any sum of these adds"),
-        ("register", "write", "3", "4", "answers another value than was written"),
-        ("kv", "cas", "[1,2]", "[1,3]", "answers another value than was written"),
+        ("register", "write", "3", "4", "returns a different value than was written"),
+        ("kv", "cas", "[1,2]", "[1,3]", "returns a different value than was written"),
         ("porcupine-kv", "read", "null", "[\"x\"]", "is not a string"),
         ("lock", "acquire", "null", "1.5", "is not a whole number"),
         ("lock", "acquire", "null", "\"3\"", "is not a whole number"),
@@ -77,7 +77,7 @@ fn an_impossible_answer_hides_no_other_violation() {
     ];
     let judged = judge("register", &lines);
     for sentence in [
-        "[2] write 2 → 9 (c1 → n1) answers another value than was written.",
+        "[2] write 2 → 9 (c1 → n1) returns a different value than was written.",
         "read → 7 (c3 → n1) cannot follow",
     ] {
         assert!(judged.contains(sentence), "{judged}");

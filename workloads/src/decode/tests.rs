@@ -193,5 +193,5 @@ fn a_key_may_begin_with_a_value_of_its_own() {
         }
     }
     let error = judged("lock", "acquire", "null", r#"{"a":7}"#).expect_err("a lock begins free");
-    assert!(error.contains("no start values of their own"), "{error}");
+    assert!(error.contains("does not support per-key initial values"), "{error}");
 }

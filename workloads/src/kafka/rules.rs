@@ -75,7 +75,8 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
         let mut least = *from;
         for one in messages {
             if one.offset < least {
-                let sentence = format!("{}, where {least} or a later offset was due.", one.text());
+                let sentence =
+                    format!("{}, where {least} or a later offset was expected.", one.text());
                 return violation("a poll went back", &[one.by], sentence);
             }
             least = one.offset.saturating_add(1);

@@ -50,7 +50,7 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
                 format!("But later {} showed the value of {}.", named(read), named(write)),
             ];
             let message = format!(
-                "the value of an old holder of {} replaced a newer one",
+                "the value from a previous holder of {} replaced a newer one",
                 lock_name(read.lock())
             );
             return Some(violation(message, &[Some(write), Some(newer), Some(read)], sentences));
@@ -88,7 +88,7 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
             let sentence =
                 format!("No acquire can have got token {token} before {} ended.", named(operation));
             violation(
-                format!("token {token} of {} was valid before it was given", lock_name(lock)),
+                format!("token {token} of {} was valid before it was issued", lock_name(lock)),
                 &[Some(operation)],
                 vec![sentence],
             )

@@ -192,7 +192,7 @@ impl<'a> Lifetimes<'a> {
         );
         let message = match operation.function {
             LockFunction::Release { .. } => "a token was released twice",
-            _ => "a token or lease was given twice",
+            _ => "a token or lease was issued twice",
         };
         Some(violation(message.to_owned(), &[twin, Some(operation)], vec![sentence]))
     }

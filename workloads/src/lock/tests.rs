@@ -79,7 +79,7 @@ fn tokens_grow() {
     assert_starts(&after_acquire(&[(200, "acquire", LEASE_2, "4")]), "invalid: token 4");
     assert_starts(
         &after_acquire(&[(200, "acquire", LEASE_2, "5")]),
-        "invalid: a token or lease was given twice",
+        "invalid: a token or lease was issued twice",
     );
     assert_starts(
         &after_acquire(&[(200, "acquire", LEASE_2, "1.5")]),
@@ -126,7 +126,7 @@ fn a_write_without_an_answer_must_not_land_after_the_next_holder() {
             ],
         )
     };
-    let late = "invalid: the value of an old holder";
+    let late = "invalid: the value from a previous holder";
     assert_starts(&with(Line::Ok("write", r#"{"token":6,"value":2}"#, "true")), late);
     assert_starts(&with(Line::Ok("read", "null", r#"{"token":6,"value":null}"#)), late);
     assert_starts(&with(Line::Ok("read", "null", r#"{"token":6,"value":9}"#)), "valid");

@@ -52,7 +52,7 @@ fn again(history: &History, violation: &Violation) -> (String, Vec<Violation>) {
     (String::from_utf8(file).expect("JSON"), violations)
 }
 
-const DOUBTFUL: &str = "but who hears nothing in time cannot know whether it happened";
+const DOUBTFUL: &str = "but a client that gets no answer cannot know whether it happened";
 
 /// A workload, a history, the operations of the violation, and parts of the sentences that explain it.
 type Mistake = (&'static str, &'static [Row], &'static [u64], &'static [&'static str]);
@@ -80,7 +80,7 @@ const MISTAKES: &[Mistake] = &[
             "read → 38 (c0) could follow if write 38 (c1) had happened.",
             "That is recorded as `fail` (:timeout)",
             DOUBTFUL,
-            "belongs to `info`",
+            "lost connection as `info`",
         ],
     ),
     (
@@ -133,7 +133,7 @@ const MISTAKES: &[Mistake] = &[
             (0, "read", "a", "null", "ok", "7"),
         ],
         &[2, 4],
-        &["shows 7, which only write 7 (c0) brought, under key b: are keys mixed up?"],
+        &["shows 7, which only write 7 (c0) wrote, under key b: are keys mixed up?"],
     ),
     (
         "queue",
@@ -171,7 +171,7 @@ fn the_write_that_a_stale_read_saw_is_told() {
     let history = rows("kv", &operations);
     let violation = &explained(&history).violations[0];
     let told = violation.sentences.join(" ");
-    assert!(!told.contains("Nothing ever left"), "{told}");
+    assert!(!told.contains("No operation ever produced"), "{told}");
     assert_eq!(violation.operations, [0, 2, 4, 6], "{told}");
     let (file, again) = again(&history, violation);
     assert_eq!(again[0].sentences, violation.sentences, "{file}");

@@ -133,8 +133,8 @@ impl Findings<'_> {
                     None => "?".to_owned(),
                 });
                 format!(
-                    "{value} was written to {key} more than once (operations {one} and {other}), so it is unknown whose \
-                     value was read"
+                    "{value} was written to {key} more than once (operations {one} and {other}), so reads cannot be matched \
+                     to writes"
                 )
             }
             Undecided::Halted(Halt::Bytes) => {

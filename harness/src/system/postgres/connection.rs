@@ -32,7 +32,7 @@ pub(super) enum SqlError {
     #[error("{0}")]
     WrongAnswer(String),
     /// The client abandons a transfer for lack of funds.
-    #[error("the account holds too little")]
+    #[error("insufficient funds")]
     InsufficientFunds,
 }
 
