@@ -45,7 +45,7 @@ impl Power {
             Self::Membership => "its members cannot be changed",
             Self::Transfer => "its leadership cannot be handed over",
             Self::Snapshot => "its nodes take no snapshot on demand",
-            Self::Disk => "its data folders cannot be put on a disk of ours",
+            Self::Disk => "its data folders cannot be put on a simulated disk",
             Self::Clock => "its nodes cannot be given clocks of their own",
             Self::Message => "the messages between its nodes cannot be handled one by one",
         }

@@ -104,7 +104,7 @@ impl ClockOptions {
             return Err("a clock needs a `step_ms` or a `rate_ppm` in its `how`".to_owned());
         }
         if self.step_ms != 0 && !budget.wall_steps {
-            return Err("the system does not claim to survive a wall clock that is set".to_owned());
+            return Err("the system does not claim to survive a wall clock step".to_owned());
         }
         if self.step_ms.unsigned_abs() > MAX_STEP_MS {
             return Err("a `step_ms` of more than a year".to_owned());
@@ -137,7 +137,7 @@ impl Fault for Clock {
     }
 
     fn about(&self) -> &'static str {
-        "sets the wall clock of nodes, once or to and fro, or makes their clocks run too fast or too slow within \
+        "sets the wall clock of nodes, once or back and forth, or makes their clocks run too fast or too slow within \
          the drift that the system claims to survive; the steady clocks never jump, and waits that the kernel times \
          keep the machine's pace, epoll's excepted"
     }
@@ -148,7 +148,7 @@ impl Fault for Clock {
 
     fn why_over_budget(&self, budget: &Budget) -> Option<String> {
         let nothing = !budget.wall_steps && budget.drift_ppm == 0;
-        nothing.then(|| "the system claims to survive no error of a clock".to_owned())
+        nothing.then(|| "the system does not claim to survive clock errors".to_owned())
     }
 
     fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
@@ -298,15 +298,15 @@ fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Proof {
     let (effective, reason) = if differences.is_empty() {
         (false, "it never took effect".to_owned())
     } else if how.step_ms != 0 && wall == 0 {
-        (false, "no node asked for the time of day while its wall clock was off".to_owned())
+        (false, "no node read the time of day while its wall clock was off".to_owned())
     } else if how.rate_ppm != 0 && drifted == 0 {
-        (false, "no node was seen to have a clock of another rate".to_owned())
+        (false, "no node's clock was seen to drift".to_owned())
     } else if how.rate_ppm != 0 {
         let rate = how.rate_ppm;
-        (true, format!("the clocks of {drifted} nodes were seen to gain at {rate} millionths"))
+        (true, format!("the clocks of {drifted} nodes were seen to drift by {rate} ppm"))
     } else {
         let step = how.step_ms;
-        (true, format!("{wall} times the time of day was told {step} ms off"))
+        (true, format!("{wall} reads of the time of day were {step} ms off"))
     };
     Proof { effective, reason, evidence: json!({ "told": differences }) }
 }

@@ -234,7 +234,7 @@ impl<'a> Player<'a> {
             let longest = entry.duration + INJECT_LIMIT;
             let went_on =
                 with_time_limit(longest, "the fault", fault.sustain(&context, &mut seen)).await;
-            failure = went_on.err().map(|error| format!("did not go on: {error}"));
+            failure = went_on.err().map(|error| format!("could not continue: {error}"));
         }
         let healed = heal(fault, &context, &seen).await;
         Some(self.end(entry.id, failure, healed))

@@ -289,7 +289,7 @@ fn a_hub_without_a_port_to_call_at_is_refused() {
     let Some(lab) = NamespaceFixture::new(1) else { return };
     for ports in [&[][..], &[PORT, 0]] {
         let error = Hub::start_within(&lab.namespaces, ports).unwrap_err().to_string();
-        assert!(error.contains("peers need a port"), "{error}");
+        assert!(error.contains("peers need a nonzero port"), "{error}");
     }
 }
 

@@ -27,11 +27,9 @@ pub fn preloadable(path: &Path) -> Result<(), String> {
     let name = path.display();
     let file = File::open(path).map_err(|error| format!("{name} cannot be read: {error}"))?;
     let elf = Elf::of(file)
-        .ok_or_else(|| format!("{name} is no program of this machine but perhaps a script"))?;
+        .ok_or_else(|| format!("{name} is not a native executable; it may be a script"))?;
     if elf.segment(SEGMENT_INTERPRETER).is_none() {
-        return Err(format!(
-            "{name} is linked statically, so nothing can answer in the place of libc"
-        ));
+        return Err(format!("{name} is linked statically, so calls to libc cannot be intercepted"));
     }
     if !elf.needs_libc() {
         return Err(format!("{name} is not linked with glibc"));
@@ -169,7 +167,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let script = folder.path().join("script");
         fs::write(&script, "#!/bin/sh\n").unwrap();
-        assert!(preloadable(&script).unwrap_err().contains("is no program of this machine"));
+        assert!(preloadable(&script).unwrap_err().contains("is not a native executable"));
         assert!(preloadable(&folder.path().join("none")).unwrap_err().contains("cannot be read"));
         match compiled(folder.path(), &["-static"]) {
             Some(program) => {

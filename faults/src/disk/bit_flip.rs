@@ -41,8 +41,8 @@ impl Fault for BitFlip {
     }
 
     fn about(&self) -> &'static str {
-        "kills nodes, turns one bit round in a file of each that is at rest, and starts them on it; one that refuses \
-         stays down until the bit is turned back, so it does not test how a node is replaced"
+        "kills nodes, flips one bit in an idle file of each, and restarts them; a node that refuses to start stays down until \
+         the bit is restored, so it does not test how a node is replaced"
     }
 
     fn power(&self) -> Power {
@@ -136,7 +136,7 @@ fn prove(
 ) -> Proof {
     let refused = hits.iter().filter(|hit| hit.refused.is_some()).count();
     let (effective, reason) = if hits.is_empty() {
-        (false, "no node had a file at rest".to_owned())
+        (false, "no node had an idle file".to_owned())
     } else if let Some(node) = first_not_running(context.nodes, restarted) {
         (false, format!("{node} was not seen running again"))
     } else {

@@ -19,7 +19,7 @@ pub(crate) struct NodeReply {
 
 /// Returns the disks of the environment.
 pub(crate) fn disks<'a>(context: &Context<'a>) -> Result<&'a dyn Disks, EnvironmentError> {
-    let missing = || EnvironmentError("there is no disk under the nodes to do it to".to_owned());
+    let missing = || EnvironmentError("the nodes have no simulated disk".to_owned());
     context.environment.disks().ok_or_else(missing)
 }
 

@@ -30,7 +30,7 @@ impl Fault for DiskError {
 
     fn about(&self) -> &'static str {
         "fails one fsync of nodes with EIO and does not write its data, while later ones succeed; a node may stop for \
-         that, and is started again to read what is there"
+         that, and is restarted to read what is on disk"
     }
 
     fn power(&self) -> Power {
@@ -67,7 +67,7 @@ impl Fault for DiskError {
             let after = heal_all(context).await?;
             let killed = kill_all(context).await;
             let evicted = evict_all(context).await;
-            let words = ("syncs failed", "no sync of news came");
+            let words = ("syncs failed", "no new data was synced");
             let proof = prove_by_counter(seen, &after, |figures| figures.failed_syncs, words);
             let proof = restart_after(context, &killed, proof).await?;
             evicted.map(|()| proof)

@@ -38,7 +38,7 @@ impl Fault for DiskFull {
     }
 
     fn about(&self) -> &'static str {
-        "leaves the disks of nodes, of all at worst, no space for a while (ENOSPC); sometimes the nodes are killed \
+        "fills the disks of some or all nodes for a while (ENOSPC); sometimes the nodes are killed \
          before there is space again"
     }
 

@@ -23,7 +23,7 @@ impl Fault for DiskHang {
     }
 
     fn about(&self) -> &'static str {
-        "lets no operation on the data folder of nodes end until it heals; the nodes go on talking, and nothing is lost"
+        "blocks every operation on the data folder of nodes until it heals; the nodes keep communicating, and nothing is lost"
     }
 
     fn power(&self) -> Power {
@@ -58,7 +58,7 @@ impl Fault for DiskHang {
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
             let after = heal_all(context).await?;
-            let words = ("requests were held back", "nothing was asked of the disk while it hung");
+            let words = ("requests were held back", "the disk got no request while it hung");
             Ok(prove_by_counter(seen, &after, |figures| figures.held, words))
         })
     }

@@ -424,7 +424,7 @@ impl Mount {
             }
         }
         if line.len() > COMMAND_LIMIT_BYTES {
-            return Err(Error::other("an order is too long"));
+            return Err(Error::other("a command is too long"));
         }
         Ok(true)
     }

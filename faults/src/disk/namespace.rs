@@ -129,7 +129,7 @@ pub fn probe() -> Result<(), String> {
             // Unreachable, because the closure always fails.
             let _ = child.kill();
             let _ = child.wait();
-            Err("the probe of FUSE came to nothing".to_owned())
+            Err("the FUSE probe gave no result".to_owned())
         }
     }
 }

@@ -53,8 +53,8 @@ impl Fault for PowerLoss {
     }
 
     fn about(&self) -> &'static str {
-        "takes the power from nodes, from all at worst, while their syncs are slow: what they had not synced is gone, \
-         whole or torn, and names that were not synced with it; then they start on what is left"
+        "cuts the power of some or all nodes while their syncs are slow: unsynced data is lost or torn, and unsynced \
+         file names are lost; then they restart on what is left"
     }
 
     fn power(&self) -> Power {
@@ -167,9 +167,9 @@ fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) 
     let (effective, reason) = if let Some(alive) = alive {
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
     } else if let Some(reply) = differs {
-        (false, format!("what is read of the disk of {} is not what was synced", reply.node))
+        (false, format!("the disk of {} does not match what was synced", reply.node))
     } else if all.bytes + all.names == 0 {
-        (false, "nothing that was not synced was there to lose".to_owned())
+        (false, "there was no unsynced data to lose".to_owned())
     } else if let Some(node) = first_not_running(context.nodes, restarted) {
         (false, format!("{node} was not seen running again"))
     } else {
@@ -177,7 +177,7 @@ fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) 
         (
             true,
             format!(
-                "{bytes} bytes and {names} names were lost, and what is read is what was synced"
+                "{bytes} bytes and {names} names were lost, and the disk matches what was synced"
             ),
         )
     };

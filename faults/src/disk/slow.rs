@@ -82,7 +82,7 @@ impl Fault for DiskSlow {
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
             let after = heal_all(context).await?;
-            let words = ("syncs were slow", "no sync came while the disk was slow");
+            let words = ("syncs were slow", "nothing was synced while the disk was slow");
             Ok(prove_by_counter(seen, &after, |figures| figures.slow_syncs, words))
         })
     }

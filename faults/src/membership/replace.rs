@@ -88,7 +88,7 @@ impl Fault for Membership {
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
             let Ok((node, administration)) = subject(context) else {
-                let reason = "there was no node to take out".to_owned();
+                let reason = "there was no node to remove".to_owned();
                 return Ok(Proof { effective: false, reason, evidence: Value::Null });
             };
             if seen.is_null() {
@@ -122,7 +122,7 @@ fn prove(node: NodeId, seen: &Value, replaced: &ObservedProcess, with: &Members)
     let without: Members = parse(seen, "without").unwrap_or_default();
     let gone: Option<ObservedProcess> = parse(seen, "gone");
     let (effective, reason) = match (&gone, with.voter(node)) {
-        (None, _) => (false, "it was not seen to be taken out".to_owned()),
+        (None, _) => (false, "its removal was not observed".to_owned()),
         (Some(gone), _) if gone.state != ProcessState::Gone || gone.pid == replaced.pid => {
             (false, format!("process {} of {node} was still there", gone.pid))
         }

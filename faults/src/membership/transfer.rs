@@ -33,7 +33,7 @@ impl Fault for Transfer {
     }
 
     fn why_ineffective(&self, nodes: usize) -> Option<String> {
-        (nodes < 2).then(|| "a cluster of one node has nobody else to lead".to_owned())
+        (nodes < 2).then(|| "a cluster of one node has no other node to lead".to_owned())
     }
 
     fn is_core(&self) -> bool {

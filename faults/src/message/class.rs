@@ -26,8 +26,8 @@ impl Fault for Message {
     }
 
     fn about(&self) -> &'static str {
-        "loses, doubles, delays past each other and repeats single gRPC messages and calls between nodes; \
-         it knows nothing of what is in them, clients' calls are touched where one node hands them on to another, so a system needs sessions or the like to survive it"
+        "drops, duplicates, reorders and replays single gRPC messages and calls between nodes, whatever they contain; \
+         client calls are affected when one node forwards them to another, so a system needs sessions or the like to survive it"
     }
 
     fn power(&self) -> Power {
@@ -40,7 +40,7 @@ impl Fault for Message {
 
     fn left_out_of_all(&self) -> Option<&'static str> {
         Some(
-            "it does what TCP never does: only a protocol that expects it of its messages can be blamed",
+            "TCP never does this, so it is a fair test only for protocols that claim to tolerate it",
         )
     }
 

@@ -51,7 +51,7 @@ impl MessageRule {
         }
         let lost = self.drop_request + self.drop_reply + self.duplicate;
         if lost == 0.0 && low == high && !self.replay {
-            return Err("its `how` asks for nothing that could be seen".to_owned());
+            return Err("its `how` has no observable effect".to_owned());
         }
         Ok(())
     }

@@ -239,7 +239,7 @@ fn prove_all(deltas: &[TrafficDelta]) -> Proof {
     } else if tried == 0 {
         (false, "no client tried".to_owned())
     } else {
-        (true, "nothing passed between clients and a node, and some tried".to_owned())
+        (true, "nothing passed between clients and a node, although clients tried".to_owned())
     };
     Proof { effective, reason, evidence: json!({ "wires": deltas }) }
 }

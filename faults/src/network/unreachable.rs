@@ -85,7 +85,7 @@ impl Fault for Unreachable {
     }
 
     fn about(&self) -> &'static str {
-        "lets nobody connect to nodes: calls stay unanswered, are refused, or are accepted and reset; connections \
+        "blocks new connections to nodes: calls stay unanswered, are refused, or are accepted and reset; connections \
          that exist go on, or are reset once when it begins; the nodes themselves can still dial others"
     }
 
@@ -194,7 +194,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Proof {
             (
                 true,
                 format!(
-                    "{taken} calls were taken to see whose they are and {fate}, none got through"
+                    "{taken} calls were accepted to identify the caller and then {fate}, none got through"
                 ),
             )
         }
@@ -208,7 +208,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Proof {
                 "each port refused a call at both ends, {reset} connections had been reset, none got through"
             ),
         ),
-        _ => (false, "nobody is known to have tried to connect".to_owned()),
+        _ => (false, "no connection attempt was observed".to_owned()),
     };
     Proof { effective, reason, evidence: json!({ "wires": deltas }) }
 }

@@ -309,7 +309,10 @@ fn prove(how: CrashOptions, nodes: &[NodeId], kills: &KillsAndRestarts) -> Proof
         (false, format!("process {} of {} was still there", alive.pid, alive.node))
     } else if let Some(node) = nodes.iter().find(|node| lives(**node).count() < wanted) {
         let kills = lives(*node).count();
-        (false, format!("{node} was to die {wanted} times and did {kills} times"))
+        (
+            false,
+            format!("{node} should have been killed {wanted} times, but was killed {kills} times"),
+        )
     } else if let Some(node) = nodes.iter().find(|node| !again(**node)) {
         (false, format!("{node} was not seen running again as a new process"))
     } else if wanted > 1 && *in_recovery == 0 {

@@ -193,7 +193,7 @@ fn prove(how: StarveOptions, seen: &Value) -> Proof {
     let (effective, reason) = if watched.is_empty() {
         (false, "no node was starved".to_owned())
     } else if let Some(one) = watched.iter().find(|one| one.looks < MIN_OBSERVATIONS) {
-        (false, format!("{} was looked at only {} times", one.node, one.looks))
+        (false, format!("{} was sampled only {} times", one.node, one.looks))
     } else if let Some(one) = watched.iter().find(|one| share(one) < wanted / 2) {
         let seen = share(one);
         (false, format!("{} was seen stopped {seen} % of the time, not {wanted} %", one.node))

@@ -101,7 +101,8 @@ impl Ingress {
         check_numbers(numbers)?;
         let mut ingress = Self { nodes: nodes.to_vec(), ..Self::default() };
         let of = |address: Option<Ipv4Addr>| {
-            let why = "a node's number has to be 1 to 254 to be the end of its address";
+            let why =
+                "a node's number must be 1 to 254, because it is the last byte of its address";
             address.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, why))
         };
         for &target in nodes {
@@ -144,7 +145,7 @@ impl Ingress {
 
 fn check_numbers(numbers: &BTreeSet<u16>) -> io::Result<()> {
     if numbers.is_empty() || numbers.contains(&0) {
-        let why = "peers need a port to call each other at, and 0 is none";
+        let why = "peers need a nonzero port to connect to each other";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, why));
     }
     Ok(())

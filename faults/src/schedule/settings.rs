@@ -72,7 +72,7 @@ pub enum ScheduleError {
     #[error("unknown fault `{0}`")]
     UnknownClass(String),
     /// The class cannot have an effect on this system.
-    #[error("`{class}` cannot bite: {reason}")]
+    #[error("`{class}` would have no effect: {reason}")]
     CannotBite {
         /// The class.
         class: String,

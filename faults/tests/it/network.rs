@@ -96,7 +96,7 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
             crosses(&mut dialler, &mut target, b"connected").await;
         })
         .await;
-        let nobody = "nobody is known to have tried to connect";
+        let nobody = "no connection attempt was observed";
         assert_eq!((kept.effective, &*kept.reason), (false, nobody), "{accept}");
         let call = async {
             is_reset(&mut dialler).await;

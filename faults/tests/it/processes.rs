@@ -224,7 +224,10 @@ async fn a_rolling_restart_that_is_stopped_brings_its_node_back_and_counts_for_n
     let PlayedSchedule { receipts, unhealed } = Nemesis::play(&schedule, &hands, stop).await;
     assert_eq!(unhealed, []);
     assert!(!receipts[0].effective);
-    assert!(receipts[0].reason.contains("was to die 1 times and did 0 times"), "{receipts:?}");
+    assert!(
+        receipts[0].reason.contains("should have been killed 1 times, but was killed 0 times"),
+        "{receipts:?}"
+    );
     assert!(receipts[0].healed.unwrap().as_seconds() < 1.4);
     assert!(hands.stage.seen.lock().unwrap().down.is_empty());
 }
@@ -388,7 +391,10 @@ fn a_system_that_relies_on_every_clock_gets_no_clock_fault() {
     let mut settings = Settings::new(&["clock"], 5, Duration::from_secs(30), 1);
     settings.budget = Budget { drift_ppm: 0, wall_steps: false, ..settings.budget };
     let error = schedule(&settings).unwrap_err().to_string();
-    assert_eq!(error, "`clock` cannot bite: the system claims to survive no error of a clock");
+    assert_eq!(
+        error,
+        "`clock` would have no effect: the system does not claim to survive clock errors"
+    );
 }
 
 /// A run of two minutes often cuts a leader off and sets its wall clock back right afterwards.

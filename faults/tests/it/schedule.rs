@@ -455,7 +455,7 @@ fn what_cannot_bite_is_refused() {
     };
     assert_eq!(
         error(&["partition"], 1, 30_000).to_string(),
-        "`partition` cannot bite: a cluster of one node has no link to cut"
+        "`partition` would have no effect: a cluster of one node has no link to cut"
     );
     assert_eq!(error(&["partitoin"], 5, 30_000).to_string(), "unknown fault `partitoin`");
     assert!(matches!(error(&ALL, 5, 500), ScheduleError::TooShort { classes: 3, .. }));
