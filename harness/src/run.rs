@@ -170,10 +170,7 @@ async fn final_audit(
     match unless_interrupted(audit, run.signals.reached(1)).await {
         Some(audited) => audits::with_final_audit(ended, audited),
         None => {
-            run.warn(
-                "the last look for a way around the proxies was given up after the signal"
-                    .to_owned(),
-            );
+            run.warn("the last check for proxy bypasses was abandoned after the signal".to_owned());
             ended
         }
     }

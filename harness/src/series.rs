@@ -42,7 +42,7 @@ fn is_series(args: &RunArgs) -> bool {
 fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
     if let Some(path) = &args.replay {
         let folder = RunFolder::open(path).map_err(|e| {
-            Failure::usage(e.to_string()).hint("`harness list runs` shows the runs there are")
+            Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
         })?;
         let mut plan = read_plan(&folder)?;
         plan.base_directory = check::original_directory(&folder);

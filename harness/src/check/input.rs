@@ -41,7 +41,7 @@ pub(super) fn read(path: &Path, options: &CheckOptions) -> Result<History, Failu
     let refused = |e: Error| {
         let failure = Failure::usage(format!("cannot read {}: {e}", name(path)));
         if e.kind() == ErrorKind::NotFound {
-            failure.hint("`harness list runs` shows the runs there are")
+            failure.hint("`harness list runs` lists the existing runs")
         } else {
             failure
         }

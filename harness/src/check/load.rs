@@ -196,7 +196,7 @@ fn open_history(path: &Path) -> Result<Result<History, HistoryError>, Failure> {
     let refused = |e: std::io::Error| {
         let failure = Failure::usage(format!("cannot read {}: {e}", path.display()));
         if e.kind() == ErrorKind::NotFound {
-            failure.hint("`harness list runs` shows the runs there are")
+            failure.hint("`harness list runs` lists the existing runs")
         } else {
             failure
         }

@@ -101,7 +101,7 @@ pub struct MergeArgs {
     before_help = "Examples:\n  harness hunt --bugs local-read,double-vote --seeds 5 --jobs 2",
     mut_arg("results", |flag| flag.default_value("results/hunts").help("The folder for the runs")),
     after_help = "The column `triggered` counts the runs in which the bug changed what a node did.\n\
-        Exit codes: 0 every bug was found, 1 the correct cluster was accused, 2 a bug was missed or a correct run is undecided.",
+        Exit codes: 0 every bug was found, 1 the correct cluster was judged invalid, 2 a bug was missed or a correct run is undecided.",
     help_template = text::TEMPLATE,
 )]
 pub struct HuntArgs {

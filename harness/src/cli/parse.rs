@@ -71,7 +71,9 @@ fn with_suggestion(failure: Failure, error: &clap::Error) -> Failure {
     let kinds = [ContextKind::SuggestedArg, ContextKind::SuggestedValue];
     match kinds.iter().find_map(|kind| context(error, *kind)) {
         Some(near) => failure.hint(format!("did you mean `{near}`?")),
-        None if failure.hints.is_empty() => failure.hint("`harness --help` shows what there is"),
+        None if failure.hints.is_empty() => {
+            failure.hint("`harness --help` lists the verbs and options")
+        }
         None => failure,
     }
 }

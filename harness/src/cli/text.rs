@@ -65,7 +65,7 @@ pub(super) fn exit_codes_and_files() -> String {
   verdict.json           the verdict document, as `--json` prints it
   counterexample.jsonl   the smallest proof, if the verdict is invalid
   report.html            all of it on one page
-  nodes/n1/log           what node n1 said
+  nodes/n1/log           the log of node n1
 
 NO_COLOR turns colours off; RUST_BACKTRACE=1 shows where an internal error arose.",
     );

@@ -186,13 +186,13 @@ impl<W: RunObserver> RealEnvironment<W> {
                     newest.clone_from(&members);
                     return Ok(members);
                 }
-                (None, _) => "no node tells of a settled configuration".to_owned(),
+                (None, _) => "no node reports a settled configuration".to_owned(),
                 (_, None) => "no node leads".to_owned(),
                 (Some(members), Some((address, _))) => match next(&members) {
                     None => "a change is under way".to_owned(),
                     Some(change) => {
                         let asked = administrator.change(*address, change, CALL_LIMIT).await;
-                        asked.err().unwrap_or_else(|| "it is not seen yet".to_owned())
+                        asked.err().unwrap_or_else(|| "the change is not visible yet".to_owned())
                     }
                 },
             };
@@ -221,7 +221,8 @@ impl<W: RunObserver> RealEnvironment<W> {
                 return Ok(Handover { from, from_term, to, to_term });
             }
             if asked.is_err() || Instant::now() >= end {
-                let why = asked.err().unwrap_or_else(|| "nobody else was seen to lead".to_owned());
+                let why =
+                    asked.err().unwrap_or_else(|| "no other node was seen to lead".to_owned());
                 return Err(failed(format!("{from} did not hand over to {to}: {why}")));
             }
             sleep(PAUSE).await;

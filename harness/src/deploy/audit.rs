@@ -162,7 +162,7 @@ impl fmt::Display for Leak {
             Self::UnknownPeer { ends: [from, to], network } => {
                 write!(
                     f,
-                    "nobody of this run holds the end {from} of a connection to {to} in {network}"
+                    "no process of this run holds the end {from} of a connection to {to} in {network}"
                 )
             }
             Self::Device { node, name } => {
@@ -376,7 +376,7 @@ impl SocketSnapshot {
         match self.owner(network) {
             Some(node) => format!("the network of {node}"),
             None if network == self.harness_network => "the network of the harness".to_owned(),
-            None => "a network that is not of this run".to_owned(),
+            None => "a network outside this run".to_owned(),
         }
     }
 

@@ -312,14 +312,14 @@ fn find_self(from: SocketAddrV4, to: SocketAddrV4) -> Result<(), String> {
     let asked = SockDiag::open().and_then(|mut sock_diag| sock_diag.inode(from, to));
     let asked = asked.map_err(|error| {
         format!(
-            "asking the kernel whose a connection is (sock_diag) is not possible here ({error})"
+            "asking the kernel who owns a connection (sock_diag) is not possible here ({error})"
         )
     })?;
     let held =
         snapshot::sockets_of_this_process().map_err(|why| format!("/proc is hidden ({why})"))?;
     match asked {
         Some(inode) if held.contains(&inode) => Ok(()),
-        _ => Err("the kernel does not say whose a connection is".to_owned()),
+        _ => Err("the kernel does not report who owns a connection".to_owned()),
     }
 }
 

@@ -97,7 +97,7 @@ impl DiskSet {
     pub(super) fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
         let fail = |why: String| format!("the disk of {node}: {why}");
         let Some(connection) = self.connections.get(&node) else {
-            return Err(fail("it is not one of ours".to_owned()));
+            return Err(fail("it is not a simulated disk".to_owned()));
         };
         let mut connection = lock(connection);
         let mut answer = connection.request(order).map_err(fail)?;
@@ -229,7 +229,7 @@ impl DiskConnection {
     /// Sends a command and waits for its answer.
     fn request(&mut self, order: DiskCommand) -> Result<DiskReply, String> {
         if self.broken {
-            return Err("it did not answer in time before, and is told nothing more".to_owned());
+            return Err("it timed out earlier, so it gets no more commands".to_owned());
         }
         self.send(order)?;
         while self.pending > 1 {
@@ -418,7 +418,7 @@ mod tests {
         assert!(disks.request(NodeId(1), DiskCommand::Hang).unwrap_err().contains("no answer"));
         theirs.write_all(answer(1).as_bytes()).unwrap();
         let again = disks.request(NodeId(1), DiskCommand::Look);
-        assert!(again.unwrap_err().contains("told nothing more"));
+        assert!(again.unwrap_err().contains("gets no more commands"));
     }
 
     #[test]
@@ -449,7 +449,7 @@ mod tests {
             set(folder.path())
                 .request(NodeId(1), DiskCommand::Look)
                 .unwrap_err()
-                .contains("not one of")
+                .contains("not a simulated disk")
         );
     }
 }

@@ -166,7 +166,7 @@ impl Inner {
         let deadline = Instant::now() + KILL_LIMIT;
         while networks.has_open_port(node) {
             if Instant::now() >= deadline {
-                let seen = "something still takes calls where it listened, which must have left its process group";
+                let seen = "a process still accepts connections at its address, and must have left its process group";
                 let (signal, wanted, seen) = ("SIGKILL", "gone", seen.to_owned());
                 return Err(DeployError::NotSeen { node, signal, wanted, seen });
             }

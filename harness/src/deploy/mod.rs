@@ -550,7 +550,7 @@ impl Inner {
                 Err(GuardianError::Timeout { .. }) if Instant::now() < deadline => {}
                 Err(GuardianError::Timeout { .. }) => {
                     let reason = format!(
-                        "{}: nobody listens at {}",
+                        "{}: nothing is listening at {}",
                         self.not_ready_in_time(),
                         networks.closed_ports(node)
                     );

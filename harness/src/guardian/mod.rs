@@ -232,7 +232,7 @@ impl Guardian {
         let process = Mutex::new(Some(process));
         let guardian = Self { socket, writing: Mutex::new(0), process, disks, shared };
         let started = |state: &mut GuardianState| state.started.then_some(Ok(()));
-        guardian.shared.wait("no word of the guardian", START_LIMIT, started)?;
+        guardian.shared.wait("no message from the guardian", START_LIMIT, started)?;
         Ok(guardian)
     }
 
@@ -336,7 +336,7 @@ impl Guardian {
                 .map_err(|error| self.shared.gone(&error.to_string()))?;
             *last
         };
-        self.shared.wait("no reply of the guardian", REPLY_LIMIT, |state| {
+        self.shared.wait("no reply from the guardian", REPLY_LIMIT, |state| {
             let reply = state.replies.remove(&id)?;
             Some(reply.map_err(GuardianError::Refused))
         })
@@ -399,7 +399,7 @@ impl Shared {
     fn handle_line(&self, line: &[u8]) -> Option<String> {
         let notice = match serde_json::from_slice(line) {
             Ok(notice) => notice,
-            Err(error) => return Some(format!("it sent something else than a notice: {error}")),
+            Err(error) => return Some(format!("it sent something other than a notice: {error}")),
         };
         if let Notice::Exited { node, pid, status } = notice {
             // Call the hook before the state changes. The exit is then recorded before `await_exit`

@@ -173,7 +173,7 @@ fn inconsistency(state: &RaftState) -> Option<String> {
     }
     let vote =
         state.stored_vote.filter(|vote| state.stored_term == term && state.vote != Some(*vote))?;
-    Some(format!("{member} has a vote for {vote} in term {term} on disk, but does not keep to it"))
+    Some(format!("{member} has a vote for {vote} in term {term} on disk, but does not honour it"))
 }
 
 /// Checks two answers from one member in the same term for an illegal change.

@@ -60,7 +60,7 @@ fn check_disks_with_namespaces(name: &str, in_user_namespace: bool) -> Result<()
         return Ok(());
     }
     Err(format!(
-        "as another user than root, disk faults and a system in namespaces cannot both be had (system `{name}`)"
+        "without root, disk faults cannot be combined with a system in namespaces (system `{name}`)"
     ))
 }
 
@@ -96,8 +96,7 @@ mod tests {
     #[test]
     fn disks_and_networks_need_the_same_rights() {
         let why = check_disks_with_namespaces("pond", true).unwrap_err();
-        let wanted =
-            "as another user than root, disk faults and a system in namespaces cannot both be had";
+        let wanted = "without root, disk faults cannot be combined with a system in namespaces";
         assert!(why.starts_with(wanted) && why.contains("`pond`"), "{why}");
         assert_eq!(check_disks_with_namespaces("pond", false), Ok(()));
         if let Err(why) = netns::probe() {

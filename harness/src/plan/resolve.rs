@@ -218,7 +218,7 @@ impl Plan {
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
         for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
             check_applicable(find_fault(class, "--schedule")?, system, self.nodes)
-                .map_err(|why| Failure::usage(format!("`{class}` cannot bite: {why}")))?;
+                .map_err(|why| Failure::usage(format!("`{class}` would have no effect: {why}")))?;
         }
         let claimed = claimed_budget(system, self.nodes, self.lease_drift_ppm);
         let nodes = usize::from(self.nodes);
@@ -266,12 +266,12 @@ fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
 fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
     let fault = find_fault(&entry.fault, "--schedule").map_err(|unknown| unknown.message)?;
     if entry.duration.is_zero() {
-        return Err("it lasts no time".to_owned());
+        return Err("its duration is zero".to_owned());
     }
     if let faults::Trigger::OnLeaderChange { armed, after, latest } = entry.trigger
         && latest < armed.saturating_add(after)
     {
-        return Err("it strikes at the latest before it may strike at all".to_owned());
+        return Err("its latest start is before its earliest start".to_owned());
     }
     if entry.latest_end() > work {
         return Err("it ends after the work does".to_owned());
@@ -299,7 +299,7 @@ fn find_timing(args: &RunArgs, system: &dyn System) -> Result<Timing, Failure> {
     ];
     if let Some((flag, _)) = given.iter().find(|(_, given)| *given && !system.takes_settings()) {
         let message = format!("`{flag}`: system `{}` does not take it", system.name());
-        return Err(Failure::usage(message).hint("say it where its nodes are started"));
+        return Err(Failure::usage(message).hint("set it in the command that starts its nodes"));
     }
     let heartbeat = args.heartbeat.unwrap_or(usual.heartbeat);
     let election = args.election.unwrap_or(usual.election);
@@ -312,7 +312,7 @@ fn find_timing(args: &RunArgs, system: &dyn System) -> Result<Timing, Failure> {
     if election < heartbeat * 2 {
         let [heartbeat, election] = [heartbeat, election].map(crate::duration::text);
         return Err(Failure::usage(format!(
-            "`--election {election}` with heartbeats of {heartbeat}: one that is late would depose a leader"
+            "`--election {election}` with heartbeats of {heartbeat}: one late heartbeat would depose a leader"
         ))
         .hint("give it at least twice the time between heartbeats"));
     }
@@ -323,7 +323,8 @@ fn find_timing(args: &RunArgs, system: &dyn System) -> Result<Timing, Failure> {
 fn find_pre_vote(args: &RunArgs, system: &dyn System) -> Result<Option<bool>, Failure> {
     match (args.pre_vote, system.has_pre_vote()) {
         (Some(_), false) => {
-            let message = format!("`--pre-vote`: system `{}` leaves no choice", system.name());
+            let message =
+                format!("`--pre-vote`: system `{}` does not support this option", system.name());
             Err(Failure::usage(message))
         }
         (given, true) => Ok(Some(given.unwrap_or(true))),
@@ -455,13 +456,13 @@ fn find_faults(
     }
     for name in text.split(',').map(str::trim) {
         if matches!(name, "none" | "all" | "swarm") {
-            let message = format!("`{name}` in `--faults` cannot stand beside other names");
+            let message = format!("`{name}` in `--faults` cannot be combined with other names");
             return Err(Failure::usage(message));
         }
         let fault = find_fault(name, "--faults")?;
         check_applicable(fault, system, nodes).map_err(|why| {
-            Failure::usage(format!("`--faults {name}` cannot bite: {why}"))
-                .hint("`--faults none` runs without faults, `--faults all` takes what there is")
+            Failure::usage(format!("`--faults {name}` would have no effect: {why}"))
+                .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
         })?;
         chosen.insert(name.to_owned());
     }

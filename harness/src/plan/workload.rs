@@ -26,7 +26,7 @@ pub(super) fn find_workload(
     match workloads::by_name(name) {
         None => Err(Failure::unknown_name("workload", name, "--workload", &known)),
         Some(workload) if !workload.runs() => Err(Failure::usage(format!(
-            "histories of workload `{}` can be judged, and nothing here can be run with it; there are: {}",
+            "histories of workload `{}` can be judged, but the workload cannot be run; choose one of: {}",
             workload.name(),
             known.join(", ")
         ))),
@@ -35,7 +35,7 @@ pub(super) fn find_workload(
             let supported = workloads::all().iter().filter(|one| system.supports(**one));
             let supported: Vec<&str> = supported.map(|one| one.name()).collect();
             Err(Failure::usage(format!(
-                "system `{}` has not the operations of workload `{name}`; it has those of: {}",
+                "system `{}` does not support workload `{name}`; it supports: {}",
                 system.name(),
                 supported.join(", ")
             )))

@@ -128,7 +128,8 @@ fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {
         ("snapshots installed, at least", coverage.snapshots_installed),
         ("elections without a winner, at least", coverage.elections_without_winner),
     ] {
-        let count = count.map_or_else(|| "this system does not tell".to_owned(), |n| n.to_string());
+        let count =
+            count.map_or_else(|| "not reported by this system".to_owned(), |n| n.to_string());
         facts.push(words::fact(name, count));
     }
     for (bug, mark) in coverage.marks.iter().filter(|(_, mark)| mark.reached > 0) {

@@ -96,7 +96,7 @@ impl RunNotes {
         let mut failure = Failure::environment(message).details(first.stderr_lines);
         if first.is_late {
             failure = failure.hint(
-                "every answer must leave at once: in Python print(..., flush=True), and a time-out for what waits",
+                "flush every answer immediately (in Python, print(..., flush=True)), and put a timeout on blocking calls",
             );
         }
         if log.file.is_some() {
@@ -131,9 +131,7 @@ impl ClientNotes for RunNotes {
         }
         let text = match before.cmp(&MAX_FINDINGS) {
             std::cmp::Ordering::Less => text,
-            std::cmp::Ordering::Equal => {
-                "there were more findings than are written down".to_owned()
-            }
+            std::cmp::Ordering::Equal => "further problems were not recorded".to_owned(),
             std::cmp::Ordering::Greater => return,
         };
         self.journal.observe(Observed::Finding { node, text });
@@ -198,7 +196,7 @@ mod tests {
         assert_eq!(lines.len(), MAX_FINDINGS + 1);
         assert!(lines[0].contains("\"type\":\"finding\",\"node\":\"n1\",\"text\":\"finding 0\""));
         assert!(
-            lines[MAX_FINDINGS].contains("there were more findings"),
+            lines[MAX_FINDINGS].contains("further problems were not recorded"),
             "{}",
             lines[MAX_FINDINGS]
         );

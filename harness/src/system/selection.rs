@@ -69,8 +69,10 @@ pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
     if selection.isolation.is_some() {
         // Report an unknown system name first.
         select(&Selection::named(name))?;
-        return Err(Failure::usage(format!("`--isolation`: system `{name}` leaves no choice"))
-            .hint("`--consistency LEVEL` names the level by which a run is judged"));
+        return Err(Failure::usage(format!(
+            "`--isolation`: system `{name}` does not support this option"
+        ))
+        .hint("`--consistency LEVEL` names the level by which a run is judged"));
     }
     if written::is_file(name) {
         return written::select(selection);

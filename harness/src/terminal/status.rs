@@ -29,7 +29,7 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
         }
         Event::SharedNetwork(why) => (
             "Sharing",
-            format!("this machine's network; who calls whom is looked up (sock_diag): {why}"),
+            format!("this machine's network; callers are looked up (sock_diag): {why}"),
             false,
         ),
         Event::NodeNames(how) => ("Naming", how.clone(), false),

@@ -117,10 +117,7 @@ fn document(verdict: Ruling, check: Check) -> VerdictDocument {
     VerdictDocument {
         verdict,
         provisional: false,
-        checks: vec![
-            check,
-            Check::new("crashes", Ruling::Valid, "every exit was a fault of ours (7)"),
-        ],
+        checks: vec![check, Check::new("crashes", Ruling::Valid, "every exit was injected (7)")],
         counts: std::iter::once(("read".to_owned(), counts)).collect(),
         seconds: Seconds { run: 60.0, work: 58.0, check: 1.3 },
         ..VerdictDocument::provisional("20261120-152419-register-7")

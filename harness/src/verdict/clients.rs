@@ -22,7 +22,7 @@ pub fn clients(facts: &Facts<'_>) -> Check {
     let findings: Vec<String> =
         facts.observations.iter().filter_map(|one| found(&one.what)).collect();
     let Some(first) = findings.first() else {
-        let message = "every client kept to one answer for each question";
+        let message = "every client gave one answer per request";
         return Check::new("clients", Ruling::Valid, message);
     };
     let more = match findings.len() {

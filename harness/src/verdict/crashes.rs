@@ -59,14 +59,13 @@ pub fn crashes(facts: &Facts<'_>) -> Check {
         (Ruling::Unknown, "nothing was recorded of the nodes".to_owned())
     } else if !permitted.is_empty() {
         let count = permitted.len();
-        let message = format!(
-            "every exit was a fault of ours ({by_fault}) or one that a fault permits ({count})"
-        );
+        let message =
+            format!("every exit was injected ({by_fault}) or permitted by a fault ({count})");
         (Ruling::Valid, message)
     } else if by_fault == 0 {
         (Ruling::Valid, "no node ended before it was stopped".to_owned())
     } else {
-        (Ruling::Valid, format!("every exit was a fault of ours ({by_fault})"))
+        (Ruling::Valid, format!("every exit was injected ({by_fault})"))
     };
     Check::new("crashes", ruling, message)
         .fact("by_fault", by_fault)

@@ -26,7 +26,7 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     }
     let senseless = meaningless_answers(facts);
     let ruling = if senseless > 0 {
-        message = format!("{senseless} answers were none to their questions");
+        message = format!("{senseless} answers did not match their requests");
         Ruling::Unknown
     } else if ok == 0 {
         message = "no operation succeeded, so nothing was observed".to_owned();
@@ -55,7 +55,7 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
         check.hints.push("a longer `--time` gives every function more chances".to_owned());
     }
     for f in &power.never_issued {
-        check.warnings.push(format!("no {f} was issued; a longer `--time` would"));
+        check.warnings.push(format!("no {f} was issued; try a longer `--time`"));
     }
     check
 }

@@ -50,7 +50,7 @@ pub fn protocol(facts: &Facts<'_>) -> Check {
         Some(first) => (Ruling::Invalid, first.clone()),
         None if !unread.is_empty() => {
             let who = unread.join(" and ");
-            let why = "who reads along was killed first, or the run was";
+            let why = "the reader or the run was killed first";
             (Ruling::Unknown, format!("what {who} wrote was not read to its end: {why}"))
         }
         None if lost.too_long > 0 => {
@@ -76,7 +76,7 @@ fn count_prefix(is_complete: bool) -> &'static str {
 /// Formats the notes on unread output and dropped messages. They do not affect the verdict.
 fn details(lost: &LostOutput, is_complete: bool) -> String {
     let killed = (lost.killed_lives > 0)
-        .then(|| format!(" ({} killed lives were not read to their end)", lost.killed_lives));
+        .then(|| format!(" ({} killed processes were not read to the end)", lost.killed_lives));
     let dropped = (lost.dropped > 0).then(|| {
         let number = format!("{}{}", count_prefix(is_complete), lost.dropped);
         format!("; {number} messages were dropped because they were not taken in time")
@@ -142,7 +142,7 @@ mod tests {
         let valid = "every line that was read was a message";
         let right = (0, false, &[][..]);
         assert_eq!(judge(&[right, right]), (Ruling::Valid, valid.to_owned()));
-        let broken = (3, false, &["it is empty: ``", "it is no JSON object: `x`"][..]);
+        let broken = (3, false, &["it is empty: ``", "it is not a JSON object: `x`"][..]);
         let wrong = "n2: it is empty: ``, and 2 more";
         assert_eq!(judge(&[right, broken]), (Ruling::Invalid, wrong.to_owned()));
         let one = (1, true, &["it is empty: ``"][..]);
@@ -171,7 +171,7 @@ mod tests {
         let killed = LostOutput { killed_lives: 2, ..none };
         let (ruling, message) = said(killed, &[], 0);
         assert_eq!(ruling, Ruling::Valid);
-        assert_eq!(message, format!("{valid} (2 killed lives were not read to their end)"));
+        assert_eq!(message, format!("{valid} (2 killed processes were not read to the end)"));
         let (ruling, message) = said(LostOutput { too_long: 3, ..none }, &[], 0);
         assert_eq!((ruling, message.as_str()), (Ruling::Unknown, "too long to be read: 3 lines"));
         let (ruling, message) = said(LostOutput { dropped: 4, ..none }, &[], 0);
@@ -180,8 +180,7 @@ mod tests {
         assert_eq!(message, format!("{valid}; 4 {dropped}"));
         let (ruling, message) = said(LostOutput { dropped: 4, ..killed }, &["it is empty: ``"], 3);
         assert_eq!(ruling, Ruling::Invalid);
-        let wrong =
-            "n1: it is empty: ``, and at least 2 more (2 killed lives were not read to their end)";
+        let wrong = "n1: it is empty: ``, and at least 2 more (2 killed processes were not read to the end)";
         assert_eq!(message, format!("{wrong}; at least 4 {dropped}"));
     }
 }

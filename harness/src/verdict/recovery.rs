@@ -61,7 +61,8 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
     }
     if missing.is_empty() && !down.is_empty() {
         let down: Vec<String> = down.iter().map(NodeId::to_string).collect();
-        let message = format!("{} still down at the end, by a fault of ours", down.join(", "));
+        let message =
+            format!("{} still down at the end, due to an injected fault", down.join(", "));
         return check(Ruling::Unknown, message);
     }
     if missing.is_empty() {

@@ -31,11 +31,13 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         (Some(first), 1) => (Ruling::Invalid, first.clone()),
         (Some(first), more) => (Ruling::Invalid, format!("{first}, and {} more", more - 1)),
         (None, _) if count == 0 => {
-            (Ruling::Unknown, "no answer told of a revision, so nothing was seen".to_owned())
+            (Ruling::Unknown, "no answer carried a revision, so nothing was seen".to_owned())
         }
         (None, _) => (
             Ruling::Valid,
-            format!("none of {count} answers went back behind one read before, up to {highest}"),
+            format!(
+                "none of {count} answers had a lower revision than an earlier one, up to {highest}"
+            ),
         ),
     };
     Check::new("revisions", ruling, message)

@@ -40,7 +40,11 @@ fn arguments() {
         ("run --time 0s", "`--time 0s` is out of range", ""),
         ("run --seed x", "bad value for `--seed`: `x` is not a seed", ""),
         ("run --slow-node 3", "bad value for `--slow-node`: `3` is not a node name", ""),
-        ("run --nodes 1 --faults partition", "`--faults partition` cannot bite: ", "--faults none"),
+        (
+            "run --nodes 1 --faults partition",
+            "`--faults partition` would have no effect: ",
+            "--faults none",
+        ),
         ("run --time", "`--time` needs a value", ""),
         ("run --tmie 3s", "unknown argument `--tmie`", "did you mean `--time`?"),
         ("run --replay nowhere", "cannot open nowhere", "harness list runs"),

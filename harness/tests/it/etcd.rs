@@ -106,8 +106,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
     }
     let why = plan["shared_network"].as_str().unwrap();
     assert!(why.contains(" is not possible here ("), "{why}");
-    let told =
-        format!("Sharing this machine's network; who calls whom is looked up (sock_diag): {why}");
+    let told = format!("Sharing this machine's network; callers are looked up (sock_diag): {why}");
     assert!(left.stderr.contains(&told), "{}", left.stderr);
     assert!(place.read("results/latest/report.html").contains("shared by the nodes: "));
     // All callers of a member share one proxy, and the member listens at another address.
@@ -168,7 +167,7 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     assert!(exit.contains(own.as_str().unwrap()), "the end of its log: {exit}");
     assert_eq!(plan["version"], "9.8.7");
     let warning = plan["warning"].as_str().unwrap();
-    assert!(warning.starts_with("etcd 9.8.7 is none of the versions whose errors were read"));
+    assert!(warning.starts_with("etcd 9.8.7 is not a version whose errors were reviewed"));
     assert!(left.stderr.contains(warning), "{}", left.stderr);
     let told = check(&verdict, "linearizable")["warnings"].as_array().unwrap();
     assert!(told.contains(&plan["warning"]), "{verdict:#}");

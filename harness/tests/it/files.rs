@@ -27,7 +27,7 @@ fn each_file_gets_its_lines_and_all_get_a_summary() {
              linearizable: no order of the operations on key a is legal
      REFUSED missing
              cannot read missing: No such file or directory (os error 2)
-             hint: `harness list runs` shows the runs there are
+             hint: `harness list runs` lists the existing runs
 ────────────
      Summary 4 files: 1 valid, 1 invalid, 2 refused
        Proof harness check FILE   one file alone shows its proof

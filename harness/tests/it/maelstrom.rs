@@ -152,7 +152,10 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let protocol = check(&verdict, "protocol");
     assert_eq!(protocol["verdict"], "invalid", "{verdict:#}");
     let message = protocol["message"].as_str().unwrap();
-    assert!(message.contains("it is no JSON object: `debug: 100 messages written`"), "{message}");
+    assert!(
+        message.contains("it is not a JSON object: `debug: 100 messages written`"),
+        "{message}"
+    );
     assert!(protocol["broken"].as_u64() > Some(3), "{message}");
     // The harness kept reading after the first invalid line, so every node answered the final reads.
     for name in ["crashes", "coverage", "power"] {
@@ -281,7 +284,7 @@ fn a_node_that_ends_by_itself_ends_its_bridge_and_says_how() {
     assert_eq!(left.stderr, format!("{BEGUN}out of luck\n{ENDED}{}", by_itself(3)));
     let silent =
         ended(bridge(&place, &script(&place, "silent", "read line; printf '{\"src\"'; exit 0")));
-    let said = "[f00d] not of the protocol: its last line has no end: `{\"src\"`\n";
+    let said = "[f00d] not of the protocol: its last line has no newline: `{\"src\"`\n";
     assert_eq!((silent.code, silent.stdout.as_str()), (255, ""));
     let ended = ENDED.replace("\"broken\":0", "\"broken\":1");
     assert_eq!(silent.stderr, format!("{BEGUN}{said}{ended}{}", by_itself(0)));
@@ -293,7 +296,7 @@ fn a_node_that_refuses_to_begin_is_not_ready() {
     let text = BEGIN.replace("init_ok", "error").replace("1}}", "1,\"code\":13}}");
     let left = ended(bridge(&place, &script(&place, "refuses", &format!("{text}\nexec sleep 60"))));
     assert_eq!((left.code, left.stdout.as_str()), (255, ""));
-    let said = format!("{BEGUN}error: the node did not begin: it answered `init` with {{");
+    let said = format!("{BEGUN}error: the node did not start: it answered `init` with {{");
     assert!(left.stderr.starts_with(&said), "{}", left.stderr);
     assert_eq!(left_behind(&place), Vec::<String>::new());
 }

@@ -275,7 +275,7 @@ fn a_node_of_which_something_outlives_its_kill_was_not_killed() {
         panic!("{error}")
     };
     assert_eq!(*told, node);
-    assert!(seen.contains("still takes calls") && seen.contains("process group"), "{seen}");
+    assert!(seen.contains("still accepts connections") && seen.contains("process group"), "{seen}");
     // The node is not restarted while a part of it still runs.
     let error = cluster.deployment.restart(node).unwrap_err();
     assert!(matches!(error, DeployError::NotSeen { .. }), "{error}");

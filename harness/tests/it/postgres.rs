@@ -19,7 +19,7 @@ fn a_server_that_cannot_be_used_is_refused_with_advice() {
         ("postgres --bin ./absent", ["`./absent` is missing", "apt-get install postgresql"]),
         ("postgres --bin ./old", ["9.6.1, which is too old", "13 or later"]),
         ("postgres --clients 200", ["run out of connections", "-c max_connections=205"]),
-        ("reference --isolation serializable", ["leaves no choice", "--consistency"]),
+        ("reference --isolation serializable", ["does not support this option", "--consistency"]),
     ];
     if nix::unistd::geteuid().is_root() {
         cases.push(("postgres --bin ./postgres", ["refuses to run as root", "ordinary user"]));

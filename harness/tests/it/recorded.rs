@@ -132,7 +132,7 @@ fn the_verdict_of_a_finished_run_stays() {
 /// Returns a run folder whose verdict says that something other than the system failed.
 fn failed(history: &str) -> Place {
     let place = killed(history);
-    let failure = Failure::environment("no word of the guardian");
+    let failure = Failure::environment("no message from the guardian");
     let document = error_document("20261120-152419-register-7", &failure);
     place.file(&format!("{RUN}/verdict.json"), serde_json::to_string(&document).unwrap());
     place
@@ -156,7 +156,7 @@ fn a_failed_run_does_not_become_valid() {
     for _ in 0..2 {
         let left = place.harness(&format!("check {RUN}"));
         assert_eq!(left.code, 255, "{left:?}");
-        assert!(left.stdout.contains("no word of the guardian"), "{}", left.stdout);
+        assert!(left.stdout.contains("no message from the guardian"), "{}", left.stdout);
     }
 }
 

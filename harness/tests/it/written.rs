@@ -384,9 +384,9 @@ fn what_so_few_nodes_cannot_be_is_refused_before_anything_starts() {
     for (file, told) in [
         (
             "seven.toml",
-            ": `start`: `{address:n7}` is of a node that there is not; with `--nodes 3`",
+            ": `start`: `{address:n7}` refers to a node that does not exist; with `--nodes 3`",
         ),
-        ("five.toml", "line 1: `survives`: with `--nodes 3` no more than 2 can be away"),
+        ("five.toml", "line 1: `survives`: with `--nodes 3` at most 2 can be down"),
     ] {
         let left = place.harness(&format!("run --system {file} --nodes 3 --faults none"));
         assert_eq!(left.code, 254, "{}", left.stderr);
@@ -442,7 +442,8 @@ fn a_node_that_does_not_listen_is_told_with_its_port_and_its_words() {
     place.file("deaf.toml", tiny);
     let left = place.harness("run --system deaf.toml --nodes 1 --time 1s --faults none");
     assert_eq!(left.code, 255, "{}", left.stderr);
-    let told = "n1 did not become ready in 10 s: nobody listens at 10.77.0.1:7009 (for clients)";
+    let told =
+        "n1 did not become ready in 10 s: nothing is listening at 10.77.0.1:7009 (for clients)";
     for part in [told, "I am here"] {
         assert!(left.stderr.contains(part), "{part}: {}", left.stderr);
     }

@@ -142,7 +142,8 @@ fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere()
     assert!(found(&snapshot).contains(&wanted.to_owned()), "{:?}", found(&snapshot));
     snapshot.tables[0].1.pop();
     snapshot.process_networks[1].1 = 99;
-    let wanted = "n2 (process 200) is not in the network of its node but in a network that is not of this run";
+    let wanted =
+        "n2 (process 200) is not in the network of its node but in a network outside this run";
     assert_eq!(found(&snapshot), [wanted]);
 }
 
@@ -158,7 +159,7 @@ fn a_home_has_its_own_people_and_leads_nowhere() {
     let wanted = [
         "n1 (process 101) is not in the network of its node but in the network of n2",
         "n1 (process 102) is not in the network of its node but in the network of the harness",
-        "n2 (process 202) is not in the network of its node but in a network that is not of this run",
+        "n2 (process 202) is not in the network of its node but in a network outside this run",
         "the network of n2 has a device besides lo: eth0",
     ];
     assert_eq!(found(&snapshot), wanted);
@@ -171,7 +172,7 @@ fn who_holds_what_nobody_holds_is_asked_twice() {
     assert_eq!(found(&snapshot), Vec::<String>::new(), "it may have been closed meanwhile");
     let strangers = unattributed_sockets(&snapshot);
     assert_eq!(strangers.keys().collect::<Vec<_>>(), [&2]);
-    let wanted = "nobody of this run holds the end 10.77.0.2:2380 of a connection to 10.77.0.2:50 in the network of n1";
+    let wanted = "no process of this run holds the end 10.77.0.2:2380 of a connection to 10.77.0.2:50 in the network of n1";
     assert_eq!(strangers[&2].to_string(), wanted);
     // In a shared network, any process may hold a connection.
     snapshot.node_networks.clear();

@@ -87,7 +87,7 @@ impl SockDiag {
                     .map(|s| s.inode));
             }
         }
-        Err(invalid("it answers other questions"))
+        Err(invalid("the reply does not match the request"))
     }
 }
 
@@ -129,12 +129,12 @@ fn parse(message: &[u8], sequence: u32) -> io::Result<Option<Option<SocketReply>
     let word = |at: usize| Some(u32::from_ne_bytes(message.get(at..at + 4)?.try_into().ok()?));
     let half = |at: usize| Some(u16::from_ne_bytes(message.get(at..at + 2)?.try_into().ok()?));
     let header = || Some((word(0)? as usize, half(4)?, word(8)?));
-    let (length, kind, of) = header().ok_or_else(|| invalid("less than a header"))?;
+    let (length, kind, of) = header().ok_or_else(|| invalid("truncated header"))?;
     if of != sequence {
         return Ok(None);
     }
     if !(HEADER_BYTES..=message.len()).contains(&length) {
-        return Err(invalid("a length that is not that of its message"));
+        return Err(invalid("wrong message length"));
     }
     let body = &message[HEADER_BYTES..length];
     match kind {
@@ -142,13 +142,13 @@ fn parse(message: &[u8], sequence: u32) -> io::Result<Option<Option<SocketReply>
             match body.get(..4).and_then(|code| code.try_into().ok()).map(i32::from_ne_bytes) {
                 Some(code) if code == -(Errno::ENOENT as i32) => Ok(Some(None)),
                 Some(code @ ..0) => Err(io::Error::from_raw_os_error(code.wrapping_neg())),
-                _ => Err(invalid("an error that is none")),
+                _ => Err(invalid("invalid error code")),
             }
         }
         SOCK_DIAG_BY_FAMILY => parse_socket(body)
             .map(|reply| Some(Some(reply)))
-            .ok_or_else(|| invalid("no whole socket")),
-        _ => Err(invalid("a message of another kind")),
+            .ok_or_else(|| invalid("truncated socket record")),
+        _ => Err(invalid("unexpected message type")),
     }
 }
 

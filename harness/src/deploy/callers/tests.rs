@@ -126,7 +126,7 @@ fn who_is_gone_or_of_no_node_is_nobody() {
     let never = AcceptedConnection { from: call.to, to: call.from };
     assert_eq!(lab.who(AcceptedConnection { from: "127.0.0.3:1".parse().unwrap(), ..never }), None);
     let error = super::find_self("127.0.0.3:1".parse().unwrap(), call.to).unwrap_err();
-    assert_eq!(error, "the kernel does not say whose a connection is");
+    assert_eq!(error, "the kernel does not report who owns a connection");
     let found = lab.finder.found();
     assert_eq!((found.found, found.gone, found.unknown), (1, 2, 1));
 }

@@ -105,7 +105,7 @@ fn nodes_agree_on_committed_entries_and_voters() {
 
 #[test]
 fn a_node_keeps_to_its_vote_and_its_terms_grow() {
-    assert!(violation(&[RaftState { vote: None, ..at(2, 5) }]).ends_with("does not keep to it"));
+    assert!(violation(&[RaftState { vote: None, ..at(2, 5) }]).ends_with("does not honour it"));
     assert_eq!(violation(&[RaftState { vote: None, term: 3, ..at(2, 5) }]), "");
     assert!(
         violation(&[RaftState { last: 6, last_term: 1, ..at(2, 5) }])

@@ -198,9 +198,9 @@ fn what_is_wrong_is_said() {
             "--faults kill,partitoin",
             "unknown fault `partitoin` in `--faults` | did you mean `partition`?",
         ),
-        ("--faults none,kill", "`none` in `--faults` cannot stand beside other names"),
+        ("--faults none,kill", "`none` in `--faults` cannot be combined with other names"),
         ("--bug local-raed", "unknown bug `local-raed` in `--bug` | did you mean `local-read`?"),
-        ("--nodes 1 --faults partition", "`--faults partition` cannot bite: "),
+        ("--nodes 1 --faults partition", "`--faults partition` would have no effect: "),
         ("--schedule /nowhere", "cannot use the schedule /nowhere: "),
     ] {
         let error = resolve(words).unwrap_err();
@@ -236,8 +236,8 @@ fn entries_that_mean_nothing_or_dodge_the_budget_are_refused() {
     let late = json!({"on-leader-change": {"armed_ms": 5000, "after_ms": 0, "latest_ms": 100}});
     let at = json!({"at": {"ms": 1000}});
     let cases = [
-        (json!({"trigger": late, "duration_ms": 500}), "strikes at the latest before"),
-        (json!({"trigger": at, "duration_ms": 0}), "it lasts no time"),
+        (json!({"trigger": late, "duration_ms": 500}), "latest start is before"),
+        (json!({"trigger": at, "duration_ms": 0}), "its duration is zero"),
         (json!({"trigger": at, "duration_ms": 500, "shape": "bridge"}), "a kill has no `shape`"),
         (json!({"trigger": at, "duration_ms": 500, "heal": "cut"}), "a kill has no `heal`"),
         (json!({"trigger": at, "duration_ms": 60_000}), "it ends after the work does"),

@@ -74,7 +74,7 @@ table! {
     UNCONFIRMED = "unconfirmed", [], Indefinite, Retry,
         "a renewal was answered, but perhaps by a deposed leader";
     NO_SPACE = "no-space", ["etcdserver: mvcc: database space exceeded"], Indefinite, Retry,
-        "the store has its size; the write that brings it there is applied and answered so, those after it are not";
+        "the store is full; the write that fills it is applied despite this error, later writes are not";
     NODE_TIMEOUT = "node-timeout", ["etcdserver: request timed out",
         "etcdserver: request timed out, possibly due to previous leader failure",
         "etcdserver: request timed out, possibly due to connection lost",
@@ -83,21 +83,21 @@ table! {
     NODE_STOPPED = "node-stopped", ["etcdserver: server stopped", "raft: stopped"], Indefinite, Retry,
         "the member stops, perhaps with the attempt already proposed";
     LEADER_CHANGED = "leader-changed", ["etcdserver: leader changed"], Indefinite, Retry,
-        "the leader changed under a call; said of reads, and a word about reads proves nothing about a write";
+        "the leader changed under a call; etcd returns this for reads, so it proves nothing about a write";
     NO_LEADER = "no-leader", ["etcdserver: no leader", "etcdserver: not leader"], Indefinite, Retry,
-        "no call like ours is answered so in the versions read; what another version did before it says so is not known";
+        "the reviewed versions never return this for these calls; what another version does before returning it is unknown";
     UNHEALTHY = "unhealthy", ["etcdserver: unhealthy cluster"], Indefinite, Retry,
-        "said of changes of members; what it would mean for a write is not known";
+        "returned for membership changes; its meaning for a write is unknown";
     CORRUPT = "corrupt", ["etcdserver: corrupt cluster"], Indefinite, Stop,
-        "members found that they hold different data, so nothing that one says binds the others";
+        "members found that they hold different data, so one member's answer says nothing about the others";
     OTHER_ERROR = "other-error", [], Indefinite, Retry,
-        "a word of etcd's that is not in this table";
+        "an etcd error that is not in this table";
     PROTOCOL = "protocol", [], Indefinite, Stop,
         "the answer does not fit the operation, which is a violation and says nothing about the outcome";
     TIMEOUT = "timeout", [], Indefinite, Retry,
         "no answer came in time; the attempt may be anywhere";
     STATUS = "connection", [], Indefinite, Retry,
-        "a bare gRPC status: the transport's word, or one that it could have said";
+        "a bare gRPC status: it may come from the transport";
 }
 
 /// The prefix of etcd's own error messages.

@@ -300,7 +300,7 @@ fn refuse_settings(names: impl Iterator<Item = OsString>) -> Result<(), Failure>
     match names.find(|name| name.starts_with(SETTING_PREFIX) && name != ALLOWED_VARIABLE) {
         None => Ok(()),
         Some(name) => Err(Failure::usage(format!(
-            "the environment variable `{name}` would change what the members of etcd do, and stand in no plan"
+            "the environment variable `{name}` would change how etcd behaves without being recorded in the plan"
         ))
         .hint("unset it, and give etcd's own flags after `--`")),
     }

@@ -151,7 +151,7 @@ fn content(range: LocalRangeResponse) -> Option<BTreeMap<String, String>> {
 /// does not report candidates.
 fn view(status: &StatusResponse, leader: Option<NodeId>) -> Result<NodeStatus, String> {
     let own = status.header.as_ref().map(|header| header.member_id);
-    let own = own.filter(|own| *own != 0).ok_or("a status of nobody")?;
+    let own = own.filter(|own| *own != 0).ok_or("a status without a member")?;
     let role = if status.leader == own { Role::Leader } else { Role::Follower };
     Ok(NodeStatus {
         role,

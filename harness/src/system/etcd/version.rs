@@ -57,7 +57,7 @@ pub(super) fn read_version(program: &Path) -> Result<String, Failure> {
         Some(line) => format!("said `{}`", line.chars().take(100).collect::<String>()),
         None => "said nothing".to_owned(),
     };
-    Err(Failure::usage(format!("`{name}` is no etcd: asked for its version, it {said}"))
+    Err(Failure::usage(format!("`{name}` is not etcd: asked for its version, it {said}"))
         .hint("`--bin PATH` names the program of the members"))
 }
 
@@ -103,7 +103,7 @@ pub(super) fn warning(version: &str) -> Option<String> {
     }
     let read = CLASSIFIED_VERSIONS.map(|known| known.trim_end_matches('.')).join(", ");
     Some(format!(
-        "etcd {version} is none of the versions whose errors were read ({read}): an error that this one gives may prove less than it is taken for"
+        "etcd {version} is not a version whose errors were reviewed ({read}): its errors may prove less than the harness assumes"
     ))
 }
 
@@ -166,7 +166,7 @@ mod tests {
         }
         for version in ["3.3.27", "3.7.0", "3.40.1", "4.0.0"] {
             let text = warning(version).unwrap();
-            assert!(text.starts_with(&format!("etcd {version} is none of")), "{text}");
+            assert!(text.starts_with(&format!("etcd {version} is not a version")), "{text}");
         }
     }
 
@@ -214,7 +214,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         for (lines, wanted) in [("", "said nothing"), ("echo etcd 3.4", "said `etcd 3.4`")] {
             let path = program(&folder, lines).display().to_string();
-            let wanted = format!("`{path}` is no etcd: asked for its version, it {wanted}");
+            let wanted = format!("`{path}` is not etcd: asked for its version, it {wanted}");
             assert_eq!(said(&path).0, wanted);
         }
     }

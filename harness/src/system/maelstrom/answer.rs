@@ -36,7 +36,7 @@ table! {
         "the node gave up waiting for something, which may still happen";
     /// The request was forwarded to a node that does not exist (Maelstrom's error 1).
     NODE_NOT_FOUND = Some(1), "node-not-found", Definite,
-        "the node was to pass it on to one that there is not";
+        "the node had to forward it to a node that does not exist";
     /// The node does not support the operation (Maelstrom's error 10).
     NOT_SUPPORTED = Some(10), "not-supported", Definite,
         "the node does not have this operation";
@@ -51,7 +51,7 @@ table! {
         "something in the node failed while it worked on it";
     /// The node aborted the operation (Maelstrom's error 14).
     ABORT = Some(14), "abort", Definite,
-        "the node gave it up and says that nothing of it stays";
+        "the node aborted it and reports that it had no effect";
     /// The key does not exist (Maelstrom's error 20). This is a valid answer to a read, which then
     /// returns no value, and to a compare-and-set, which is then a mismatch.
     KEY_MISSING = Some(20), "key-does-not-exist", Definite,
@@ -62,16 +62,16 @@ table! {
     /// A condition of the operation does not hold (Maelstrom's error 22). For a compare-and-set,
     /// this is a valid answer: a mismatch.
     PRECONDITION = Some(22), "precondition-failed", Definite,
-        "what the operation needs was not so, and it did nothing";
+        "a precondition failed, and the operation did nothing";
     /// The transaction conflicts with another one (Maelstrom's error 30).
     CONFLICT = Some(30), "txn-conflict", Definite,
-        "another transaction was in the way, and nothing of this one stays";
+        "it conflicted with another transaction and had no effect";
     /// An error code that Maelstrom does not define.
     UNKNOWN = None, "unknown-error", Indefinite,
-        "a number that Maelstrom does not know, so nobody knows what happened";
+        "an error code that Maelstrom does not define, so the outcome is unknown";
     /// The connection to the bridge was not ready in time, so the operation was not sent.
     UNREACHED = None, "unreached", Definite,
-        "nobody greeted the client in time, or told its node the neighbours; of the operation nothing was sent";
+        "the client was not greeted in time, or its node did not get the topology; the operation was not sent";
     /// The workload has no request for this key or operation.
     NOT_EXPRESSIBLE = None, "unspeakable", Definite,
         "it cannot be put into a request of this workload, so nothing was sent";
@@ -80,7 +80,7 @@ table! {
         "no answer came in time; the request may be anywhere";
     /// The connection ended after the request was sent.
     CONNECTION = None, "connection", Indefinite,
-        "the connection ended after the request had left, wherever that is now";
+        "the connection ended after the request was sent, so it may still take effect";
     /// An answer that does not match the request.
     PROTOCOL = None, "protocol", Indefinite,
         "the answer does not fit the operation, which is a violation and says nothing about the outcome";
@@ -105,7 +105,7 @@ pub fn of_body(operation: &KvOperation, body: &Value) -> Result<KvAnswer, Client
         (KvOperation::Read { .. }, "read_ok") => match body.get("value") {
             Some(Value::Null) => Ok(KvAnswer::Value(None)),
             Some(value) if value.is_i64() => Ok(KvAnswer::Value(value.as_i64())),
-            _ => Err(PROTOCOL.error(format!("a value that nobody wrote: {body}"))),
+            _ => Err(PROTOCOL.error(format!("a value that no client wrote: {body}"))),
         },
         (KvOperation::Write { .. }, "write_ok") => Ok(KvAnswer::Done),
         (KvOperation::Cas { .. }, "cas_ok") => Ok(KvAnswer::Swapped),

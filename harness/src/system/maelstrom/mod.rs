@@ -80,11 +80,11 @@ impl System for Maelstrom {
     }
 
     fn about(&self) -> &'static str {
-        "an unmodified Maelstrom node (`--bin PATH`, its arguments after `--`); killed nodes forget, so `kill` only by name"
+        "an unmodified Maelstrom node (`--bin PATH`, its arguments after `--`); killed nodes lose their state, so `kill` runs only if named"
     }
 
     fn version(&self) -> String {
-        "not told by its nodes".to_owned()
+        "not reported by its nodes".to_owned()
     }
 
     fn has_own_version(&self) -> bool {
@@ -100,7 +100,7 @@ impl System for Maelstrom {
         let refuse = |why: &str| Failure::usage(format!("`--bin {name}`: {why}"));
         let found = std::fs::metadata(program).map_err(|error| refuse(&error.to_string()))?;
         if !found.is_file() {
-            return Err(refuse("it is no file"));
+            return Err(refuse("it is not a file"));
         }
         if found.permissions().mode() & 0o111 == 0 {
             return Err(refuse("it is not executable").hint(format!("try `chmod +x {name}`")));
@@ -179,7 +179,8 @@ impl FaultTolerance for Maelstrom {
     }
 
     fn only_by_name(&self, power: Power) -> Option<&'static str> {
-        let why = "most Maelstrom nodes keep what they know in memory and claim to survive no kill";
+        let why =
+            "most Maelstrom nodes keep their state in memory and do not claim to survive a kill";
         (power == Power::Kill).then_some(why)
     }
 

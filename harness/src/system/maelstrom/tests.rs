@@ -27,7 +27,7 @@ fn a_program_is_needed_and_must_be_one() {
         refused(machine("/nowhere/node")),
         "`--bin /nowhere/node`: No such file or directory (os error 2)"
     );
-    assert_eq!(refused(machine("/tmp")), "`--bin /tmp`: it is no file");
+    assert_eq!(refused(machine("/tmp")), "`--bin /tmp`: it is not a file");
     let file = tempfile::NamedTempFile::new().expect("a file");
     let path = file.path().display().to_string();
     assert_eq!(refused(machine(&path)), format!("`--bin {path}`: it is not executable"));

@@ -50,7 +50,7 @@ impl Administrator for ReferenceAdministrator {
         Box::pin(async move {
             let mut client = client(address, limit);
             let status = call(limit, client.status(StatusRequest {})).await?;
-            view(&status).ok_or_else(|| "its status names a member that cannot be".to_owned())
+            view(&status).ok_or_else(|| "its status names an invalid member".to_owned())
         })
     }
 

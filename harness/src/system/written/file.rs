@@ -103,18 +103,18 @@ impl Description {
         let unknown = self.named.iter().find(|(_, _, node)| !(1..=nodes).contains(&node.0));
         if let Some((line, word, node)) = unknown {
             let there = match nodes {
-                1 => "there is n1 alone".to_owned(),
+                1 => "there is only n1".to_owned(),
                 _ => format!("there are n1 to n{nodes}"),
             };
             return Err(format!(
-                "line {line}: `{word}`: `{{address:{node}}}` is of a node that there is not; with `--nodes {nodes}` {there}"
+                "line {line}: `{word}`: `{{address:{node}}}` refers to a node that does not exist; with `--nodes {nodes}` {there}"
             ));
         }
         match self.survives {
             ToleratedFailures::Nodes(count) if count >= usize::from(nodes) => {
                 let (line, most) = (self.survives_line, nodes.saturating_sub(1));
                 Err(format!(
-                    "line {line}: `survives`: with `--nodes {nodes}` no more than {most} can be away and the others go on; {count} is more"
+                    "line {line}: `survives`: with `--nodes {nodes}` at most {most} can be down while the others continue, not {count}"
                 ))
             }
             _ => Ok(()),
@@ -284,13 +284,14 @@ fn check_name(name: &Spanned<String>) -> Result<(), FileError> {
     if !text.is_empty() && text.len() <= 40 && text.chars().all(plain) {
         return Ok(());
     }
-    let why = format!("`name`: `{text}` is no name; use small letters, digits and `-`");
+    let why =
+        format!("`name`: `{text}` is not a valid name; use lowercase letters, digits and `-`");
     Err((name.span().start, why))
 }
 
 fn check_text(key: &str, text: &Spanned<String>) -> Result<(), FileError> {
     if text.get_ref().trim().is_empty() || text.get_ref().contains('\n') {
-        return Err((text.span().start, format!("`{key}`: expected a line that says something")));
+        return Err((text.span().start, format!("`{key}`: expected a non-empty line")));
     }
     Ok(())
 }
@@ -329,7 +330,9 @@ fn ports(value: Spanned<Ports>) -> Result<(Vec<u16>, u16), FileError> {
         return wrong("expected at least one port in `peers`");
     }
     if client == 0 || peers.contains(&0) {
-        return wrong("0 is no port; nodes listen at fixed ones, each in a network of its own");
+        return wrong(
+            "0 is not a valid port; nodes listen on fixed ports, each in a network of its own",
+        );
     }
     let mut once = peers.clone();
     once.sort_unstable();
@@ -345,7 +348,7 @@ fn environment(
 ) -> Result<BTreeMap<String, String>, FileError> {
     for (name, value) in &variables {
         let refused = if name.is_empty() || name.contains(['=', '\0']) {
-            format!("`{name}` is no name of a variable")
+            format!("`{name}` is not a valid variable name")
         } else if name.starts_with("HARNESS_") {
             format!("`{name}`: variables that begin with HARNESS_ are set for every node")
         } else if value.get_ref().contains('\0') {

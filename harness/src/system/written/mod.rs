@@ -74,7 +74,7 @@ pub(super) fn select(selection: &Selection) -> Result<&'static dyn System, Failu
     static READ: Mutex<BTreeMap<String, &'static DescribedSystem>> = Mutex::new(BTreeMap::new());
     let name = &selection.name;
     let own =
-        |what: &str| Failure::usage(format!("{what}: what `{name}` runs is said in that file"));
+        |what: &str| Failure::usage(format!("{what}: what `{name}` runs is set in that file"));
     if selection.program.is_some() {
         return Err(own("`--bin`"));
     }
@@ -193,8 +193,9 @@ impl System for DescribedSystem {
         let known = self.programs().filter(|program| !program.contains('{'));
         for program in known {
             if !is_executable(&program) {
-                let missing =
-                    format!("system `{system}` runs `{program}`, which is no program here");
+                let missing = format!(
+                    "system `{system}` runs `{program}`, which is not an executable on this machine"
+                );
                 return Err(Failure::usage(missing));
             }
         }
@@ -375,7 +376,10 @@ mod tests {
             answers: Answers::default(),
         };
         let refused = written("").machine().unwrap_err();
-        assert_eq!(refused.message, "system `one` runs `/absent/go`, which is no program here");
+        assert_eq!(
+            refused.message,
+            "system `one` runs `/absent/go`, which is not an executable on this machine"
+        );
         let refused =
             written("needs = { absent-program = \"its-package\" }").machine().unwrap_err();
         let expected = "system `one` needs `absent-program`, which is not on the PATH";

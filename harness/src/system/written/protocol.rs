@@ -90,7 +90,7 @@ pub(super) fn answer<R: Request>(
     nodes: &BTreeSet<NodeId>,
 ) -> Result<Answer<R::Output>, String> {
     let value: Value = serde_json::from_str(line).map_err(|_| "is not JSON".to_owned())?;
-    let Value::Object(fields) = value else { return Err("is no JSON object".to_owned()) };
+    let Value::Object(fields) = value else { return Err("is not a JSON object".to_owned()) };
     match fields.get("id") {
         Some(answered_id) if answered_id.as_u64() == Some(id) => {}
         Some(answered_id) => return Err(format!("answers {answered_id}, and {id} was asked")),
@@ -101,12 +101,12 @@ pub(super) fn answer<R: Request>(
         Some(named) => {
             let node = named.as_str().and_then(|name| name.parse::<NodeId>().ok());
             let node = node.filter(|node| nodes.contains(node));
-            Some(node.ok_or_else(|| format!("names {named}, which is no node"))?)
+            Some(node.ok_or_else(|| format!("names {named}, which is not a node"))?)
         }
     };
     let error = || match fields.get("error").and_then(Value::as_str) {
         Some(error) if !error.is_empty() => Ok(error),
-        _ => Err("has no `error` that is a text".to_owned()),
+        _ => Err("has no `error` string".to_owned()),
     };
     let outcome = match fields.get("type").and_then(Value::as_str) {
         Some("ok") => Ok(operation.ok(fields.get("value"))?),
@@ -242,7 +242,7 @@ mod tests {
     fn what_is_not_of_the_form_says_why() {
         for (line, operation, why) in [
             ("hello", read(), "is not JSON"),
-            ("[1]", read(), "is no JSON object"),
+            ("[1]", read(), "is not a JSON object"),
             (r#"{"type":"ok","value":1}"#, read(), "has no `id`"),
             (r#"{"id":6,"type":"ok","value":1}"#, read(), "answers 6, and 7 was asked"),
             (r#"{"id":"7","type":"ok","value":1}"#, read(), "answers \"7\", and 7 was asked"),
@@ -251,10 +251,10 @@ mod tests {
             (r#"{"id":7,"type":"ok"}"#, read(), "has no `value`, and a read was asked"),
             (r#"{"id":7,"type":"ok","value":"3"}"#, read(), "has a `value` that is neither"),
             (r#"{"id":7,"type":"ok","value":1.5}"#, read(), "has a `value` that is neither"),
-            (r#"{"id":7,"type":"fail"}"#, write(), "has no `error` that is a text"),
-            (r#"{"id":7,"type":"info","error":""}"#, write(), "has no `error` that is a text"),
+            (r#"{"id":7,"type":"fail"}"#, write(), "has no `error` string"),
+            (r#"{"id":7,"type":"info","error":""}"#, write(), "has no `error` string"),
             (r#"{"id":7,"type":"fail","error":"mismatch"}"#, write(), "is a mismatch, and no cas"),
-            (r#"{"id":7,"type":"ok","node":"n9"}"#, write(), "names \"n9\", which is no node"),
+            (r#"{"id":7,"type":"ok","node":"n9"}"#, write(), "names \"n9\", which is not a node"),
         ] {
             let told = heard(line, &operation).unwrap_err();
             assert!(told.starts_with(why), "{line}: {told}");

@@ -76,7 +76,7 @@ impl Log {
                 let mark = &self.marks.broken;
                 self.write_line(&format!("{mark}{why}: `{}`", quoted(line)));
             }
-            MAX_MARKS => self.write_line("and more like that, which is told no more"),
+            MAX_MARKS => self.write_line("further lines like this are not logged"),
             _ => {}
         }
     }
@@ -86,7 +86,7 @@ impl Log {
         if self.too_long.fetch_add(1, Relaxed) < MAX_MARKS {
             let (limit, quote) = (LIMIT_BYTES >> 20, quoted(beginning));
             self.write_line(&format!(
-                "a line of more than {limit} MiB is not read and not carried: `{quote}`"
+                "a line of more than {limit} MiB is neither read nor delivered: `{quote}`"
             ));
         }
     }
@@ -177,7 +177,7 @@ pub(super) mod tests {
         let said = said();
         assert!(said.starts_with("[f00d] not of the protocol: it is empty: ``\n"), "{said}");
         assert_eq!(said.lines().count() as u64, MAX_MARKS + 1);
-        assert!(said.ends_with("\nand more like that, which is told no more\n"));
+        assert!(said.ends_with("\nfurther lines like this are not logged\n"));
     }
 
     #[test]
@@ -188,7 +188,7 @@ pub(super) mod tests {
         log.dropped(5);
         log.ended();
         let said = said();
-        let long = "a line of more than 16 MiB is not read and not carried: `xyz`";
+        let long = "a line of more than 16 MiB is neither read nor delivered: `xyz`";
         assert_eq!(said.lines().filter(|line| *line == long).count() as u64, MAX_MARKS);
         let (_, counts) = said.trim_end().split_once(&marks(TOKEN).ended).expect("the last mark");
         let told = OutputTotals { broken: MAX_MARKS + 7, too_long: MAX_MARKS + 2, dropped: 5 };

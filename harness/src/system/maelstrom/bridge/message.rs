@@ -52,7 +52,7 @@ impl Message {
         // Check this here, because serde would also accept a JSON array that has the fields in
         // order.
         if !text.trim_start().starts_with('{') {
-            return Err("it is no JSON object".to_owned());
+            return Err("it is not a JSON object".to_owned());
         }
         let envelope: Envelope<'_> = serde_json::from_str(text).map_err(|error| wrong(&error))?;
         let (src, dest) = (envelope.src.into_owned(), envelope.dest.into_owned());
@@ -104,7 +104,7 @@ fn wrong(error: &serde_json::Error) -> String {
         "trailing characters" => {
             "it is more than one JSON object; is a newline missing?".to_owned()
         }
-        reason if error.is_data() => format!("it is no message: {reason}"),
+        reason if error.is_data() => format!("it is not a message: {reason}"),
         reason => format!("it is not JSON: {reason}"),
     }
 }
@@ -169,13 +169,13 @@ fn home(client: u64, nodes: u16) -> u16 {
 /// # Errors
 /// Says what is wrong, as a sentence fragment.
 pub(super) fn check_answer(body: &Value) -> Result<(), String> {
-    let body = body.as_object().ok_or("its body is no object")?;
+    let body = body.as_object().ok_or("its body is not an object")?;
     let kind = body.get("type").and_then(Value::as_str).ok_or("its body has no `type`")?;
     if !body.get("in_reply_to").is_some_and(Value::is_u64) {
         return Err("it answers nothing: its body has no integer `in_reply_to`".to_owned());
     }
     if body.get("msg_id").is_some_and(|id| !id.is_i64() && !id.is_u64()) {
-        return Err("its `msg_id` is no integer".to_owned());
+        return Err("its `msg_id` is not an integer".to_owned());
     }
     let own: &[&str] = match kind {
         // In the workload `broadcast`, the answer to a read holds all messages instead of a value.
@@ -230,14 +230,20 @@ mod tests {
         for (line, said) in [
             ("", "it is empty"),
             (" \r", "it is empty"),
-            ("debug: hello", "it is no JSON object"),
-            (r#"["n1","n2",null,{}]"#, "it is no JSON object"),
+            ("debug: hello", "it is not a JSON object"),
+            (r#"["n1","n2",null,{}]"#, "it is not a JSON object"),
             (r#"{"src":"n1""#, "it is not JSON: EOF while parsing an object"),
-            (r#"{"src":"n1","dest":"n2"}"#, "it is no message: missing field `body`"),
-            (r#"{"dest":"n2","body":{}}"#, "it is no message: missing field `src`"),
-            (r#"{"src":"n1","dest":2,"body":{}}"#, "it is no message: invalid type: integer `2`"),
-            (r#"{"src":"n1","dest":"n2","body":{},"x":1}"#, "it is no message: unknown field `x`"),
-            (r#"{"id":"7","src":"n1","dest":"n2","body":{}}"#, "it is no message: invalid type"),
+            (r#"{"src":"n1","dest":"n2"}"#, "it is not a message: missing field `body`"),
+            (r#"{"dest":"n2","body":{}}"#, "it is not a message: missing field `src`"),
+            (
+                r#"{"src":"n1","dest":2,"body":{}}"#,
+                "it is not a message: invalid type: integer `2`",
+            ),
+            (
+                r#"{"src":"n1","dest":"n2","body":{},"x":1}"#,
+                "it is not a message: unknown field `x`",
+            ),
+            (r#"{"id":"7","src":"n1","dest":"n2","body":{}}"#, "it is not a message: invalid type"),
         ] {
             let error = Message::parse(line.as_bytes()).expect_err(line);
             assert!(error.starts_with(said), "{line}: {error}");
@@ -305,13 +311,13 @@ mod tests {
             assert_eq!(check_answer(&good), Ok(()), "{good}");
         }
         for (bad, said) in [
-            (json!("ok"), "its body is no object"),
+            (json!("ok"), "its body is not an object"),
             (json!({"in_reply_to": 4}), "its body has no `type`"),
             (json!({"type": "write_ok"}), "it answers nothing"),
             (json!({"type": "write_ok", "in_reply_to": "4"}), "it answers nothing"),
             (head("read_ok"), "a `read_ok` without `value`"),
             (with("write_ok", "value", json!(1)), "a `write_ok` has no `value`"),
-            (with("write_ok", "msg_id", json!("a")), "its `msg_id` is no integer"),
+            (with("write_ok", "msg_id", json!("a")), "its `msg_id` is not an integer"),
             (head("error"), "its error has no integer `code`"),
             (head("echo_ok"), "a `echo_ok` without `echo`"),
             (head("scan_ok"), "nothing is answered with a `scan_ok` here"),

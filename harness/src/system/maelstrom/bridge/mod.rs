@@ -119,7 +119,7 @@ fn bridge_failure(what: &str, error: &std::io::Error) -> Failure {
 async fn run(args: &Args) -> Result<Exit, Failure> {
     let ready = args.ready_fd.map(take_descriptor).transpose()?;
     let mut terminate =
-        signal(SignalKind::terminate()).map_err(|e| bridge_failure("hear signals", &e))?;
+        signal(SignalKind::terminate()).map_err(|e| bridge_failure("handle signals", &e))?;
     std::fs::create_dir_all(&args.data)
         .map_err(|e| bridge_failure("make the node's folder", &e))?;
     let (peers, clients) = (listen().await?, listen().await?);
@@ -210,10 +210,10 @@ async fn await_init(router: &Router) -> Result<(), Failure> {
     };
     match timeout(INIT_LIMIT, answer).await {
         Ok(answer) => {
-            answer.map_err(|why| Failure::environment(format!("the node did not begin: {why}")))
+            answer.map_err(|why| Failure::environment(format!("the node did not start: {why}")))
         }
         Err(_) => Err(Failure::environment(format!(
-            "the node did not begin: no answer to `init` within {} s",
+            "the node did not start: no answer to `init` within {} s",
             INIT_LIMIT.as_secs()
         ))
         .hint("it reads messages from its standard input and must flush each line that it writes")),

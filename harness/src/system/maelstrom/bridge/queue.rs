@@ -62,7 +62,7 @@ impl Queue {
         if let Some(dropped) = dropped {
             let name = &self.name;
             self.log.write_line(&format!(
-                "too much waits for {name}: {dropped} messages dropped so far"
+                "the queue is full for {name}: {dropped} messages dropped so far"
             ));
         }
     }
@@ -110,7 +110,7 @@ mod tests {
         let said = said();
         let told: Vec<&str> = said.lines().collect();
         let dropped =
-            |name, count| format!("too much waits for {name}: {count} messages dropped so far");
+            |name, count| format!("the queue is full for {name}: {count} messages dropped so far");
         assert_eq!(told[..3], [dropped("n2", 1), dropped("n2", 2), dropped("n3", 1)]);
         assert!(told[3].ends_with(r#"{"broken":0,"too_long":0,"dropped":4}"#), "{said}");
     }

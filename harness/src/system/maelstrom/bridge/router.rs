@@ -192,14 +192,14 @@ impl Router {
 
     /// Logs that the node's output ended in the middle of a line.
     pub(super) fn log_unfinished_line(&self, line: &[u8]) {
-        self.log.broken("its last line has no end", line);
+        self.log.broken("its last line has no newline", line);
     }
 
     fn route(&self, line: &[u8]) -> Result<(), String> {
         let message = Message::parse(line)?;
         let src = addressee(&message.src, self.nodes);
         if src == Addressee::Unknown {
-            return Err(format!("it is sent as `{}`, which is nobody", message.src));
+            return Err(format!("it is sent as `{}`, which does not exist", message.src));
         }
         match addressee(&message.dest, self.nodes) {
             Addressee::Node(node) if node == self.own => {
@@ -230,7 +230,7 @@ impl Router {
             Addressee::Service => self.to_services.push(message.into_line()),
             Addressee::Unknown => {
                 let (dest, last) = (&message.dest, node_name(self.nodes));
-                return Err(format!("`{dest}` is nobody: the nodes are n0 to {last}"));
+                return Err(format!("`{dest}` does not exist: the nodes are n0 to {last}"));
             }
         }
         Ok(())

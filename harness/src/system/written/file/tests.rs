@@ -150,15 +150,15 @@ fn what_so_few_nodes_cannot_be_is_told_with_its_line() {
     let said = |more: &str| read(&format!("{LEAST}{more}")).unwrap();
     let named = said("probe = [\"p\", \"{address:n2}\", \"{address:n7}\"]");
     assert_eq!(named.check_nodes(7), Ok(()));
-    let told = "line 6: `probe`: `{address:n7}` is of a node that there is not; with `--nodes 3` there are n1 to n3";
+    let told = "line 6: `probe`: `{address:n7}` refers to a node that does not exist; with `--nodes 3` there are n1 to n3";
     assert_eq!(named.check_nodes(3).unwrap_err(), told);
     let alone = named.check_nodes(1).unwrap_err();
     assert!(alone.ends_with(
-        "`{address:n2}` is of a node that there is not; with `--nodes 1` there is n1 alone"
+        "`{address:n2}` refers to a node that does not exist; with `--nodes 1` there is only n1"
     ));
     let survives = said("survives = 2");
     assert_eq!(survives.check_nodes(3), Ok(()));
-    let told = "line 6: `survives`: with `--nodes 2` no more than 1 can be away and the others go on; 2 is more";
+    let told = "line 6: `survives`: with `--nodes 2` at most 1 can be down while the others continue, not 2";
     assert_eq!(survives.check_nodes(2).unwrap_err(), told);
     assert_eq!(said("survives = 0").check_nodes(1), Ok(()));
     assert_eq!(said("").check_nodes(1), Ok(()), "a minority of one is nobody");

@@ -96,13 +96,13 @@ fn a_line_that_is_none_is_quoted_and_the_next_one_is_read() {
     assert_eq!(bench.to_peer(1), Some(line));
     assert_eq!(text(&queue), Some(answer.clone()), "it is passed on all the same");
     let told = [
-        "it is no JSON object: `debug: 42`".to_owned(),
-        format!("`n3` is nobody: the nodes are n0 to n2: `{}`", message("n1", "n3", "{}")),
+        "it is not a JSON object: `debug: 42`".to_owned(),
+        format!("`n3` does not exist: the nodes are n0 to n2: `{}`", message("n1", "n3", "{}")),
         format!("a `write_ok` has no `k`: `{answer}`"),
-        "its last line has no end: `{\"src\"`".to_owned(),
+        "its last line has no newline: `{\"src\"`".to_owned(),
     ];
     let told = told.map(|one| format!("[f00d] not of the protocol: {one}\n"));
-    let long = "a line of more than 16 MiB is not read and not carried: `xxx`\n";
+    let long = "a line of more than 16 MiB is neither read nor delivered: `xxx`\n";
     let (first, rest) = told.split_first().expect("some");
     assert_eq!((bench.said)(), format!("{first}{long}{}", rest.concat()), "too long is not wrong");
 }
@@ -137,7 +137,8 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_and_not_heard() {
         assert!((bench.said)().ends_with(&told), "{}", (bench.said)());
     }
     bench.writes(&message("n3", "n0", "{}"));
-    let nobody = format!("it is sent as `n3`, which is nobody: `{}`\n", message("n3", "n0", "{}"));
+    let nobody =
+        format!("it is sent as `n3`, which does not exist: `{}`\n", message("n3", "n0", "{}"));
     assert!((bench.said)().ends_with(&nobody), "{}", (bench.said)());
     assert_eq!((bench.to_node(), text(&answers)), (None, None));
     assert_eq!((bench.to_peer(1), bench.to_peer(3)), (None, None));
