@@ -273,8 +273,8 @@ struct Shrinker<'a, 'b, S: Spec> {
     /// The smallest sound and illegal set so far.
     best: CallSet,
     cache: ResultCache,
-    /// The calls that return at the horizon, if the history before the horizon is legal. Every
-    /// illegal set contains at least one of them. Empty if unknown.
+    /// The calls that return at the horizon. Every illegal set contains at least one of these
+    /// calls. Empty unless the history before the horizon is known to be legal.
     last: Vec<usize>,
     /// The set that is being tried.
     draft: Draft,

@@ -100,7 +100,8 @@ enum EndReason {
 /// Executes `plan` in `folder`, which exists and is empty.
 ///
 /// # Errors
-/// When the harness or its environment fails and the history has no violation. The verdict document then says `error`.
+/// Fails if the harness or its environment fails, and records the verdict as `error`. If the
+/// history contains a violation, the violation is reported instead.
 pub fn execute(
     plan: &Plan,
     folder: &RunFolder,

@@ -233,8 +233,8 @@ impl<S: Spec> OpenCalls<S> {
                 .any(|(bit, call)| !has(used, bit) && call.distinguishes(before, after))
     }
 
-    /// Returns whether an earlier call of unknown outcome with the same operation is still unused.
-    /// Such calls are used in the order of their invocations.
+    /// Returns whether an identical, earlier call of unknown outcome is not linearized yet.
+    /// Identical calls of unknown outcome are linearized in invocation order.
     pub(super) fn has_unused_predecessor(&self, unknown: u32, done: &[u64], used: &[u64]) -> bool {
         let class = self.unknown[unknown as usize].class;
         (0..unknown).zip(&self.unknown).any(|(bit, call)| {

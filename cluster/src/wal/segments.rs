@@ -207,10 +207,10 @@ impl Segments {
         Ok(())
     }
 
-    /// Writes a queued compaction ahead of the items that do not fit, to free disk space. Three
-    /// conditions must hold: its base is already written, no earlier item in the queue truncates
-    /// the log below that base, and at least one segment can be deleted. Earlier compactions in the
-    /// queue are then dropped.
+    /// When the disk is full, writes a queued compaction out of order to free space. The
+    /// compaction's base entry must already be written, no earlier queued item may truncate the log
+    /// below that entry, and at least one segment must become deletable. Earlier queued compactions
+    /// are dropped.
     fn compact_ahead(&mut self) -> io::Result<()> {
         self.remove_obsolete()?;
         let (mut reach, mut found) = (self.last, None);

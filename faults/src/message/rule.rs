@@ -14,8 +14,9 @@ const MILLION: u64 = 1_000_000;
 /// A bit that is set in the numbers of replies, to distinguish them from requests.
 const REPLY_BIT: u64 = 1 << 63;
 
-/// What happens to the messages of a link. Each effect is applied to every message independently. These are the fields
-/// of [`crate::Entry::how`] for the class `message`. Probabilities are between 0 and 1.
+/// The faults to apply to each message on a link, independently of other messages.
+/// [`crate::Entry::how`] holds these fields for the class `message`. Probabilities are between 0
+/// and 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct MessageRule {

@@ -160,7 +160,8 @@ pub(super) fn panics(node: NodeId, path: &Path, marks: &[String]) -> Vec<Panic> 
 fn protocol_report(path: &Path, marks: &ProtocolMarks) -> ProtocolReport {
     let unread = LostOutput { end: true, ..LostOutput::default() };
     let mut report = ProtocolReport { unread, ..ProtocolReport::default() };
-    // Whether a start marker still lacks its end marker, and the number of violations logged since.
+    // `open`: the last start marker has no end marker yet. `marked`: the number of violations
+    // logged since that start marker.
     let (mut open, mut marked) = (false, 0);
     let Ok(file) = File::open(path) else { return report };
     for line in BufReader::new(file).split(b'\n') {

@@ -1,5 +1,5 @@
-//! Tests how transactions are judged: the level that was promised, the table of all levels, the proofs, and the two
-//! readers, which must agree.
+//! Tests transaction checking: which isolation levels hold, which level decides the verdict, and
+//! the counterexamples. Also checks that the fast and the general history parser agree.
 
 mod levels;
 mod proofs;

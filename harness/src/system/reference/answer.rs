@@ -56,7 +56,7 @@ table! {
         "the node could not make sense of the attempt, which no retry changes";
     /// Another leader's entry was committed in place of the request (DEFINITELY_NOT_APPLIED).
     SUPERSEDED = "superseded", Definite, Retry,
-        "another leader's entry was committed in its place, so it never will be";
+        "another leader's entry was committed in its place, so it will never be applied";
     /// The node is stopping (DEFINITELY_NOT_APPLIED).
     STOPPING = "stopping", Definite, Retry,
         "the node is shutting down and refused the attempt before it entered";
