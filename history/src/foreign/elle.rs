@@ -5,7 +5,6 @@
 
 use super::raw::{RawEvent, RecordedEvents};
 use super::text::{SyntaxError, Text};
-use super::times;
 use crate::{HistoryError, exact};
 use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
@@ -13,9 +12,7 @@ use std::fmt;
 
 /// Returns all operations in the order in which they were written.
 pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
-    let events = operations(text)?;
-    times::check_other_times(&events)?;
-    Ok(RecordedEvents { events, left_out: false })
+    operations(text).map(|events| RecordedEvents { events, left_out: false })
 }
 
 fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {

@@ -6,15 +6,19 @@
 //! warning. Events with equal times are concurrent, as in native files, because a coarse clock
 //! cannot order them.
 //!
-//! Fractions and dates have no known unit. They are accepted only if they agree with the lines.
+//! Times that are fractional seconds or dates are first converted to whole nanoseconds.
 
 use super::raw::RawEvent;
-use super::scalar::shortened;
 use crate::header::EXAMPLE;
-use crate::{HistoryError, Nanos, Order, value_text};
+use crate::{Nanos, Order, value_text};
+use jiff::Timestamp;
+use serde_json::Value;
+
+const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// Sorts the events. Returns whether they are ordered by time or by line.
 pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Order {
+    convert_other_times(events, warnings);
     let Some(times) = events.iter().map(|event| event.time).collect::<Option<Vec<Nanos>>>() else {
         return Order::Position;
     };
@@ -40,35 +44,36 @@ pub(super) fn order(events: &mut [RawEvent], warnings: &mut Vec<String>) -> Orde
     Order::Time
 }
 
-/// Refuses times that are not whole numbers, unless they increase from line to line or are all
-/// equal. Otherwise the order of the lines could contradict the times, and give a wrong verdict.
-pub(super) fn check_other_times(events: &[RawEvent]) -> Result<(), HistoryError> {
-    if events.iter().all(|event| event.other_time.is_none()) {
-        return Ok(());
-    }
+/// Converts fractional seconds and dates to nanoseconds since the earliest event. Changes nothing
+/// unless every event has a time that can be converted.
+fn convert_other_times(events: &mut [RawEvent], warnings: &mut Vec<String>) {
+    let Some(first) = events.iter().find(|event| event.other_time.is_some()) else { return };
     let time = |event: &RawEvent| match &event.other_time {
-        Some(time) => Some((event.line, value_text(time))),
-        None => Some((event.line, event.time?.0.to_string())),
+        Some(time) => parse(time),
+        None => Some(i128::from(event.time?.0) * NANOS_PER_SECOND),
     };
-    let times: Vec<(u64, String)> = events.iter().filter_map(time).collect();
-    let increases = |pair: &&[(u64, String)]| {
-        let [(_, earlier), (_, later)] = pair else { return true };
-        let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
-        match (number(earlier), number(later)) {
-            (Some(earlier), Some(later)) => earlier < later,
-            // Dates in ISO 8601 sort like their texts.
-            _ => earlier < later,
-        }
+    let Some(times) = events.iter().map(time).collect::<Option<Vec<i128>>>() else {
+        return warnings.push(format!(
+            "line {}: not every time is a number or an ISO 8601 date, so the order of the lines decides",
+            first.line
+        ));
     };
-    match times.windows(2).find(|pair| !increases(pair)) {
-        Some([_, (line, time)]) if times.iter().any(|(_, other)| other != time) => {
-            let problem = format!(
-                "the time {} is not later than the one before, so the times must decide the order; \
-                 write them as whole numbers, such as nanoseconds",
-                shortened(time)
-            );
-            Err(HistoryError::Event { line: *line, column: 1, problem })
-        }
-        _ => Ok(()),
+    let earliest = times.iter().copied().min().unwrap_or_default();
+    let span = times.iter().map(|time| time - earliest).max().unwrap_or_default();
+    // Times in a much smaller unit than seconds would overflow.
+    let divisor = span / i128::from(i64::MAX) + 1;
+    for (event, time) in events.iter_mut().zip(times) {
+        event.time = u64::try_from((time - earliest) / divisor).ok().map(Nanos);
     }
+}
+
+/// Returns a number of seconds or a date in nanoseconds. A negative number is a placeholder.
+fn parse(time: &Value) -> Option<i128> {
+    let text = time.as_str().map_or_else(|| value_text(time), str::to_owned);
+    if let Ok(seconds) = text.parse::<f64>() {
+        return (0.0..1e20).contains(&seconds).then_some((seconds * 1e9).round() as i128);
+    }
+    // Dates without an offset are all taken to be in the same time zone.
+    let date = text.parse::<Timestamp>().or_else(|_| format!("{text}Z").parse());
+    date.ok().map(Timestamp::as_nanosecond)
 }

@@ -308,20 +308,30 @@ fn a_client_with_a_name_is_refused_and_not_dropped() {
 }
 
 #[test]
-fn fractions_and_dates_as_times_must_agree_with_the_lines() {
-    let text = |invoked: &str, ended: &str| {
-        let line = |kind, time| {
-            format!(r#"{{"process":0,"type":"{kind}","f":"write","value":1,"time":{time}}}"#)
+fn fractions_and_dates_order_the_events() {
+    let writes = |first: &str, second: &str| {
+        let line = |value, time| {
+            format!(
+                r#"{{"process":{value},"type":"invoke","f":"w","value":{value},"time":{time}}}"#
+            )
         };
-        [line("invoke", invoked), line("ok", ended), line("invoke", "null")].join("\n")
+        let history = read(Format::Elle, &[line(1, first), line(2, second)].join("\n"));
+        let values: Vec<Value> = history.operations.into_iter().map(|one| one.input).collect();
+        (json!(values), history.warnings.len())
     };
-    let dates = (r#""2024-01-01T00:00:09Z""#, r#""2024-01-01T00:00:10Z""#);
-    for (earlier, later) in [("9.5", "10.25"), ("9.5", "10"), (r#""9""#, r#""10""#), dates] {
-        assert_eq!(read(Format::Elle, &text(earlier, later)).operations.len(), 2);
-        let error = refused(Format::Elle, &text(later, earlier));
-        assert!(error.starts_with("line 2") && error.contains("whole numbers"), "{error}");
+    for (earlier, later) in [
+        ("9.5", "10.25"),
+        ("9.5", "10"),
+        ("0.5", "1e+19"),
+        (r#""9""#, r#""10""#),
+        (r#""2024-01-01T00:00:09Z""#, r#""2024-01-01T00:00:09.5Z""#),
+        (r#""2024-01-01T05:00:00+05:00""#, r#""2024-01-01 00:00:01""#),
+    ] {
+        assert_eq!(writes(earlier, later), (json!([1, 2]), 0), "{earlier} {later}");
+        assert_eq!(writes(later, earlier), (json!([2, 1]), 1), "{later} {earlier}");
     }
-    assert_eq!(read(Format::Elle, &text("0.5", "0.5")).operations.len(), 2, "there is no clock");
+    assert_eq!(writes("7", "-1"), (json!([1, 2]), 1));
+    assert_eq!(writes(r#""noon""#, r#""dawn""#), (json!([1, 2]), 1));
 }
 
 #[test]
@@ -336,4 +346,10 @@ fn removals_and_lookups_tell_the_workload() {
         let text: String = functions.into_iter().enumerate().map(line).collect();
         assert_eq!(read(Format::Txt, &text).header.workload, workload);
     }
+}
+
+#[test]
+fn removals_from_a_number_are_not_taken_for_a_set() {
+    let text = "0\t:invoke\t:remove\t1\n1\t:invoke\t:read\tnil\n1\t:ok\t:read\t3\n";
+    assert!(refused(Format::Txt, text).contains("--workload"));
 }
