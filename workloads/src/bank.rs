@@ -15,7 +15,7 @@ use crate::promise::{
 use crate::random::WorkerStreams;
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
 use checker::Judgement;
-use history::{Header, History, NodeId, Operation, value_text};
+use history::{History, NodeId, Operation, value_text};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 
@@ -98,7 +98,7 @@ impl Workload for Bank {
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
-        let initial = match &opening_balances(&history.header) {
+        let initial = match &opening_balances(history) {
             Value::Null => None,
             value => Some(balances(value).map_err(|why| {
                 let problem = format!("it {why}; expected balances such as {{\"a\":10,\"b\":10}}");
@@ -137,11 +137,16 @@ impl Workload for Bank {
     }
 }
 
-/// Returns the opening balances that the header states, or null. An entry of `initial_values` is the
-/// balance of one account.
-fn opening_balances(header: &Header) -> Value {
+/// Returns the opening balances that the header states, or null if it does not state all of them.
+/// An entry of `initial_values` is the balance of one account.
+fn opening_balances(history: &History) -> Value {
+    let header = &history.header;
+    let reads = history.operations.iter().filter(|operation| operation.f == "read");
+    let mut shown = reads.filter_map(|read| answer_and_end(read)?.0.as_object()).flatten();
     let mut opening = header.initial.clone();
-    if opening.is_null() || opening.is_object() {
+    if opening.is_object()
+        || opening.is_null() && shown.all(|(name, _)| header.initial_values.contains_key(name))
+    {
         for (account, balance) in &header.initial_values {
             opening[account] = balance.clone();
         }

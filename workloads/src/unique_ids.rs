@@ -105,7 +105,7 @@ impl Workload for UniqueIds {
         }
         let found = match first {
             Some(finding) => {
-                let message = format!("{} issued more than once", pluralized(again, "id"));
+                let message = pluralized(again, "duplicate id");
                 WorkloadVerdict::Invalid(vec![PromiseViolation { message, ..finding }])
             }
             None => {
@@ -140,7 +140,7 @@ mod tests {
         let mut wrong = right.to_vec();
         wrong.push(Ok("generate", "null", "\"1\""));
         wrong.push(Ok("generate", "null", "[1, 2]"));
-        let said = "invalid: 2 ids issued more than once [2, 10] c1 on n1 received the id \"1\", \
+        let said = "invalid: 2 duplicate ids [2, 10] c1 on n1 received the id \"1\", \
                     and so did c5 on n1.";
         assert_eq!(judge("unique-ids", &wrong), said);
         let large = [
@@ -149,7 +149,8 @@ mod tests {
         ];
         assert_eq!(judge("unique-ids", &large), "valid: 2 ids, all unique []");
         let judged = judge("unique-ids", &[large[0], large[0]]);
-        let said = "invalid: 1 id issued more than once [0, 2] c0 on n1 received the id [18446744073709551616],";
+        let said =
+            "invalid: 1 duplicate id [0, 2] c0 on n1 received the id [18446744073709551616],";
         assert!(judged.starts_with(said), "{judged}");
         assert!(read("unique-ids", &[Ok("write", "1", "1")]).is_err());
         let whole = [
@@ -157,6 +158,6 @@ mod tests {
             Ok("generate", "null", r#"{"type":"generate_ok","id":7,"in_reply_to":2}"#),
         ];
         let judged = judge("unique-ids", &whole);
-        assert!(judged.starts_with("invalid: 1 id issued more than once [0, 2]"), "{judged}");
+        assert!(judged.starts_with("invalid: 1 duplicate id [0, 2]"), "{judged}");
     }
 }

@@ -226,7 +226,7 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
 #[test]
 fn nodes_with_a_bug_are_found_in_every_workload() {
     for (workload, bin, name, bug, said) in [
-        ("unique-ids", "gossip", "unique", "--short", "issued more than once"),
+        ("unique-ids", "gossip", "unique", "--short", "duplicate id"),
         ("echo", "gossip", "echoed", "--mumble", "did not match the request"),
         ("g-set", "gossip", "complete", "--silent", "lost: acknowledged, but missing at the end"),
         ("g-counter", "counter", "sum", "--shared", "shows a wrong sum"),

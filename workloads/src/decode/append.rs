@@ -11,6 +11,7 @@ use checker::Spec;
 use checker::specs::list::{Micro, Reads, Transactions};
 use history::{Operation, key_text};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 pub(crate) const FUNCTIONS: &[&str] = &["txn"];
 
@@ -32,6 +33,11 @@ impl ListDecoder {
 
 impl Decode for ListDecoder {
     type Spec = Transactions<Datum>;
+
+    /// Returns the empty state. The caller has already refused lists that do not start empty.
+    fn initial_state(&self, _value: &Value) -> Result<Self::Spec, String> {
+        Ok(Transactions(BTreeMap::new()))
+    }
 
     fn op(&self, operation: &Operation) -> Result<Vec<Micro<Datum>>, String> {
         if operation.f.as_str() != "txn" {

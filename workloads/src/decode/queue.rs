@@ -24,6 +24,11 @@ pub(crate) const FUNCTIONS: &[&str] = &["enqueue", "dequeue", "drain"];
 const DRAINED_IN_STEPS: &str = "a drain overlaps other dequeues: if it took its items one by one, \
     others may have come out between them";
 
+/// Converts the initial value of one queue. Null is an empty queue.
+fn initial_items(value: &Value) -> Result<Vec<Datum>, String> {
+    if value.is_null() { Ok(Vec::new()) } else { datum_list(value, "the initial value") }
+}
+
 /// Converts operations on FIFO queues, one queue per key.
 pub(crate) struct QueueDecoder;
 
@@ -31,7 +36,7 @@ impl Decode for QueueDecoder {
     type Spec = Queue<Datum>;
 
     fn initial_state(&self, value: &Value) -> Result<Self::Spec, String> {
-        Ok(Queue(datum_list(value, "the initial value")?.into()))
+        Ok(Queue(initial_items(value)?.into()))
     }
 
     fn op(&self, operation: &Operation) -> Result<Op<Datum>, String> {
@@ -216,7 +221,7 @@ impl Decode for UnorderedQueueDecoder {
     type Spec = UnorderedQueue<Datum>;
 
     fn initial_state(&self, value: &Value) -> Result<Self::Spec, String> {
-        Ok(UnorderedQueue::new(datum_list(value, "the initial value")?))
+        Ok(UnorderedQueue::new(initial_items(value)?))
     }
 
     fn op(&self, operation: &Operation) -> Result<unordered_queue::Op<Datum>, String> {

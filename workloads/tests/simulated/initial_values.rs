@@ -22,6 +22,8 @@ fn queues_and_accounts_start_with_their_own_values() {
     for (workload, initial, f, right, wrong) in [
         ("queue", json!([1, 2]), "dequeue", json!(1), json!(2)),
         ("unordered-queue", json!([1, 2]), "dequeue", json!(2), json!(3)),
+        ("queue", Value::Null, "dequeue", Value::Null, json!(1)),
+        ("bank", json!(10), "read", json!({"a": 9, "b": 5}), json!({"a": 9})),
         ("bank", json!(10), "read", json!({"a": 10}), json!({"a": 5})),
     ] {
         assert_eq!(ruling(workload, &initial, f, &right), Ok(Ruling::Valid), "{workload}");
