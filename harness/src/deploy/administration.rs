@@ -120,6 +120,12 @@ fn leader(views: &Views) -> Option<&(SocketAddr, AdministratorView)> {
     views.iter().filter(|(_, view)| view.leads).max_by_key(|(_, view)| view.term)
 }
 
+/// Returns whether a majority has answered, including a leader that none of them has seen replaced.
+fn has_current_leader(views: &Views, nodes: usize) -> bool {
+    let latest = views.iter().map(|(_, view)| view.term).max();
+    views.len() > nodes / 2 && leader(views).is_some_and(|(_, view)| Some(view.term) == latest)
+}
+
 /// Returns the latest committed configuration. A node that has just joined reports no
 /// configuration.
 fn latest_configuration(views: &Views) -> Option<Members> {
@@ -150,6 +156,14 @@ impl<W: RunObserver> RealEnvironment<W> {
     }
 
     async fn views(&self) -> Result<Views, EnvironmentError> {
+        self.views_until(|_| false).await
+    }
+
+    /// Asks all nodes for their status, and stops waiting when the answers so far are enough.
+    async fn views_until(
+        &self,
+        is_enough: impl Fn(&Views) -> bool + Send,
+    ) -> Result<Views, EnvironmentError> {
         let mut asked = JoinSet::new();
         for node in self.deployment.nodes() {
             let Some(address) = self.deployment.address(node) else { continue };
@@ -160,7 +174,9 @@ impl<W: RunObserver> RealEnvironment<W> {
             });
         }
         let mut views = Views::new();
-        while let Some(view) = asked.join_next().await {
+        while !is_enough(&views)
+            && let Some(view) = asked.join_next().await
+        {
             views.extend(view.ok().flatten());
         }
         Ok(views)
@@ -206,7 +222,9 @@ impl<W: RunObserver> RealEnvironment<W> {
 
     async fn hand_over(&self, to: NodeId) -> Result<Handover, EnvironmentError> {
         let administrator = self.administrator()?;
-        let views = self.views().await?;
+        // Waiting for a paused node would delay the transfer until the pause is over.
+        let nodes = self.deployment.nodes().len();
+        let views = self.views_until(|views| has_current_leader(views, nodes)).await?;
         let (address, view) = leader(&views).ok_or_else(|| failed("no node leads"))?;
         let (from, from_term) = (view.member.node, view.term);
         if from == to {
@@ -310,7 +328,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Views, is_current, latest_configuration, leader};
+    use super::{Views, has_current_leader, is_current, latest_configuration, leader};
     use crate::system::AdministratorView;
     use faults::{Member, Members};
     use history::NodeId;
@@ -358,5 +376,15 @@ mod tests {
         };
         assert!(is_current(&of(7, 1), &of(6, 2)) && is_current(&of(5, 1), &of(6, 1)));
         assert!(!is_current(&of(5, 1), &of(6, 2)));
+    }
+
+    #[test]
+    fn a_transfer_needs_only_a_majority_that_includes_the_current_leader() {
+        let (leads, follows, ahead) =
+            ((4, true, 1, true), (4, false, 1, true), (5, false, 1, true));
+        assert!(has_current_leader(&views(&[follows, leads]), 3));
+        assert!(!has_current_leader(&views(&[follows, leads]), 4));
+        assert!(!has_current_leader(&views(&[follows, follows]), 3));
+        assert!(!has_current_leader(&views(&[ahead, leads]), 3));
     }
 }

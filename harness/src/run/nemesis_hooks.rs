@@ -5,6 +5,7 @@ use crate::deploy::RunObserver;
 use crate::event::{Event, Sink};
 use crate::observer::ClusterView;
 use crate::recorder::{JsonLines, Recorder};
+use crate::system::NodeStatus;
 use crate::verdict::detail;
 use faults::{BoxFuture, Receipt};
 use history::{Nanos, NodeId};
@@ -127,7 +128,14 @@ impl RunObserver for NemesisHooks {
             while !has_served(self.successes()) {
                 tokio::time::sleep(RECOVERY_POLL).await;
             }
-            let commit = statuses().flatten().map(|status| status.commit).max().unwrap_or(0);
+            // After all nodes have restarted, their last status may be older than the first commit.
+            let highest = |index: fn(NodeStatus) -> u64| statuses().flatten().map(index).max();
+            while highest(|status| status.commit) == Some(0)
+                && highest(|status| status.last) > Some(0)
+            {
+                tokio::time::sleep(RECOVERY_POLL).await;
+            }
+            let commit = highest(|status| status.commit).unwrap_or(0);
             if commit == 0 {
                 return tokio::time::sleep(UNOBSERVED_RECOVERY).await;
             }
