@@ -75,3 +75,19 @@ async fn a_class_whose_round_would_come_too_late_is_played_earlier() {
     assert_eq!(receipts.iter().filter(|receipt| receipt.fault == "pause").count(), 1);
     assert!(receipts.last().unwrap().healed.unwrap().as_seconds() < 29.5, "the end is quiet");
 }
+
+#[test]
+fn some_rounds_end_with_a_restart_of_a_node_that_has_just_recovered() {
+    let rounds = (0..20).flat_map(|seed| drawn(5, 300, seed).1);
+    let mut restarts = BTreeSet::new();
+    for round in rounds.filter(|round| round.name == "old-leader-with-one") {
+        let (partition, others) = round.schedule.entries.split_first().unwrap();
+        let kill = others.iter().find(|entry| entry.fault == "kill");
+        restarts.insert(kill.is_some());
+        if let Some(kill) = kill {
+            assert_eq!(kill.same_as, Some(partition.id));
+            assert!(kill.trigger.earliest() > partition.latest_end(), "{round:?}");
+        }
+    }
+    assert_eq!(restarts.len(), 2, "some rounds have a restart, and some have none");
+}

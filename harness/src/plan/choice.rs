@@ -41,7 +41,7 @@ pub(super) fn snapshot_every(seed: Seed, usual: u64) -> u64 {
 /// needs a snapshot after some faults, but not after all. Some seeds take few snapshots, because installing a snapshot
 /// hides a wrong log.
 pub(super) fn snapshot_every_in_rounds(seed: Seed, usual: u64) -> u64 {
-    let percent = deal(&[40, 60, 90, 1000], 1, seed, SNAPSHOTS_STREAM);
+    let percent = deal(&[15, 40, 70, 1000], 1, seed, SNAPSHOTS_STREAM);
     usual * percent.first().copied().unwrap_or(100) / 100
 }
 

@@ -28,6 +28,10 @@ const SCALED_OPTIONS: [&str; 7] =
     ["latency_ms", "jitter_ms", "held_ms", "free_ms", "slow_ms", "ms", "delay_ms"];
 /// How many times to redraw a fault to get options that suit its target.
 const MAX_DRAFTS: usize = 8;
+/// The classes after which a node repairs its log or installs a snapshot.
+const NEED_RECOVERY: [&str; 4] = ["kill", "power-loss", "partition", "pause"];
+/// The share of rounds that end with another restart of a node that has just recovered.
+const RESTART_PERCENT: u64 = 40;
 
 /// Ways to replace the leader, with their weights.
 const UNSEAT: [(u64, Step); 6] = [
@@ -100,6 +104,7 @@ impl<'a> RoundBuilder<'a> {
         // End-of-schedule recipes get no background delays. Delays could trigger an election, which would repair what
         // the recipe deliberately leaves unfinished.
         if recipe.start != Start::End {
+            self.add_restart();
             self.add_background(if waits { 80 } else { 35 });
         }
     }
@@ -128,6 +133,7 @@ impl<'a> RoundBuilder<'a> {
             self.add_unless_active(entry);
             time += self.random.between(ms(20), ms(550));
         }
+        self.add_restart();
         self.add_background(70);
     }
 
@@ -167,6 +173,21 @@ impl<'a> RoundBuilder<'a> {
             }
         }
         Schedule { entries: self.entries }
+    }
+
+    /// Sometimes restarts a node soon after it has recovered from this round. A node reads its files only at a start, and
+    /// the next snapshot would replace the files that a faulty recovery has damaged.
+    fn add_restart(&mut self) {
+        let mut entries = self.entries.iter().rev();
+        let last = entries.find(|entry| NEED_RECOVERY.contains(&entry.fault.as_str()));
+        let end = self.entries.iter().map(expected_end).max();
+        let (Some(same_as), Some(end)) = (last.map(|entry| entry.id), end) else { return };
+        if self.random.chance(RESTART_PERCENT) {
+            let time = end + self.random.between(ms(60), ms(300));
+            let kill = step("kill", Target::Follower, NOW, (40, 40));
+            let entry = self.step_entry(&kill, Trigger::At { time });
+            self.entries.extend(entry.map(|entry| Entry { same_as: Some(same_as), ..entry }));
+        }
     }
 
     /// With a probability of `percent`, delays all messages or all syncs during the whole round. Without these delays,

@@ -249,4 +249,27 @@ pub(super) static RACES: &[Recipe] = &[
             step("kill", Followers, After(1200, 1300), BRIEF).same_as(0),
         ],
     },
+    Recipe {
+        name: "installation-is-recovered",
+        about: "a node crashes between two syncs while it installs a snapshot, and again after it has caught up",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Follower, NOW, (1000, 1000)),
+            step("snapshot", Leader, After(150, 200), BRIEF).before_heal_of(0),
+            with(r#"{"ms":200}"#, step("disk-slow", Follower, After(30, 30), (800, 800)))
+                .same_as(0)
+                .before_heal_of(0),
+            step("kill", Follower, After(200, 750), BRIEF).same_as(0).once_healed(0),
+            step("kill", Follower, After(100, 200), BRIEF).same_as(0).once_healed(3),
+        ],
+    },
+    Recipe {
+        name: "snapshot-covers-conflict",
+        about: "a deposed leader gets a snapshot that ends within its own uncommitted entries",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Leader, NOW, (600, 800)),
+            step("snapshot", All, After(40, 160), BRIEF).before_heal_of(0),
+        ],
+    },
 ];
