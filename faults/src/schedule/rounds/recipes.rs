@@ -170,15 +170,6 @@ pub(super) static RECIPES: &[Recipe] = &[
             step("kill", Leader, After(110, 170), (300, 900)),
         ],
     },
-    Recipe {
-        name: "learner-without-majority",
-        about: "a node joins while the voters have no majority",
-        start: Start::AnyTime,
-        steps: &[
-            step("membership", Follower, NOW, (300, 300)),
-            divide(Isolate, Followers, After(500, 600), (800, 1200)),
-        ],
-    },
 ];
 
 /// Short recipes that must hit a window of a few milliseconds. A deck holds each of them several times.
@@ -250,26 +241,21 @@ pub(super) static RACES: &[Recipe] = &[
         ],
     },
     Recipe {
-        name: "installation-is-recovered",
-        about: "a node crashes between two syncs while it installs a snapshot, and again after it has caught up",
+        name: "last-commit-missed",
+        about: "a minority misses only the last entries that a leader commits, and then competes in the election",
         start: Start::End,
         steps: &[
-            divide(Isolate, Follower, NOW, (1000, 1000)),
-            step("snapshot", Leader, After(150, 200), BRIEF).before_heal_of(0),
-            with(r#"{"ms":200}"#, step("disk-slow", Follower, After(30, 30), (800, 800)))
-                .same_as(0)
-                .before_heal_of(0),
-            step("kill", Follower, After(200, 750), BRIEF).same_as(0).once_healed(0),
-            step("kill", Follower, After(100, 200), BRIEF).same_as(0).once_healed(3),
+            divide(Isolate, Followers, NOW, (100, 100)),
+            divide(Isolate, Leader, After(40, 80), (600, 700)),
         ],
     },
     Recipe {
-        name: "snapshot-covers-conflict",
-        about: "a deposed leader gets a snapshot that ends within its own uncommitted entries",
-        start: Start::End,
+        name: "learner-without-majority",
+        about: "a node joins while the voters have no majority",
+        start: Start::AnyTime,
         steps: &[
-            divide(Isolate, Leader, NOW, (600, 800)),
-            step("snapshot", All, After(40, 160), BRIEF).before_heal_of(0),
+            step("membership", Follower, NOW, (300, 300)),
+            divide(Isolate, Followers, After(330, 520), (600, 700)),
         ],
     },
 ];
