@@ -175,6 +175,7 @@ impl Workload for GrowingSet {
                             {
                                 let element = truncated(element.to_string());
                                 wrong.record(operation, &format!("shows {element} twice"));
+                                continue;
                             }
                             seen.reads.extend(shown.map(|shown| SetRead {
                                 operation,
@@ -378,7 +379,7 @@ mod tests {
             Fail("add", "3"),
             Ok("add", "4", "4"),
             Ok("read", "null", "[4]"),
-            Ok("read", "\"final\"", "[4,1,1]"),
+            Ok("read", "\"final\"", "[4,1]"),
             Ok("read", "\"final\"", "[1,2,4]"),
         ];
         let right = "valid: 2 acknowledged elements, none missing from 2 final reads []";

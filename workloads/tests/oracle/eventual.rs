@@ -61,7 +61,7 @@ fn adds<'a>(recorded: &'a RecordedHistory, read: &'a Call) -> impl Iterator<Item
 }
 
 /// Returns false if a final read lacks an element that was acknowledged before it, or if any read shows an element that
-/// was never added.
+/// was never added, or an element twice.
 pub(crate) fn is_complete(recorded: &RecordedHistory) -> Option<bool> {
     let is_wrong = |(read, shown): (&Call, &str)| {
         let shown: Vec<&str> =
@@ -70,6 +70,7 @@ pub(crate) fn is_complete(recorded: &RecordedHistory) -> Option<bool> {
         let is_lost =
             |add: &Call| add.precedes(read) && !shown.contains(&add.operation.input.as_str());
         !shown.iter().all(is_known)
+            || shown.iter().collect::<BTreeSet<_>>().len() < shown.len()
             || read.operation.input == FINAL && adds(recorded, read).any(is_lost)
     };
     reads(recorded).any(is_wrong).then_some(false)
