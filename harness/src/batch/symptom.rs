@@ -40,10 +40,21 @@ fn kind(check: &Check) -> String {
         ("linearizable", _) if message.contains("ended before its time") => {
             "a lease ended before its time".to_owned()
         }
+        // A second release is one of the calls that an invalid token must not permit.
+        ("linearizable", _)
+            if message.contains("released twice")
+                || message.starts_with("token") && message.contains("had become invalid") =>
+        {
+            "a token was accepted after it had become invalid".to_owned()
+        }
         ("linearizable", _) if message.contains("gave a wrong answer to") => {
             "an answer does not fit its request".to_owned()
         }
-        ("isolation", Some(first)) if !first.cycle.is_empty() => {
+        // Reads that disagree on the order of two appends show a cycle of these appends.
+        ("isolation", first)
+            if first.is_some_and(|first| !first.cycle.is_empty())
+                || message.contains("incompatible-order") =>
+        {
             "transactions depend on each other in a cycle".to_owned()
         }
         ("isolation", _) => "a transaction read what its isolation level forbids".to_owned(),
@@ -148,5 +159,16 @@ mod tests {
             of("replicas", "term 3 has two leaders, n1 and n2 (seen at 2.0 s)"),
             "term … has two leaders, …"
         );
+    }
+
+    #[test]
+    fn symptoms_that_differ_by_chance_are_the_same() {
+        let of = |name, message| kind(&Check::new(name, Ruling::Invalid, message));
+        assert_eq!(
+            of("linearizable", "a token was released twice"),
+            of("linearizable", "token 10 of lock k6 was accepted after it had become invalid")
+        );
+        assert!(of("isolation", "not serializable: incompatible-order").contains("cycle"));
+        assert!(!of("isolation", "not serializable: G1a").contains("cycle"));
     }
 }
