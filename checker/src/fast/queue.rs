@@ -176,6 +176,10 @@ fn different_items<T: Value>(
         first.calls.dedup();
         return Ok(Finding::Illegal { by: NAME, calls: first.calls });
     }
+    // Without dequeues of unknown outcome, every empty answer has just been explained.
+    if history.unknown.is_empty() && !certify {
+        return Ok(Finding::Legal { by: NAME, order: Vec::new() });
+    }
     for (item, dequeue) in taken {
         history.items[item as usize].dequeue = Some(dequeue);
     }
