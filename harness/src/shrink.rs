@@ -119,12 +119,10 @@ fn publish(
             style.labelled("Steps", &style.path(&shown.with_extension("md").to_string_lossy())),
         );
         lines.push(style.command("Repeat", &command));
-        lines.extend((!shrunk.is_complete()).then(|| {
-            style.labelled(
-                "hint:",
-                "try a larger `--budget`, or shrink another run with this failure",
-            )
-        }));
+        lines.extend(
+            (!shrunk.is_complete())
+                .then(|| style.labelled("hint:", "a larger `--budget` allows more trials")),
+        );
         lines.join("\n") + "\n"
     };
     Ok(terminal::print(&text, if shrunk.is_complete() { Exit::Valid } else { Exit::Unknown }))

@@ -103,9 +103,3 @@ fn every_class_of_faults_has_words() {
         );
     }
 }
-
-#[test]
-fn other_symptoms_confirm_a_schedule_only_beside_the_wanted_one() {
-    assert_eq!(super::trials::confirmed_failures(8, 2), 10);
-    assert_eq!(super::trials::confirmed_failures(5, 5), 5);
-}

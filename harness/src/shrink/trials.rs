@@ -160,16 +160,10 @@ impl Trials for RealTrials<'_> {
         {
             return self.failures(candidate, runs, needed);
         }
-        Ok(if needed.is_some() { hits } else { confirmed_failures(hits, others) })
+        Ok(hits)
     }
 
     fn has_time(&self) -> bool {
         self.start.elapsed() < self.args.budget
     }
-}
-
-/// Returns how many confirmation runs count as failed. `--fail-fast` ends a run at its first symptom, which is a matter
-/// of chance. So runs that failed in another way count too, if most runs had the wanted symptom.
-pub(super) fn confirmed_failures(hits: usize, others: usize) -> usize {
-    if hits > others { hits + others } else { hits }
 }
