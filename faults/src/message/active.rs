@@ -87,6 +87,12 @@ impl ActiveRules {
         active.values().rev().find(|active| active.links.contains(&link)).cloned()
     }
 
+    /// Waits until no rule applies to the link.
+    pub(super) async fn healed(&self, link: Link) {
+        // This cannot fail, because `self` keeps the sender alive.
+        drop(self.changes().wait_for(|_| self.of(link).is_none()).await);
+    }
+
     /// Returns a receiver that is notified when a rule begins or ends.
     pub(super) fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()

@@ -4,38 +4,38 @@
 
 use super::http2::{self, CallFailure};
 use super::relay_link::RelayLink;
-use super::replies::{self, LOST_REPLY_LIMIT};
+use super::replies;
 use super::requests::{RequestEnd, Requests};
 use bytes::Bytes;
 use h2::client::SendRequest;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream};
 use http::Request;
-use std::future::{pending, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::time::timeout;
 
 /// Forwards a call to the target node, and the reply back to the caller.
+///
+/// If a connection was lost, returns the unanswered call. Dropping it would reset the call, but without a relay the
+/// caller would see its connection close.
 pub(super) async fn forward_call(
     relay: Arc<RelayLink>,
     sender: SendRequest<Bytes>,
     request: Request<RecvStream>,
     mut respond: SendResponse<Bytes>,
-) {
+) -> Option<SendResponse<Bytes>> {
     match pass_on(&relay, sender, request, &mut respond).await {
         Ok(RequestEnd::Sent) => {}
         Ok(RequestEnd::Dropped) => {
-            let given_up = poll_fn(|context| respond.poll_reset(context));
-            if timeout(LOST_REPLY_LIMIT, given_up).await.is_err() {
+            if !replies::gives_up(&relay, poll_fn(|context| respond.poll_reset(context))).await {
                 respond.send_reset(Reason::CANCEL);
             }
         }
         Err(CallFailure::Reset(reason)) => respond.send_reset(reason),
-        // A connection was lost. Without a relay, the caller would see its connection close, not a reset of this call.
-        // So wait until the relay closes the caller's connection, which also ends this task.
-        Err(CallFailure::Gone) => pending().await,
+        Err(CallFailure::Gone) => return Some(respond),
     }
+    None
 }
 
 async fn pass_on(

@@ -20,6 +20,8 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(30);
 /// How long pending replies may take after the target has closed its connection.
 const DRAIN_LIMIT: Duration = Duration::from_secs(1);
+/// How long to flush the last replies if the target has closed its connection with calls unanswered.
+const FLUSH_TIME: Duration = Duration::from_millis(2);
 /// The flow control windows of a stream and of a connection, in bytes.
 const WINDOWS: (u32, u32) = (1 << 20, 4 << 20);
 /// The maximum number of concurrent calls on a connection.
@@ -87,8 +89,11 @@ async fn serve(
     mut down: CallerConnection,
 ) {
     let mut calls = JoinSet::new();
-    let mut last = None;
+    let (mut last, mut unanswered) = (None, Vec::new());
     loop {
+        if calls.is_empty() && !unanswered.is_empty() {
+            last = last.map(|last: Instant| last.min(Instant::now() + FLUSH_TIME));
+        }
         tokio::select! {
             ended = &mut up, if last.is_none() => {
                 if ended.is_err() {
@@ -101,7 +106,7 @@ async fn serve(
                 let Some(Ok((request, respond))) = accepted else { return };
                 calls.spawn(call::forward_call(Arc::clone(&relay), sender.clone(), request, respond));
             }
-            Some(_) = calls.join_next(), if !calls.is_empty() => {}
+            Some(call) = calls.join_next() => unanswered.extend(call.ok().flatten()),
             () = sleep_until(last.unwrap_or_else(Instant::now)), if last.is_some() => return,
         }
     }

@@ -6,23 +6,26 @@
 use super::active::{ActiveRule, ActiveRules};
 use super::http2;
 use crate::network::link::Link;
+use crate::random::Random;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use http::request::Parts;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// The maximum number of old messages kept for replay.
 const MAX_REMEMBERED: usize = 256;
 /// The maximum total size of the messages kept for replay, in bytes.
 const MAX_REMEMBERED_BYTES: usize = 1 << 20;
-/// The minimum interval between messages kept for replay, so that the buffer spans several seconds.
-const REMEMBER_INTERVAL: Duration = Duration::from_millis(20);
+/// The random stream that chooses which old message to forget.
+const FORGET_STREAM: u64 = 1;
+/// The maximum number of whole calls kept for replay.
+const MAX_REMEMBERED_CALLS: usize = 16;
 /// The maximum number of gRPC methods for which a link keeps state.
 const MAX_METHODS: usize = 64;
 /// The maximum number of concurrent calls made by the relay itself, for duplicates and replays.
@@ -47,7 +50,9 @@ pub(super) struct RelayLink {
 struct Memory {
     old: VecDeque<(Arc<Parts>, Bytes)>,
     bytes: usize,
-    newest: Option<Instant>,
+    /// The latest calls with a single message that were made under `calls_rule`.
+    calls: VecDeque<(Arc<Parts>, Bytes)>,
+    calls_rule: Weak<ActiveRule>,
     methods: BTreeMap<String, Method>,
     /// The most recent connection to the target.
     sender: Option<SendRequest<Bytes>>,
@@ -80,13 +85,9 @@ impl RelayLink {
 
     /// Assigns a sequence number to an incoming message, and may keep the message for replay.
     pub(super) fn number_request(&self, head: &Arc<Parts>, message: &Bytes) -> u64 {
-        let mut memory = self.memory();
-        let now = Instant::now();
-        if memory.newest.is_none_or(|newest| now >= newest + REMEMBER_INTERVAL) {
-            memory.newest = Some(now);
-            memory.remember(head, message);
-        }
-        self.requests.fetch_add(1, Ordering::Relaxed)
+        let number = self.requests.fetch_add(1, Ordering::Relaxed);
+        self.memory().remember(head, message, number);
+        number
     }
 
     /// Assigns a sequence number to an incoming reply.
@@ -115,19 +116,41 @@ impl RelayLink {
         self.memory().sender = Some(sender);
     }
 
-    /// Replays a random old message, if possible: into an open stream of the same method, or else as a separate call.
-    pub(super) fn replay(self: &Arc<Self>, active: &Arc<ActiveRule>, moment: u64) {
-        let mut draws = active.draws(self.link, moment);
+    /// Replays a random earlier call, and keeps this one for later replays under the same rule. Calls from before a
+    /// fault are never replayed, so a call that is refused outside a fault certainly has no effect.
+    pub(super) fn add_call(&self, head: Arc<Parts>, message: Bytes, active: &Arc<ActiveRule>) {
+        self.replay_call(
+            active,
+            &mut active.draws(self.link, self.requests.load(Ordering::Relaxed)),
+        );
         let mut memory = self.memory();
-        let place = usize::try_from(draws.below(memory.old.len() as u64)).unwrap_or(0);
-        let Some((head, message)) = memory.old.get(place).cloned() else { return };
-        let stream = memory.method(head.uri.path()).and_then(|method| method.stream.as_ref());
-        if let Some(stream) = stream.filter(|stream| !stream.is_closed()) {
-            // Skip the replay if the stream's queue is full.
-            drop(stream.try_send(message));
-            return;
+        if !memory.has_calls_of(active) {
+            memory.calls.clear();
+            memory.calls_rule = Arc::downgrade(active);
         }
-        let Some(sender) = memory.sender.clone() else { return };
+        if message.len() <= MAX_REMEMBERED_BYTES / MAX_REMEMBERED_CALLS {
+            memory.calls.truncate(MAX_REMEMBERED_CALLS - 1);
+            memory.calls.push_front((head, message));
+        }
+    }
+
+    /// Replays a random old call, and a random old message into an open stream of the same method, as far as possible.
+    pub(super) fn replay(&self, active: &Arc<ActiveRule>, moment: u64) {
+        let mut draws = active.draws(self.link, moment);
+        self.replay_call(active, &mut draws);
+        let mut memory = self.memory();
+        if let Some((head, message)) = choose(&memory.old, &mut draws)
+            && let Some(Method { stream: Some(stream), .. }) = memory.method(head.uri.path())
+        {
+            // Skip the replay if the stream is closed or its queue is full.
+            drop(stream.try_send(message));
+        }
+    }
+
+    fn replay_call(&self, active: &Arc<ActiveRule>, draws: &mut Random) {
+        let memory = self.memory();
+        let call = choose(&memory.calls, draws).filter(|_| memory.has_calls_of(active));
+        let Some(((head, message), sender)) = call.zip(memory.sender.clone()) else { return };
         drop(memory);
         let active = Arc::clone(active);
         self.call(sender, head, message, move |link| {
@@ -154,15 +177,26 @@ impl RelayLink {
     }
 }
 
+fn choose<T: Clone>(among: &VecDeque<T>, draws: &mut Random) -> Option<T> {
+    among.get(usize::try_from(draws.below(among.len() as u64)).ok()?).cloned()
+}
+
 impl Memory {
-    fn remember(&mut self, head: &Arc<Parts>, message: &Bytes) {
+    fn has_calls_of(&self, active: &Arc<ActiveRule>) -> bool {
+        self.calls_rule.ptr_eq(&Arc::downgrade(active))
+    }
+
+    /// Keeps a message, and forgets random others to make room. Some messages therefore become much older than the rest.
+    fn remember(&mut self, head: &Arc<Parts>, message: &Bytes, number: u64) {
         if message.len() > MAX_REMEMBERED_BYTES / 16 {
             return;
         }
         self.bytes += message.len();
         self.old.push_back((Arc::clone(head), message.clone()));
         while self.old.len() > MAX_REMEMBERED || self.bytes > MAX_REMEMBERED_BYTES {
-            let Some((_, message)) = self.old.pop_front() else { return };
+            let place = Random::new(number, FORGET_STREAM).below(self.old.len() as u64);
+            let forgotten = self.old.swap_remove_back(usize::try_from(place).unwrap_or(0));
+            let Some((_, message)) = forgotten else { return };
             self.bytes -= message.len();
         }
     }

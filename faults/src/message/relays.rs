@@ -18,7 +18,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 /// The maximum number of concurrent connections.
 const MAX_CONNECTIONS: usize = 1024;
 /// How often the relays decide at random whether to replay an old message.
-const REPLAY_INTERVAL: Duration = Duration::from_millis(50);
+const REPLAY_INTERVAL: Duration = Duration::from_millis(10);
 /// The probability that an old message is replayed on a link in each [`REPLAY_INTERVAL`], in percent.
 const REPLAY_PERCENT: u64 = 25;
 /// How long dropping [`Relays`] waits for their thread to end.

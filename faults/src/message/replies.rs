@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 /// How long a caller waits for a lost reply if it has no time limit of its own.
-pub(super) const LOST_REPLY_LIMIT: Duration = Duration::from_secs(30);
+const LOST_REPLY_LIMIT: Duration = Duration::from_secs(30);
 
 /// Forwards the reply until it ends. If the reply is dropped, waits until the caller gives up.
 pub(super) async fn pass_on(
@@ -40,13 +40,21 @@ pub(super) async fn pass_on(
         to.send_reset(*reason);
     }
     if matches!(passed, Ok(RequestEnd::Dropped)) {
-        let silence = timeout(LOST_REPLY_LIMIT, poll_fn(|context| to.poll_reset(context)));
-        if silence.await.is_err() {
+        if !gives_up(relay, poll_fn(|context| to.poll_reset(context))).await {
             to.send_reset(Reason::CANCEL);
         }
         return Ok(RequestEnd::Sent);
     }
     passed
+}
+
+/// Lets the caller of a lost call wait. Returns whether it gave up (`reset`) by itself. The wait ends with the fault,
+/// because a system's time to recover counts from there.
+pub(super) async fn gives_up(relay: &RelayLink, reset: impl Future) -> bool {
+    tokio::select! {
+        _ = reset => true,
+        _ = timeout(LOST_REPLY_LIMIT, relay.rules.healed(relay.link)) => false,
+    }
 }
 
 fn reset_reason(reason: Result<Reason, h2::Error>) -> CallFailure {

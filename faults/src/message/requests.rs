@@ -54,6 +54,8 @@ pub(super) struct Requests {
     lost: u64,
     /// A duplicate of the first message that has not been sent yet.
     copy: Option<(Bytes, Arc<ActiveRule>)>,
+    /// The only message so far, if it arrived under a rule that replays calls.
+    only_message: Option<(Bytes, Arc<ActiveRule>)>,
     replays: Option<mpsc::Receiver<Bytes>>,
     changes: watch::Receiver<u64>,
 }
@@ -88,6 +90,7 @@ impl Requests {
             arrived: 0,
             lost: 0,
             copy: None,
+            only_message: None,
             replays: None,
             changes,
         }
@@ -146,6 +149,7 @@ impl Requests {
             let (way, replays) = mpsc::channel(MAX_QUEUED_REPLAYS);
             self.relay.set_stream(self.head.uri.path(), way);
             self.replays = Some(replays);
+            self.only_message = None;
             if let Some((copy, active)) = self.copy.take() {
                 self.send_copy(copy, &active).await?;
             }
@@ -156,6 +160,9 @@ impl Requests {
             self.relay.count_forwarded(self.head.uri.path(), number);
             return http2::send(&mut self.to, message).await;
         };
+        if self.arrived == 1 && active.rule.replay {
+            self.only_message = Some((message.clone(), Arc::clone(&active)));
+        }
         let fate = active.fate(link, number);
         if fate.drop {
             self.lost += 1;
@@ -217,6 +224,9 @@ impl Requests {
     }
 
     async fn finish(&mut self) -> Result<RequestEnd, CallFailure> {
+        if let Some((message, active)) = self.only_message.take() {
+            self.relay.add_call(Arc::clone(&self.head), message, &active);
+        }
         if let Some((copy, active)) = self.copy.take() {
             let (sender, head) = (self.sender.clone(), Arc::clone(&self.head));
             self.relay.call(sender, head, copy, move |link| {

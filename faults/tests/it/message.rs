@@ -171,17 +171,16 @@ async fn the_end_of_a_rule_sends_what_is_late_at_once() {
 async fn old_messages_are_sent_again_into_streams_and_as_calls() {
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
-    soon("an answer", caller.unary(b"old call")).await.unwrap();
+    soon("an answer", caller.unary(b"call before the rule")).await.unwrap();
     begin(&stand, MessageRule { replay: true, ..NOTHING });
-    until("a replay", || stand.seen().len() > 1).await;
-    assert_eq!(stand.seen()[1], "old call");
-    until("its count", || {
-        let counts = end(&stand);
-        begin(&stand, MessageRule { replay: true, ..NOTHING });
-        counts.replayed > 0
-    })
-    .await;
-    end(&stand);
+    soon("an answer", caller.unary(b"old call")).await.unwrap();
+    until("replays", || stand.seen().len() > 6).await;
+    assert!(stand.seen()[1..].iter().all(|call| call == "old call"), "{:?}", stand.seen());
+    assert!(end(&stand).replayed > 0);
+    tokio::time::sleep(QUIET).await;
+    begin(&stand, MessageRule { replay: true, ..NOTHING });
+    tokio::time::sleep(QUIET * 2).await;
+    assert_eq!(end(&stand).replayed, 0, "the call belongs to the rule before");
 
     let stand = RelayedEcho::new().await;
     let mut caller = stand.caller().await;
@@ -192,7 +191,7 @@ async fn old_messages_are_sent_again_into_streams_and_as_calls() {
     }
     begin(&stand, MessageRule { replay: true, ..NOTHING });
     let again = soon("a replay in the same stream", answers.message()).await.unwrap();
-    assert_eq!(again.unwrap(), "one", "the second came too soon after it to be remembered");
+    assert!(again.is_some_and(|again| again == "one" || again == "two"));
 }
 
 #[tokio::test]
@@ -278,4 +277,42 @@ fn every_drawn_rule_passes_the_check_of_written_ones() {
         assert!(fault.check(&written(&wrong), 5, &budget).is_err(), "{wrong}");
     }
     assert!(fault.left_out_of_all().is_some());
+}
+
+#[tokio::test]
+async fn a_caller_is_disconnected_without_a_drain_if_the_target_dies_during_a_call() {
+    let listen = || tokio::net::TcpListener::bind("127.0.0.1:0");
+    let (front, back) = (listen().await.unwrap(), listen().await.unwrap());
+    let server = back.local_addr().unwrap();
+    let stand = RelayedEcho::in_front_of(front.local_addr().unwrap(), back);
+    // Aborting this task closes the relay's connection, as the death of the target would.
+    let cable = tokio::spawn(async move {
+        let (mut from, _) = front.accept().await.unwrap();
+        let mut to = tokio::net::TcpStream::connect(server).await.unwrap();
+        drop(tokio::io::copy_bidirectional(&mut from, &mut to).await);
+    });
+    let (sender, mut answers) = stand.caller().await.stream().await;
+    sender.send(Bytes::from_static(b"one")).await.unwrap();
+    soon("an answer", answers.message()).await.unwrap();
+    tokio::time::sleep(QUIET).await;
+    cable.abort();
+    // Draining the connection would take a second.
+    let ended = tokio::time::timeout(Duration::from_millis(900), answers.message()).await;
+    assert!(ended.unwrap().is_err());
+}
+
+#[tokio::test]
+async fn a_call_that_waits_for_a_lost_message_ends_with_the_rule() {
+    for rule in
+        [MessageRule { drop_request: 1.0, ..NOTHING }, MessageRule { drop_reply: 1.0, ..NOTHING }]
+    {
+        let stand = RelayedEcho::new().await;
+        let mut caller = stand.caller().await;
+        soon("an answer", caller.unary(b"connected")).await.unwrap();
+        begin(&stand, rule);
+        let mut call = std::pin::pin!(caller.unary(b"lost"));
+        assert!(tokio::time::timeout(QUIET * 4, &mut call).await.is_err(), "it waits");
+        end(&stand);
+        assert_eq!(soon("the end of the call", call).await.unwrap_err().code(), Code::Cancelled);
+    }
 }
