@@ -7,6 +7,9 @@
 //! noticing. A correct node stops instead. It may therefore exit with an error during this fault,
 //! and the report lists the exit. When the fault is healed, every affected node is killed, its
 //! pages are evicted, and it restarts with only the data that reached its disk.
+//!
+//! A log's next record usually rewrites the page that a single failed sync has lost, and so hides the loss. The option
+//! `syncs` can therefore make every sync fail, or aim at a new file such as a snapshot.
 
 use crate::claims::{Budget, Power};
 use crate::disk::DiskCommand;
@@ -14,8 +17,10 @@ use crate::disk::control::{
     command_all, evict_all, heal_all, kill_all, prove_by_counter, restart_after,
 };
 use crate::error::{BoxFuture, EnvironmentError};
-use crate::fault::{Context, Draft, Fault, Proof, draw_target};
+use crate::fault::{Context, Draft, Fault, Proof, draw_target, options_or_default};
 use crate::random::Random;
+use crate::schedule::Entry;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -23,13 +28,33 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub struct DiskError;
 
+/// The options of a disk error, from the `how` of a schedule entry.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct DiskErrorOptions {
+    syncs: FailingSyncs,
+}
+
+/// Which syncs of new data fail.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum FailingSyncs {
+    /// The first sync of a file that has a durable name.
+    #[default]
+    First,
+    /// Every sync of such a file.
+    Every,
+    /// The first sync of a file that has no durable name yet.
+    NewFile,
+}
+
 impl Fault for DiskError {
     fn name(&self) -> &'static str {
         "disk-error"
     }
 
     fn about(&self) -> &'static str {
-        "fails one fsync of nodes with EIO and does not write its data, while later ones succeed; a node may stop for \
+        "fails an fsync of nodes with EIO and does not write its data, while a second one succeeds; a node may stop for \
          that, and is restarted to read what is on disk"
     }
 
@@ -41,6 +66,10 @@ impl Fault for DiskError {
         let target = draw_target(random, nodes, budget, [40, 35, 20]);
         let duration = random.between(Duration::from_millis(500), Duration::from_secs(3));
         Draft::new(target, nodes, duration)
+    }
+
+    fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+        options_or_default::<DiskErrorOptions>(entry).map(drop)
     }
 
     fn heal_time(&self) -> Duration {
@@ -55,7 +84,16 @@ impl Fault for DiskError {
         &'a self,
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
-        Box::pin(async move { Ok(json!(command_all(context, DiskCommand::FailSync).await?)) })
+        Box::pin(async move {
+            let DiskErrorOptions { syncs } =
+                options_or_default(context.entry).map_err(EnvironmentError)?;
+            let command = match syncs {
+                FailingSyncs::First => DiskCommand::FailSync,
+                FailingSyncs::Every => DiskCommand::FailEverySync,
+                FailingSyncs::NewFile => DiskCommand::FailNewFileSync,
+            };
+            Ok(json!(command_all(context, command).await?))
+        })
     }
 
     fn heal<'a>(

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `control` | functions that the disk faults share |
 //! | `content` | the bytes of one version of a file |
+//! | `crash_point` | a moment in the sequence of renames and syncs, at which a disk stops |
 //! | `file` | a file with its live and its durable version |
 //! | [`model`] | the file system as a value: what is live, what is durable, and what a power loss leaves |
 //! | `fuse` | the FUSE messages as bytes |
@@ -25,6 +26,7 @@
 pub(crate) mod bit_flip;
 mod content;
 pub(crate) mod control;
+mod crash_point;
 pub(crate) mod error;
 mod file;
 pub(crate) mod full;
@@ -80,6 +82,10 @@ pub enum DiskCommand {
     /// Fail the next sync of a dirty file that has a durable name. That sync returns `EIO` and writes nothing. The
     /// changes can still be read, but their pages are marked as clean.
     FailSync,
+    /// Like [`DiskCommand::FailSync`], for every such sync until the disk is healed.
+    FailEverySync,
+    /// Like [`DiskCommand::FailSync`], for a dirty file that has no durable name yet.
+    FailNewFileSync,
     /// Drop all clean pages from memory. Changes that a failed sync did not write are lost.
     Evict,
     /// Refuse to allocate more space.
@@ -91,6 +97,11 @@ pub enum DiskCommand {
     },
     /// Answer no requests.
     Hang,
+    /// Work normally until a file is renamed and some more syncs have begun. Then hang, from the next sync on.
+    HangAfterRename {
+        /// How many syncs are still carried out after the rename.
+        syncs: u8,
+    },
     /// End all disk faults and carry out the requests that were held back.
     Heal,
     /// Simulate a power loss: discard all unsynced data and end all other faults. The processes that use the disk must

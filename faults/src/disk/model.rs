@@ -362,6 +362,11 @@ impl Tree {
         }
     }
 
+    /// Returns whether a sync of the file would write something.
+    pub(super) fn is_dirty(&self, inode: u64) -> bool {
+        self.file(inode).is_ok_and(File::is_dirty)
+    }
+
     /// Returns whether the file is dirty and has a durable name.
     #[must_use]
     pub fn has_news(&self, inode: u64) -> bool {
@@ -369,7 +374,7 @@ impl Tree {
             Kind::Directory { durable, .. } => durable.values().any(|number| *number == inode),
             Kind::File(_) => false,
         };
-        self.file(inode).is_ok_and(File::is_dirty) && self.inodes.values().any(named)
+        self.is_dirty(inode) && self.inodes.values().any(named)
     }
 
     /// Makes the names in a directory durable. Also syncs every directory that is linked to this one by unsynced

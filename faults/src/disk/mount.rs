@@ -9,6 +9,7 @@
 //! is opened, so processes see the true content after a power loss. Writes are passed on at once, so the writes of a
 //! killed process are kept.
 
+use super::crash_point::CrashPoint;
 use super::fuse::{self, Arguments, Header, op};
 use super::model::Tree;
 use super::{DiskCommand, DiskCounters, DiskReply, Promises, Torn, namespace};
@@ -52,7 +53,9 @@ pub struct Mount {
     tree: Tree,
     references: BTreeMap<u64, References>,
     pending: Vec<PendingRequest>,
-    fail_next_sync: bool,
+    /// The command that makes syncs fail, while it applies.
+    sync_failure: Option<DiskCommand>,
+    crash_point: Option<CrashPoint>,
     sync_delay: Duration,
     hangs: bool,
     /// The user that owns all files: the owner of the root directory.
@@ -100,7 +103,8 @@ impl Mount {
             tree: Tree::new(promises, capacity),
             references: BTreeMap::new(),
             pending: Vec::new(),
-            fail_next_sync: false,
+            sync_failure: None,
+            crash_point: None,
             sync_delay: Duration::ZERO,
             hangs: false,
             owner: nix::unistd::geteuid().as_raw(),
@@ -179,6 +183,8 @@ impl Mount {
     fn handle_request(&mut self, request: &[u8]) {
         let Some((header, arguments)) = Header::parse(request) else { return };
         let is_sync = matches!(header.operation, op::FSYNC | op::FSYNCDIR);
+        self.hangs |=
+            self.crash_point.as_mut().is_some_and(|point| point.is_reached_by(header.operation));
         let due = if self.hangs && can_hang(header.operation) {
             self.figures.held += 1;
             None
@@ -397,8 +403,12 @@ impl Mount {
 
     fn sync(&mut self, inode: u64) -> KernelReply {
         self.figures.syncs += 1;
-        if self.fail_next_sync && self.tree.has_news(inode) {
-            self.fail_next_sync = false;
+        let fails = self.sync_failure.is_some_and(|command| {
+            let wants_new_file = command == DiskCommand::FailNewFileSync;
+            self.tree.is_dirty(inode) && self.tree.has_news(inode) != wants_new_file
+        });
+        if fails {
+            self.sync_failure.take_if(|command| *command != DiskCommand::FailEverySync);
             self.figures.failed_syncs += 1;
             self.tree.fail_sync(inode)?;
             return Err(Errno::EIO);
@@ -433,11 +443,16 @@ impl Mount {
     fn execute(&mut self, command: DiskCommand) -> Option<ControlReply> {
         match command {
             DiskCommand::Look => {}
-            DiskCommand::FailSync => self.fail_next_sync = true,
+            DiskCommand::FailSync | DiskCommand::FailEverySync | DiskCommand::FailNewFileSync => {
+                self.sync_failure = Some(command);
+            }
             DiskCommand::Evict => self.tree.evict(),
             DiskCommand::Fill => self.tree.fill(true),
             DiskCommand::Slow { ms } => self.sync_delay = Duration::from_millis(ms),
             DiskCommand::Hang => self.hangs = true,
+            DiskCommand::HangAfterRename { syncs } => {
+                self.crash_point = Some(CrashPoint::new(syncs))
+            }
             DiskCommand::Heal => {
                 self.clear();
                 std::mem::take(&mut self.closed).into_iter().for_each(|file| self.tree.close(file));
@@ -461,7 +476,8 @@ impl Mount {
     }
 
     fn clear(&mut self) {
-        (self.fail_next_sync, self.sync_delay, self.hangs) = (false, Duration::ZERO, false);
+        (self.sync_failure, self.sync_delay, self.hangs) = (None, Duration::ZERO, false);
+        self.crash_point = None;
         self.tree.fill(false);
     }
 

@@ -5,6 +5,8 @@
 //! and all processes are killed. The unsynced data is dropped, in whole or in part, and after a while the nodes restart
 //! with the remaining data. The data is dropped only after the processes are dead, because no real power loss changes
 //! the files of a running process.
+//!
+//! With the option `after_rename_ms`, each disk instead stops by itself at a crash point (`crash_point`).
 
 use crate::claims::{Budget, Load, Power};
 use crate::disk::control::{
@@ -21,10 +23,19 @@ use crate::target::Target;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The longest delay of syncs before the power loss, in milliseconds.
 const MAX_SYNC_DELAY_MS: u64 = 1000;
+/// The longest wait for a crash point, in milliseconds.
+const MAX_RENAME_WAIT_MS: u64 = 1500;
+/// How often to check whether the disks have reached their crash points.
+const CRASH_POINT_POLL: Duration = Duration::from_millis(3);
+/// How many syncs a disk carries out between the rename and its crash point, with weights. The first sync usually makes
+/// the rename durable.
+const SYNCS_AFTER_RENAME: [(u64, u8); 4] = [(15, 0), (50, 1), (25, 2), (10, 3)];
+/// The random stream that chooses the crash points.
+const CRASH_POINT_STREAM: u64 = 2;
 
 /// The fault class `power-loss`.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +49,9 @@ struct PowerLossOptions {
     slow_ms: u64,
     /// Which unsynced bytes survive.
     torn: Torn,
+    /// How long to wait for a crash point on every disk, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    after_rename_ms: Option<u64>,
 }
 
 /// What was observed while the power loss was injected.
@@ -86,7 +100,8 @@ impl Fault for PowerLoss {
         let torn =
             [(40, Torn::Nothing), (20, Torn::Sectors), (20, Torn::Pages), (20, Torn::Subset)];
         let torn = random.weighted(&torn).unwrap_or_default();
-        let how = json!(PowerLossOptions { slow_ms: 100 + random.below(301), torn });
+        let slow_ms = 100 + random.below(301);
+        let how = json!(PowerLossOptions { slow_ms, torn, after_rename_ms: None });
         let load = crash_load(target, nodes, budget);
         Draft { target, shape: None, heal: None, duration, load, how }
     }
@@ -96,7 +111,12 @@ impl Fault for PowerLoss {
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
-        let PowerLossOptions { slow_ms, .. } = options(entry)?;
+        let PowerLossOptions { slow_ms, after_rename_ms, .. } = options(entry)?;
+        if let Some(wait) = after_rename_ms.filter(|wait| *wait > MAX_RENAME_WAIT_MS) {
+            return Err(format!(
+                "`after_rename_ms` may be at most {MAX_RENAME_WAIT_MS}, not {wait}"
+            ));
+        }
         if slow_ms > MAX_SYNC_DELAY_MS {
             return Err(format!(
                 "a sync may take at most {MAX_SYNC_DELAY_MS} ms longer, not {slow_ms}"
@@ -118,10 +138,13 @@ impl Fault for PowerLoss {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let PowerLossOptions { slow_ms, torn } =
+            let PowerLossOptions { slow_ms, torn, after_rename_ms } =
                 options(context.entry).map_err(EnvironmentError)?;
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
-            sleep(Duration::from_millis(slow_ms * 2)).await;
+            match after_rename_ms {
+                Some(wait) => await_crash_points(context, Duration::from_millis(wait)).await?,
+                None => sleep(Duration::from_millis(slow_ms * 2)).await,
+            }
             command_all(context, DiskCommand::Hang).await?;
             let mut seen = Observed::default();
             for &node in context.nodes {
@@ -151,6 +174,29 @@ impl Fault for PowerLoss {
             Ok(prove(context, &seen, &restarted))
         })
     }
+}
+
+/// Sets a crash point on every disk, and waits until all have stopped there or `limit` has passed.
+async fn await_crash_points(
+    context: &Context<'_>,
+    limit: Duration,
+) -> Result<(), EnvironmentError> {
+    let (disks, end) = (disks(context)?, Instant::now() + limit);
+    let mut random = Random::new(context.entry.seed, CRASH_POINT_STREAM);
+    let mut held_before = Vec::new();
+    for &node in context.nodes {
+        let syncs = random.weighted(&SYNCS_AFTER_RENAME).unwrap_or(1);
+        let reply = disks.tell(node, DiskCommand::HangAfterRename { syncs }).await?;
+        held_before.push((node, reply.figures.held));
+    }
+    for (node, held) in held_before {
+        while Instant::now() < end
+            && disks.tell(node, DiskCommand::Look).await?.figures.held == held
+        {
+            sleep(CRASH_POINT_POLL).await;
+        }
+    }
+    Ok(())
 }
 
 fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) -> Proof {

@@ -589,3 +589,57 @@ fn a_process_on_a_hung_disk_can_be_killed() {
         assert!(fs::read_dir(mounted.place.path()).unwrap().next().is_none());
     });
 }
+
+#[test]
+fn a_broken_disk_fails_every_sync_of_new_data_until_it_is_healed() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let mut file = File::create(mounted.path("a")).unwrap();
+        sync(mounted.place.path());
+        mounted.tell(DiskCommand::FailEverySync).unwrap();
+        for _ in 0..3 {
+            file.write_all(b"new").unwrap();
+            assert!(file.sync_data().is_err() && file.sync_data().is_ok());
+        }
+        mounted.tell(DiskCommand::Heal).unwrap();
+        file.write_all(b"new").unwrap();
+        file.sync_data().unwrap();
+    });
+}
+
+#[test]
+fn a_failed_sync_can_be_aimed_at_a_new_file() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let old = File::create(mounted.path("old")).unwrap();
+        sync(mounted.place.path());
+        let new = File::create(mounted.path("new")).unwrap();
+        mounted.tell(DiskCommand::FailNewFileSync).unwrap();
+        let succeeded = [&old, &new, &new].map(|mut file| {
+            file.write_all(b"data").unwrap();
+            file.sync_data().is_ok()
+        });
+        assert_eq!(succeeded, [true, false, true]);
+    });
+}
+
+#[test]
+fn a_disk_stops_at_its_crash_point() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let file = File::create(mounted.path("a")).unwrap();
+        let syncs = mounted.tell(DiskCommand::HangAfterRename { syncs: 2 }).unwrap().figures.syncs;
+        let (from, to) = (mounted.path("a"), mounted.path("b"));
+        let writer = std::thread::spawn(move || {
+            (0..4).for_each(|_| file.sync_data().unwrap());
+            fs::rename(from, to).unwrap();
+            (0..4).for_each(|_| file.sync_data().unwrap());
+        });
+        while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
+            assert!(!writer.is_finished(), "the disk never stopped");
+        }
+        assert_eq!(mounted.tell(DiskCommand::Look).unwrap().figures.syncs, syncs + 4 + 2);
+        mounted.tell(DiskCommand::Heal).unwrap();
+        writer.join().unwrap();
+    });
+}

@@ -188,3 +188,25 @@ fn what_somebody_wrote_wrongly_is_refused() {
     }
     assert!(refused("bit-flip", Target::Minority, Value::Null).contains("at most 1 may"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_power_loss_waits_for_its_crash_point_but_not_for_ever() {
+    for (is_idle, wait_ms) in [(false, 0..100), (true, 900..1000)] {
+        let stage = FakeEnvironment::new(1);
+        stage.seen.lock().unwrap().idle_disks = is_idle;
+        let how = json!({ "slow_ms": 400, "torn": "nothing", "after_rename_ms": 900 });
+        let receipt = play(&stage, Entry { how, ..entry("power-loss", Target::One) }).await;
+        assert!(asked(&stage)[2].starts_with("tell n1 HangAfterRename"), "{}", stage.log_text());
+        let waited = (receipt.in_effect.unwrap().0 - receipt.injected.0) / 1_000_000;
+        assert!(wait_ms.contains(&waited), "{waited} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_error_can_fail_every_sync_or_that_of_a_new_file() {
+    for (syncs, command) in [("every", "FailEverySync"), ("new-file", "FailNewFileSync")] {
+        let (stage, how) = (FakeEnvironment::new(1), json!({ "syncs": syncs }));
+        play(&stage, Entry { how, ..entry("disk-error", Target::One) }).await;
+        assert_eq!(asked(&stage)[1], format!("tell n1 {command}"));
+    }
+}

@@ -333,10 +333,12 @@ impl Disks for FakeEnvironment {
             let figures = seen.figures.entry(node).or_default();
             let before = *figures;
             match order {
-                DiskCommand::FailSync => figures.failed_syncs += one,
+                DiskCommand::FailSync
+                | DiskCommand::FailEverySync
+                | DiskCommand::FailNewFileSync => figures.failed_syncs += one,
                 DiskCommand::Fill => figures.refused += one,
                 DiskCommand::Slow { .. } => figures.slow_syncs += one,
-                DiskCommand::Hang => figures.held += one,
+                DiskCommand::Hang | DiskCommand::HangAfterRename { .. } => figures.held += one,
                 DiskCommand::Lose { .. } => {
                     assert!(dead, "the disk of {node} lost something under a living process");
                     let lost = Some(LostData { bytes: 100 * one, ..LostData::default() });
@@ -346,7 +348,8 @@ impl Disks for FakeEnvironment {
                 DiskCommand::Evict => assert!(dead, "{node} still runs"),
                 DiskCommand::Look | DiskCommand::Heal | DiskCommand::Keep => {}
             }
-            let figures = if order == DiskCommand::Heal { *figures } else { before };
+            let is_later = matches!(order, DiskCommand::Heal | DiskCommand::Look);
+            let figures = if is_later { *figures } else { before };
             Ok(DiskReply { figures, ..DiskReply::default() })
         })
     }

@@ -55,7 +55,10 @@ impl Deployment {
     /// # Errors
     /// The node has no simulated disk, or the disk does not answer in time.
     pub fn request_disk(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, DeployError> {
-        if order == DiskCommand::FailSync {
+        if matches!(
+            order,
+            DiskCommand::FailSync | DiskCommand::FailEverySync | DiskCommand::FailNewFileSync
+        ) {
             lock(&self.inner.process_log).record_intent(node, Intent::PermitExit);
         }
         self.inner.disks.request(node, order).map_err(DeployError::Disk)
