@@ -81,6 +81,20 @@ pub trait Administration: Send + Sync {
     /// Removes the node from the cluster. Returns the configuration without it.
     fn remove(&self, node: NodeId) -> BoxFuture<'_, Result<Members, EnvironmentError>>;
 
+    /// Removes several nodes, in a single change if the system can do that. Returns the configuration without them.
+    fn remove_all<'a>(
+        &'a self,
+        nodes: &'a [NodeId],
+    ) -> BoxFuture<'a, Result<Members, EnvironmentError>> {
+        Box::pin(async move {
+            let mut without = Members::default();
+            for &node in nodes {
+                without = self.remove(node).await?;
+            }
+            Ok(without)
+        })
+    }
+
     /// Terminates the process of a removed node, and starts a new one with an empty data folder and a new identity. If
     /// the new process is already running, this only reports its state.
     fn replace(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>>;

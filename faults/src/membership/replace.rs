@@ -2,27 +2,37 @@
 //!
 //! The process of the old node ends for good, and its data is deleted. The new node gets a new identity, because an
 //! empty node with the old identity could contradict votes and acknowledgements that the cluster relies on. It catches
-//! up as a learner, and then becomes a voter. Only one node is replaced at a time, so the others always keep a
-//! majority.
+//! up as a learner, and then becomes a voter. Several nodes leave in a single change, and their successors join one by
+//! one.
 //!
 //! If the outcome of a removal is unknown, the fault completes the removal instead of undoing it. Only this leads to
 //! the same final configuration whether or not the first attempt took effect.
 
 use crate::claims::{Budget, Load, Power};
+use crate::disk::control::kill_all;
 use crate::error::{BoxFuture, EnvironmentError};
-use crate::fault::{Context, Draft, Fault, Proof};
+use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
 use crate::membership::administration::{Administration, Members};
 use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;
-use history::NodeId;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// The fault class `membership`.
 #[derive(Clone, Copy, Debug)]
 pub struct Membership;
+
+/// The options of a membership change, from the `how` of a schedule entry.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct MembershipOptions {
+    /// Whether removed nodes keep running until their successors start. They must neither disturb the cluster nor serve
+    /// old data.
+    lingers: bool,
+}
 
 impl Fault for Membership {
     fn name(&self) -> &'static str {
@@ -31,7 +41,7 @@ impl Fault for Membership {
 
     fn about(&self) -> &'static str {
         "takes a node out of the cluster under load, ends its process and its data, and lets a new one in its place \
-         join as a learner and become a voter; one node at a time, so it does not test several changes at once"
+         join as a learner and become a voter; several nodes leave in one change, but join one at a time"
     }
 
     fn power(&self) -> Power {
@@ -46,18 +56,16 @@ impl Fault for Membership {
         let choices = [(45, Target::Leader), (30, Target::Follower), (25, Target::One)];
         let target = random.weighted(&choices).unwrap_or(Target::One);
         let duration = random.between(Duration::from_millis(300), Duration::from_secs(3));
-        let (load, how) = (Load::Nodes(1), Value::Null);
+        let (load, how) = (Load::Nodes(1), json!({ "lingers": random.chance(60) }));
         Draft { target, shape: None, heal: None, duration, load, how }
     }
 
     fn check(&self, entry: &Entry, nodes: usize, _budget: &Budget) -> Result<(), String> {
-        if !entry.how.is_null() {
-            return Err("a membership takes no `how`".to_owned());
+        options_or_default::<MembershipOptions>(entry)?;
+        if entry.target.size(nodes) >= nodes {
+            return Err(format!("one member must stay, and `{}` would remove all", entry.target));
         }
-        match entry.target.size(nodes) {
-            1 => Ok(()),
-            more => Err(format!("members change one at a time, and `{}` are {more}", entry.target)),
-        }
+        Ok(())
     }
 
     fn heal_time(&self) -> Duration {
@@ -73,11 +81,26 @@ impl Fault for Membership {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let (node, administration) = subject(context)?;
-            administration.may_leave(node)?;
-            let without = administration.remove(node).await?;
-            let gone = context.environment.kill(node).await?;
-            Ok(json!({ "without": without, "gone": gone }))
+            let administration = administration(context)?;
+            may_leave(context, administration)?;
+            Ok(json!({ "without": administration.remove_all(context.nodes).await? }))
+        })
+    }
+
+    fn sustain<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        seen: &'a mut Value,
+    ) -> BoxFuture<'a, Result<(), EnvironmentError>> {
+        Box::pin(async move {
+            let MembershipOptions { lingers } =
+                options_or_default(context.entry).map_err(EnvironmentError)?;
+            let before_kill = if lingers { context.entry.duration } else { Duration::ZERO };
+            context.sleep(before_kill).await;
+            // A node that has learned of its removal may have ended by itself.
+            seen["gone"] = json!(kill_all(context).await);
+            context.sleep(context.entry.duration - before_kill).await;
+            Ok(())
         })
     }
 
@@ -87,60 +110,72 @@ impl Fault for Membership {
         seen: &'a Value,
     ) -> BoxFuture<'a, Result<Proof, EnvironmentError>> {
         Box::pin(async move {
-            let Ok((node, administration)) = subject(context) else {
+            let Ok(administration) = administration(context) else {
                 let reason = "there was no node to remove".to_owned();
                 return Ok(Proof { effective: false, reason, evidence: Value::Null });
             };
             if seen.is_null() {
-                // If the node cannot be replaced, the injection did not remove it. Another attempt
+                // If a node cannot be replaced, the injection did not remove it. Another attempt
                 // would fail too.
-                if let Err(EnvironmentError(reason)) = administration.may_leave(node) {
+                if let Err(EnvironmentError(reason)) = may_leave(context, administration) {
                     return Ok(Proof { effective: false, reason, evidence: Value::Null });
                 }
-                // The injection failed, so it is unknown whether the node was removed.
-                administration.remove(node).await?;
+                // The injection failed, so it is unknown whether the nodes were removed.
+                administration.remove_all(context.nodes).await?;
             }
-            let replaced = administration.replace(node).await?;
-            let with = administration.admit(node).await?;
-            Ok(prove(node, seen, &replaced, &with))
+            let (mut replaced, mut with) = (Vec::new(), Members::default());
+            for &node in context.nodes {
+                replaced.push(administration.replace(node).await?);
+            }
+            for &node in context.nodes {
+                with = administration.admit(node).await?;
+            }
+            Ok(prove(seen, &replaced, &with))
         })
     }
 }
 
-fn subject<'a>(
-    context: &Context<'a>,
-) -> Result<(NodeId, &'a dyn Administration), EnvironmentError> {
-    let node = context.nodes.first();
-    let node = node.ok_or_else(|| EnvironmentError("every node was down already".to_owned()))?;
+/// Returns the administration of the cluster, if the fault has a node to remove.
+fn administration<'a>(context: &Context<'a>) -> Result<&'a dyn Administration, EnvironmentError> {
+    if context.nodes.is_empty() {
+        return Err(EnvironmentError("every node was down already".to_owned()));
+    }
     let administration = context.environment.administration();
-    let administration = administration
-        .ok_or_else(|| EnvironmentError("this cluster cannot be administered".to_owned()))?;
-    Ok((*node, administration))
+    administration.ok_or_else(|| EnvironmentError("this cluster cannot be administered".to_owned()))
 }
 
-fn prove(node: NodeId, seen: &Value, replaced: &ObservedProcess, with: &Members) -> Proof {
+fn may_leave(
+    context: &Context<'_>,
+    administration: &dyn Administration,
+) -> Result<(), EnvironmentError> {
+    context.nodes.iter().try_for_each(|node| administration.may_leave(*node))
+}
+
+fn prove(seen: &Value, replaced: &[ObservedProcess], with: &Members) -> Proof {
     let without: Members = parse(seen, "without").unwrap_or_default();
-    let gone: Option<ObservedProcess> = parse(seen, "gone");
-    let (effective, reason) = match (&gone, with.voter(node)) {
-        (None, _) => (false, "its removal was not observed".to_owned()),
-        (Some(gone), _) if gone.state != ProcessState::Gone || gone.pid == replaced.pid => {
-            (false, format!("process {} of {node} was still there", gone.pid))
-        }
-        _ if without.voters.is_empty() || without.voter(node).is_some() => {
-            (false, format!("{node} still voted after its removal"))
-        }
-        (_, Some(member)) if with.index > without.index => (
-            true,
-            format!(
+    let gone: Vec<ObservedProcess> = parse(seen, "gone").unwrap_or_default();
+    let prove_one = |new: &ObservedProcess| {
+        let node = new.node;
+        let survived = |old: &&ObservedProcess| {
+            old.node == node && (old.state != ProcessState::Gone || old.pid == new.pid)
+        };
+        match (gone.iter().find(survived), with.voter(node)) {
+            _ if without.voters.is_empty() => Err("its removal was not observed".to_owned()),
+            (Some(old), _) => Err(format!("process {} of {node} was still there", old.pid)),
+            _ if without.voter(node).is_some() => {
+                Err(format!("{node} still voted after its removal"))
+            }
+            (_, Some(member)) if with.index > without.index => Ok(format!(
                 "{node} left as of entry {}; {member} votes as of entry {}",
                 without.index, with.index
-            ),
-        ),
-        _ => (false, format!("{node} was not seen to vote again")),
+            )),
+            _ => Err(format!("{node} was not seen to vote again")),
+        }
     };
+    let reasons: Result<Vec<String>, String> = replaced.iter().map(prove_one).collect();
     Proof {
-        effective,
-        reason,
+        effective: reasons.is_ok(),
+        reason: reasons.map_or_else(|why| why, |all| all.join("; ")),
         evidence: json!({ "without": without, "gone": gone, "replaced": replaced, "with": with }),
     }
 }
@@ -168,14 +203,13 @@ mod tests {
 
     #[test]
     fn only_a_node_that_left_and_came_back_as_another_counts() {
-        let node = NodeId(2);
         let seen =
-            |without: &Members, gone: &ObservedProcess| json!({"without": without, "gone": gone});
+            |without: &Members, gone: &ObservedProcess| json!({"without": without, "gone": [gone]});
         let gone = sighting(20, ProcessState::Gone);
         let new = sighting(21, ProcessState::Running);
         let (without, with) =
             (members(7, &[(1, 0), (3, 0)]), members(9, &[(1, 0), (2, 1), (3, 0)]));
-        let proof = prove(node, &seen(&without, &gone), &new, &with);
+        let proof = prove(&seen(&without, &gone), std::slice::from_ref(&new), &with);
         assert!(proof.effective, "{}", proof.reason);
         assert_eq!(proof.reason, "n2 left as of entry 7; n2, life 2 votes as of entry 9");
         let still = members(7, &[(1, 0), (2, 0), (3, 0)]);
@@ -188,7 +222,7 @@ mod tests {
             (seen(&without, &gone), &new, &without),
             (seen(&without, &gone), &new, &older),
         ] {
-            let proof = prove(node, &seen, replaced, with);
+            let proof = prove(&seen, std::slice::from_ref(replaced), with);
             assert!(!proof.effective, "{}", proof.reason);
         }
     }

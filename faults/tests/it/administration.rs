@@ -4,11 +4,16 @@
 use crate::fake_environment::FakeEnvironment;
 use faults::{Entry, Nemesis, Receipt, Schedule, Target, Trigger};
 use history::NodeId;
+use serde_json::{Value, json};
 use std::future::pending;
 use std::time::Duration;
 
 /// Plays one fault after 1 s, on three nodes with n2 as the leader.
 async fn one(stage: &FakeEnvironment, fault: &str, target: Target) -> Receipt {
+    one_with(stage, fault, target, Value::Null).await
+}
+
+async fn one_with(stage: &FakeEnvironment, fault: &str, target: Target, how: Value) -> Receipt {
     let entry = Entry {
         id: 1,
         fault: fault.to_owned(),
@@ -18,7 +23,7 @@ async fn one(stage: &FakeEnvironment, fault: &str, target: Target) -> Receipt {
         same_as: None,
         shape: None,
         heal: None,
-        how: serde_json::Value::Null,
+        how,
         seed: 3,
     };
     stage.lead(2);
@@ -92,4 +97,28 @@ async fn one_node_without_a_snapshot_spoils_no_other() {
     assert_eq!(receipt.evidence["taken"].as_array().unwrap().len(), 2);
     stage.fail("snapshot", 3);
     assert!(!one(&stage, "snapshot", Target::All).await.effective);
+}
+
+#[tokio::test(start_paused = true)]
+async fn removed_nodes_may_linger_until_their_successors_start() {
+    let stage = FakeEnvironment::new(3);
+    let receipt = one_with(&stage, "membership", Target::Majority, json!({"lingers": true})).await;
+    assert!(receipt.effective, "{}", receipt.reason);
+    assert_eq!(receipt.reason.matches("left as of entry 2").count(), 2, "{}", receipt.reason);
+    let [a, b] = receipt.nodes[..] else { panic!("{receipt:?}") };
+    let golden = format!(
+        "0 n2 leads
+ 1000 start membership 1
+ 1020 remove {a}
+ 1040 remove {b}
+ 1350 kill {a}
+ 1360 kill {b}
+ 1380 replace {a}
+ 1400 replace {b}
+ 1420 admit {a}
+ 1440 admit {b}
+ 1440 end membership 1
+ 1440 hold []"
+    );
+    assert_eq!(stage.log_text().trim_start(), golden);
 }

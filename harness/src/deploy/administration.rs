@@ -36,7 +36,7 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(14);
 /// The timeout for the target of a leadership transfer to report itself as leader.
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
 /// How often to check whether a change has taken effect.
-const PAUSE: Duration = Duration::from_millis(15);
+const PAUSE: Duration = Duration::from_millis(8);
 /// The prefix of the error for a membership change that timed out.
 pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
 
@@ -144,6 +144,17 @@ fn latest_configuration(views: &Views) -> Option<Members> {
 fn is_current(members: &Members, seen: &Members) -> bool {
     let same = members.voters == seen.voters && members.learners == seen.learners;
     members.index >= seen.index || same
+}
+
+/// Returns the next change that removes some of `leaving`, or `None` if all of them have left.
+fn removal(members: &Members, leaving: &[Member]) -> Option<Change> {
+    let (go, stay): (Vec<Member>, Vec<Member>) =
+        members.voters.iter().partition(|voter| leaving.contains(voter));
+    if go.len() > 1 {
+        return Some(Change::KeepVoters(stay));
+    }
+    let learner = members.learners.iter().find(|learner| leaving.contains(learner));
+    go.first().or(learner).copied().map(Change::Remove)
 }
 
 fn failed(why: impl Into<String>) -> EnvironmentError {
@@ -255,25 +266,33 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
     }
 
     fn remove(&self, node: NodeId) -> BoxFuture<'_, Result<Members, EnvironmentError>> {
+        Box::pin(async move { self.remove_all(&[node]).await })
+    }
+
+    fn remove_all<'a>(
+        &'a self,
+        nodes: &'a [NodeId],
+    ) -> BoxFuture<'a, Result<Members, EnvironmentError>> {
         Box::pin(async move {
-            let member = self.deployment.member(node);
-            self.deployment.record_removal(node).map_err(|error| failed(error.to_string()))?;
-            let is_in = move |members: &Members| {
-                members.voters.contains(&member) || members.learners.contains(&member)
-            };
+            for &node in nodes {
+                self.deployment.record_removal(node).map_err(|error| failed(error.to_string()))?;
+            }
+            let leaving: Vec<Member> =
+                nodes.iter().map(|node| self.deployment.member(*node)).collect();
             let asked = AtomicBool::new(false);
             let next = |members: &Members| {
-                let is_in = is_in(members);
-                asked.fetch_or(is_in, Ordering::Relaxed);
-                is_in.then_some(Change::Remove(member))
+                asked.store(true, Ordering::Relaxed);
+                removal(members, &leaving)
             };
-            let left =
-                self.change_members(REMOVE_LIMIT, move |members| !is_in(members), next).await;
-            match left {
-                Ok(_) => self.deployment.mark_removed(node),
-                // The removal was requested and may still take effect, so keep the intent.
-                Err(_) if asked.load(Ordering::Relaxed) => {}
-                Err(_) => self.deployment.cancel_removal(node),
+            let has_left = |members: &Members| removal(members, &leaving).is_none();
+            let left = self.change_members(REMOVE_LIMIT, has_left, next).await;
+            for &node in nodes {
+                match left {
+                    Ok(_) => self.deployment.mark_removed(node),
+                    // The removal was requested and may still take effect, so keep the intent.
+                    Err(_) if asked.load(Ordering::Relaxed) => {}
+                    Err(_) => self.deployment.cancel_removal(node),
+                }
             }
             left
         })
@@ -314,7 +333,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             // The call returns when the snapshot file is complete. The status shows whether the
             // node uses it.
             let mut after = before;
-            for _ in 0..20 {
+            for _ in 0..40 {
                 after = administrator.view(address, VIEW_LIMIT).await.map_err(failed)?.snapshot;
                 if after > before {
                     break;
@@ -328,8 +347,8 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Views, has_current_leader, is_current, latest_configuration, leader};
-    use crate::system::AdministratorView;
+    use super::{Views, has_current_leader, is_current, latest_configuration, leader, removal};
+    use crate::system::{AdministratorView, Change};
     use faults::{Member, Members};
     use history::NodeId;
 
@@ -363,9 +382,9 @@ mod tests {
 
     #[test]
     fn after_the_last_life_there_is_none() {
-        assert_eq!(super::life_after(NodeId(1), 8).unwrap(), 9);
-        let none = super::life_after(NodeId(1), 9).unwrap_err();
-        assert!(none.to_string().starts_with("n1 was replaced 9 times"), "{none}");
+        assert_eq!(super::life_after(NodeId(1), 39).unwrap(), 40);
+        let none = super::life_after(NodeId(1), 40).unwrap_err();
+        assert!(none.to_string().starts_with("n1 was replaced 40 times"), "{none}");
     }
 
     #[test]
@@ -386,5 +405,19 @@ mod tests {
         assert!(!has_current_leader(&views(&[follows, leads]), 4));
         assert!(!has_current_leader(&views(&[follows, follows]), 3));
         assert!(!has_current_leader(&views(&[ahead, leads]), 3));
+    }
+
+    #[test]
+    fn several_voters_leave_in_one_change_and_learners_one_by_one() {
+        let member = |node| Member { node: NodeId(node), life: 0 };
+        let members =
+            Members { index: 1, voters: [1, 2, 3].map(member).into(), learners: vec![member(4)] };
+        let next = |nodes: &[u16]| {
+            removal(&members, &nodes.iter().copied().map(member).collect::<Vec<_>>())
+        };
+        assert_eq!(next(&[1, 3, 4]), Some(Change::KeepVoters(vec![member(2)])));
+        assert_eq!(next(&[3, 4]), Some(Change::Remove(member(3))));
+        assert_eq!(next(&[4, 5]), Some(Change::Remove(member(4))));
+        assert_eq!(next(&[5]), None);
     }
 }

@@ -24,6 +24,8 @@ pub enum Change {
     Promote(Member),
     /// Removes a member.
     Remove(Member),
+    /// Removes all voters except these.
+    KeepVoters(Vec<Member>),
 }
 
 /// What a node reports about itself and the membership.

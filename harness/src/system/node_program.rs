@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// How many times a node can be replaced during a run. Its peers are given the address of every
 /// possible replacement in advance.
-pub const LIVES: u32 = 9;
+pub const LIVES: u32 = 40;
 
 /// The program that every node of a system runs.
 pub trait NodeProgram {

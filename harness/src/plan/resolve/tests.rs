@@ -314,8 +314,8 @@ fn what_is_wrong_with_a_written_schedule_is_said_with_its_place() {
     let two = entry("fault = \"membership\"");
     let two = refused(&format!("{two}{two}"));
     assert!(two.contains("only one membership may be in effect at a time (entries 1, 2)"), "{two}");
-    let many = refused(&entry("fault = \"membership\"\ntarget = \"minority\""));
-    assert!(many.contains("entry 1: members change one at a time, and `minority` are 2"), "{many}");
+    let many = refused(&entry("fault = \"membership\"\ntarget = \"all\""));
+    assert!(many.contains("entry 1: one member must stay, and `all` would remove all"), "{many}");
     let nobody = refused(&entry("fault = \"transfer\"\ntarget = \"leader\""));
     assert!(nobody.contains("needs one node that does not lead"), "{nobody}");
 }

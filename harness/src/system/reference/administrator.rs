@@ -9,7 +9,7 @@ use crate::system::{Administrator, AdministratorView, Change};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{
     AddLearner, ChangeRequest, Error, Role, StatusRequest, StatusResponse, TakeSnapshotRequest,
-    TransferRequest, change_request,
+    TransferRequest, Voters, change_request,
 };
 use faults::Member;
 use history::NodeId;
@@ -68,6 +68,10 @@ impl Administrator for ReferenceAdministrator {
                 }
                 Change::Promote(member) => change_request::Change::Promote(encode_id(member)),
                 Change::Remove(member) => change_request::Change::Remove(encode_id(member)),
+                Change::KeepVoters(members) => {
+                    let ids = members.into_iter().map(encode_id).collect();
+                    change_request::Change::Voters(Voters { ids })
+                }
             };
             let deadline_ms = milliseconds(limit);
             let request = ChangeRequest { deadline_ms, change: Some(change) };
