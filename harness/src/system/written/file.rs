@@ -59,6 +59,8 @@ pub(super) struct Description {
     pub(super) client_port: u16,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) powers: Vec<Power>,
+    /// The fault classes that the system does not claim to survive.
+    pub(super) does_not_survive: Vec<String>,
     /// What the nodes' file system guarantees after a power loss.
     pub(super) file_system: Promises,
     pub(super) survives: ToleratedFailures,
@@ -172,6 +174,8 @@ struct File {
     #[serde(default)]
     environment: BTreeMap<String, Spanned<String>>,
     powers: Option<Vec<Spanned<String>>>,
+    #[serde(default)]
+    does_not_survive: Vec<Spanned<String>>,
     file_system: Option<Spanned<String>>,
     survives: Option<Spanned<SurvivesValue>>,
     recovery_limit: Option<Spanned<String>>,
@@ -260,6 +264,7 @@ fn describe(
         client_port,
         environment: environment(file.environment)?,
         powers: powers(file.powers)?,
+        does_not_survive: file.does_not_survive.into_iter().map(class).collect::<Result<_, _>>()?,
         // Most programs are run on ext4, and some rely on its guarantees without documenting it.
         file_system: file.file_system.map_or(Ok(Promises::Ext4), file_system)?,
         survives: file.survives.map_or(Ok(ToleratedFailures::Minority), survives)?,
@@ -359,6 +364,15 @@ fn environment(
         return Err((value.span().start, format!("`environment`: {refused}")));
     }
     Ok(variables.into_iter().map(|(name, value)| (name, value.into_inner())).collect())
+}
+
+fn class(name: Spanned<String>) -> Result<String, FileError> {
+    let (start, name) = (name.span().start, name.into_inner());
+    if faults::registry::by_name(&name).is_none() {
+        let why = format!("`does_not_survive`: unknown fault `{name}`; see `harness list faults`");
+        return Err((start, why));
+    }
+    Ok(name)
 }
 
 fn powers(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Power>, FileError> {

@@ -296,6 +296,11 @@ impl FaultTolerance for DescribedSystem {
         self.description.budget(nodes)
     }
 
+    fn does_not_survive(&self, class: &str) -> Option<&'static str> {
+        let is_listed = self.description.does_not_survive.iter().any(|name| name == class);
+        is_listed.then_some("the system's file lists it under `does_not_survive`")
+    }
+
     fn disk_promises(&self) -> Promises {
         self.description.file_system
     }

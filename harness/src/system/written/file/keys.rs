@@ -10,7 +10,7 @@ use toml::de::{DeTable, Error};
 pub(super) type FileError = (usize, String);
 
 /// Every key with an example. The required keys come first.
-const KEYS: [(&str, &str); 20] = [
+const KEYS: [(&str, &str); 21] = [
     ("name", r#"name = "my-store""#),
     ("about", r#"about = "what it is, in one sentence""#),
     ("start", r#"start = ["my-store", "--listen", "{address}:7001", "--data", "{data}"]"#),
@@ -24,6 +24,7 @@ const KEYS: [(&str, &str); 20] = [
     ("powers", r#"powers = ["cut", "kill", "pause"], or fewer, or with "disk""#),
     ("file_system", r#"file_system = "ext4", or file_system = "posix""#),
     ("survives", r#"survives = 1, or survives = "minority""#),
+    ("does_not_survive", r#"does_not_survive = ["disk-full"], classes of faults"#),
     ("recovery_limit", r#"recovery_limit = "60s""#),
     ("shared_network", "shared_network = true"),
     ("workloads", r#"workloads = ["kv", "append"]"#),

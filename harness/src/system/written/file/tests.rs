@@ -45,6 +45,7 @@ fn the_other_words_say_more() {
         powers = ["disk", "kill"]
         file_system = "posix"
         survives = 1
+        does_not_survive = ["disk-full"]
         recovery_limit = "1m"
         workloads = ["register"]
         operations = ["write", "read", "cas", "read"]
@@ -62,6 +63,7 @@ fn the_other_words_say_more() {
         (ToleratedFailures::Nodes(1), Duration::from_secs(60))
     );
     assert!(said.claims_recovery);
+    assert_eq!(said.does_not_survive, ["disk-full"]);
     assert_eq!(said.operations, Some(vec!["read", "write", "cas"]));
     assert_eq!((said.workloads, said.crashes), (vec!["register"], vec!["PANIC".to_owned()]));
 }
@@ -102,6 +104,7 @@ fn every_mistake_is_told_with_its_line_and_what_was_expected() {
         "file_system = true",
         "survives = \"most\"",
         "survives = -1",
+        "does_not_survive = [\"flood\"]",
         "recovery_limit = \"soon\"",
         "recovery_limit = \"1h\"",
         "recovery_limit = 30",
