@@ -58,6 +58,7 @@ impl SafetyMonitor {
             .or_else(|| lost_data(before.as_ref()?, state))
             .or_else(|| inconsistency(state))
             .or_else(|| change_within_term(before.as_ref()?, state))
+            .or_else(|| disruption(before.as_ref()?, state))
             .or_else(|| self.states.values().find_map(|other| disagreement(state, other)))
             .or_else(|| {
                 let mut earlier = self.claims.iter_mut().filter(|claim| claim.arrival <= asked);
@@ -166,6 +167,18 @@ fn lost_data(before: &RaftState, now: &RaftState) -> Option<String> {
 /// Finds a contradiction within one answer.
 fn inconsistency(state: &RaftState) -> Option<String> {
     let RaftState { member, term, commit, commit_term, last, last_term, .. } = *state;
+    if state.applied > commit {
+        return Some(format!(
+            "{member} has applied entry {}, but committed only entry {commit}",
+            state.applied
+        ));
+    }
+    let furthest = commit.max(state.durable);
+    if furthest > last {
+        return Some(format!(
+            "{member} counts entry {furthest} as committed or on disk, but its log ends at entry {last}"
+        ));
+    }
     if last_term < commit_term {
         return Some(format!(
             "the log of {member} has entry {last} of term {last_term} after entry {commit} of term {commit_term}"
@@ -188,9 +201,20 @@ fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
         ));
     }
     // A log that ends with an entry of this term is a prefix of the leader's log, so nothing in it can conflict.
-    let matched = before.last_term == term && before.is_synced;
+    let matched = before.last_term == term && before.durable >= before.last;
     (matched && now.truncations > before.truncations)
         .then(|| format!("{member} removed entries in term {term}, although its log agreed with that of the leader"))
+}
+
+/// Checks whether a learner or a removed member has campaigned. A member whose log has changed may have been a voter
+/// between the two answers.
+fn disruption(before: &RaftState, now: &RaftState) -> Option<String> {
+    let RaftState { member, term, configured, .. } = *now;
+    let log = |state: &RaftState| (state.last, state.last_term, state.truncations);
+    let has_campaigned = term > before.term && now.vote == Some(member);
+    (before.is_non_voter && has_campaigned && log(before) == log(now) && now.commit >= before.commit).then(|| {
+        format!("{member} campaigned in term {term}, although it knew that it is no voter as of entry {configured}")
+    })
 }
 
 /// Checks that two members agree on what is committed.

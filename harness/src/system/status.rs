@@ -110,14 +110,18 @@ pub struct RaftState {
     pub last_term: u64,
     /// How often the process has removed entries from the end of its log.
     pub truncations: u64,
-    /// Whether the whole log is on stable storage.
-    pub is_synced: bool,
+    /// The index of the last applied entry.
+    pub applied: u64,
+    /// The last index of the log that is on stable storage.
+    pub durable: u64,
     /// The vote in the current term.
     pub vote: Option<Member>,
     /// The voters of the latest configuration in the log, sorted. During a change, the new voters.
     pub voters: Vec<Member>,
     /// The log index at which this configuration is known to apply.
     pub configured: u64,
+    /// Whether the node is a follower that has applied its latest configuration, and has no vote in it.
+    pub is_non_voter: bool,
 }
 
 impl RaftState {

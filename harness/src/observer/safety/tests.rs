@@ -23,10 +23,12 @@ fn at(node: u16, index: u64) -> RaftState {
         last: index,
         last_term: 2,
         truncations: 0,
-        is_synced: true,
+        applied: 0,
+        durable: index,
         vote: Some(n(1)),
         voters: vec![n(1), n(2), n(3)],
         configured: 0,
+        is_non_voter: false,
     }
 }
 
@@ -128,4 +130,29 @@ fn only_a_log_that_may_differ_from_the_leader_is_truncated() {
 fn a_leader_commits_an_entry_of_its_own_term_first() {
     assert!(violation(&[successor(5), successor(6)]).ends_with("before any of its own"));
     assert_eq!(violation(&[successor(5), RaftState { commit_term: 3, ..successor(6) }]), "");
+}
+
+#[test]
+fn a_node_without_a_vote_begins_no_election() {
+    let removed = RaftState { is_non_voter: true, ..at(4, 5) };
+    let candidate = RaftState { term: 3, leader: None, vote: Some(n(4)), ..at(4, 5) };
+    let after = |before: &RaftState, now| violation(&[before.clone(), now]);
+    assert_eq!(
+        after(&removed, candidate.clone()),
+        "n4 campaigned in term 3, although it knew that it is no voter as of entry 0"
+    );
+    assert_eq!(after(&at(4, 5), candidate.clone()), "", "a voter");
+    assert_eq!(after(&removed, RaftState { last: 6, ..candidate.clone() }), "", "promoted");
+    assert_eq!(after(&removed, RaftState { commit: 0, ..candidate.clone() }), "", "restarted");
+    assert_eq!(after(&removed, RaftState { vote: Some(n(2)), ..candidate }), "", "it only voted");
+}
+
+#[test]
+fn the_indexes_of_a_node_are_in_order() {
+    let applied = |applied| violation(&[RaftState { applied, ..at(2, 5) }]);
+    assert_eq!(applied(5), "");
+    assert_eq!(applied(6), "n2 has applied entry 6, but committed only entry 5");
+    let text = "n2 counts entry 6 as committed or on disk, but its log ends at entry 5";
+    assert_eq!(violation(&[RaftState { durable: 6, ..at(2, 5) }]), text);
+    assert_eq!(violation(&[RaftState { commit: 6, ..at(2, 5) }]), text);
 }

@@ -113,10 +113,14 @@ fn raft_state(response: &StatusResponse) -> Option<RaftState> {
         last: response.last,
         last_term: response.last_term,
         truncations: response.truncations,
-        is_synced: response.durable >= response.last,
+        applied: response.applied,
+        durable: response.durable,
         vote: decode_id(response.vote),
         voters: response.voters.iter().map(|id| decode_id(*id)).collect::<Option<_>>()?,
         configured: response.configured,
+        is_non_voter: response.role() == proto::Role::Follower
+            && response.applied >= response.configured
+            && !response.voters.iter().chain(&response.outgoing).any(|id| *id == response.id),
     })
 }
 
