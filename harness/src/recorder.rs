@@ -75,6 +75,8 @@ struct RecorderState {
     keys: BTreeSet<String>,
     /// Whether the system gave a malformed answer to an operation.
     has_wrong_answer: bool,
+    /// How many `message` faults have started, plus how many have ended.
+    message_fault_events: u64,
     live_counts: LiveCounts,
     /// Set by the first failed write. After that nothing is recorded, so that the history has no gap.
     broken: Option<String>,
@@ -128,6 +130,7 @@ impl Recorder {
                 events: None,
                 keys: BTreeSet::new(),
                 has_wrong_answer: false,
+                message_fault_events: 0,
                 live_counts: LiveCounts::default(),
                 broken: None,
             }),
@@ -253,7 +256,9 @@ impl Recorder {
     /// # Errors
     /// When the line cannot be written.
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
-        self.lock().record(
+        let mut state = self.lock();
+        state.message_fault_events += u64::from(f == "message");
+        state.record(
             self.origin,
             Event {
                 index: 0,
@@ -267,6 +272,12 @@ impl Recorder {
                 error: None,
             },
         )
+    }
+
+    /// Returns the number of the period between `message` faults that the run is in, or `None` during such a fault.
+    /// Faults of this class never overlap.
+    pub(crate) fn period_without_message_faults(&self) -> Option<u64> {
+        Some(self.lock().message_fault_events).filter(|events| events.is_multiple_of(2))
     }
 
     /// Returns the number of events.

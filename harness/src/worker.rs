@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use workloads::{CONFLICT, Caller, Completion, Generator, MISMATCH};
+use workloads::{Caller, Completion, Generator};
 
 /// The initial backoff after a definite failure. It doubles with each consecutive failure, so that a node that refuses
 /// immediately is not retried in a tight loop.
@@ -68,8 +68,7 @@ impl Worker {
             let invocation = self.generator().next(&caller);
             let completion = session.perform(&invocation).await?;
             self.generator().complete(&caller, &invocation, &completion);
-            if matches!(&completion, Completion::Fail { error } if error != MISMATCH && error != CONFLICT)
-            {
+            if matches!(&completion, Completion::Fail { error } if session::is_refusal(error)) {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);
             } else {

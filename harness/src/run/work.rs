@@ -123,9 +123,6 @@ fn spawn_workers(
     let rng = plan.seed.stream("pace");
     let pace = Pace::new(f64::from(plan.rate_per_second), rng);
     let pace = Arc::new(if plan.rounds.is_empty() { pace } else { pace.in_bursts() });
-    // Message faults may duplicate a request that a node forwards to the leader, so that the request is refused once
-    // and applied once. Clients that are pinned to a node rely on forwarding, so they must retry under these faults.
-    let repeats_forwarded = plan.faults.iter().any(|class| class == "message");
     let mut workers = JoinSet::new();
     for (number, role) in roles(plan.clients, &run.nodes).into_iter().enumerate() {
         let mut context = run.worker_context.clone();
@@ -133,8 +130,7 @@ fn spawn_workers(
         let worker = Worker {
             number,
             role,
-            single_attempts: makes_single_attempts(plan.clients, number)
-                && !(repeats_forwarded && role.node().is_some()),
+            single_attempts: makes_single_attempts(plan.clients, number),
             pace: Arc::clone(&pace),
             generator: Arc::clone(generator),
             context,

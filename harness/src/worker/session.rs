@@ -5,7 +5,7 @@ use crate::recorder::{RecordError, Recorder};
 use history::{NodeId, Process};
 use std::sync::Arc;
 use std::time::Duration;
-use workloads::{Completion, Invocation, KvClient, Workload};
+use workloads::{CONFLICT, Completion, Invocation, KvClient, MISMATCH, Workload};
 
 /// How long the harness waits for a client past its deadline.
 const GRACE: Duration = Duration::from_millis(500);
@@ -75,9 +75,15 @@ impl Session {
         let asked = self.node.or_else(|| self.client.node());
         let operation = self.context.recorder.invoke(self.process, invocation, asked)?;
         let deadline = self.context.deadline;
+        let period = self.context.recorder.period_without_message_faults();
         let answer =
             workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
         let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
+            Ok(Completion::Fail { error })
+                if is_refusal(&error) && self.may_be_duplicated(period) =>
+            {
+                Completion::Info { error }
+            }
             Ok(completion) => completion,
             Err(_) => Completion::Info { error: "timeout".to_owned() },
         };
@@ -91,4 +97,16 @@ impl Session {
         }
         Ok(completion)
     }
+
+    /// Returns whether a `message` fault may have duplicated a write that began in `period`. The node of a pinned
+    /// client forwards the write to the leader, which may then refuse one copy and apply the other.
+    fn may_be_duplicated(&self, period: Option<u64>) -> bool {
+        let now = self.context.recorder.period_without_message_faults();
+        self.node.is_some() && !self.reader && (period.is_none() || period != now)
+    }
+}
+
+/// Returns whether a failed operation was refused, as opposed to executed with a negative result.
+pub(super) fn is_refusal(error: &str) -> bool {
+    error != MISMATCH && error != CONFLICT
 }

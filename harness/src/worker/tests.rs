@@ -126,3 +126,22 @@ async fn a_session_says_how_each_operation_ended() {
     assert_eq!(session.perform(&read).await.unwrap(), silent);
     assert_eq!(session.perform(&read).await.unwrap(), Completion::Ok(json!(null)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_through_a_fixed_node_proves_nothing_while_messages_are_duplicated() {
+    let context = context(&Arc::default());
+    let is_definite = async |f, value, node| {
+        let invocation = Invocation { f, key: Some("k1".to_owned()), value };
+        let completion = Session::open(context.clone(), node).perform(&invocation).await.unwrap();
+        matches!(completion, Completion::Fail { .. })
+    };
+    let pinned = Some(NodeId(1));
+    context.recorder.nemesis("kill", json!({"phase": "start"})).unwrap();
+    assert!(is_definite("delete", json!(null), pinned).await);
+    context.recorder.nemesis("message", json!({"phase": "start"})).unwrap();
+    assert!(!is_definite("delete", json!(null), pinned).await);
+    assert!(is_definite("delete", json!(null), None).await, "its requests are not forwarded");
+    assert!(is_definite("cas", json!([1, 2]), pinned).await, "a mismatch was executed");
+    context.recorder.nemesis("message", json!({"phase": "end"})).unwrap();
+    assert!(is_definite("delete", json!(null), pinned).await);
+}
