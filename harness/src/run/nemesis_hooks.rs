@@ -42,6 +42,8 @@ struct HookState {
     failure: Option<String>,
     /// In a run with rounds, the earliest time of the next heal notification.
     next_announcement: Option<Instant>,
+    /// Since when the next round has been waiting for the cluster to recover.
+    waiting_since: Option<Instant>,
 }
 
 impl NemesisHooks {
@@ -68,6 +70,38 @@ impl NemesisHooks {
     /// Returns the first write error of the nemesis, if any.
     pub(super) fn failure(&self) -> Option<String> {
         self.receipts.failure().or_else(|| self.lock().failure.clone())
+    }
+
+    /// Returns how long the next round has been waiting for the cluster to recover; zero if no round waits.
+    pub(super) fn waiting_time(&self) -> Duration {
+        self.lock().waiting_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// Waits until clients are served and all of `nodes` have caught up.
+    async fn await_recovery(&self, nodes: &[NodeId]) {
+        let statuses = || nodes.iter().map(|node| self.view.status(*node));
+        let before = self.successes();
+        // A workload may have no reads, or only reads.
+        let has_served = |now: [u64; 2]| {
+            now != before
+                && now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
+        };
+        while !has_served(self.successes()) {
+            tokio::time::sleep(RECOVERY_POLL).await;
+        }
+        // After all nodes have restarted, their last status may be older than the first commit.
+        let highest = |index: fn(NodeStatus) -> u64| statuses().flatten().map(index).max();
+        while highest(|status| status.commit) == Some(0) && highest(|status| status.last) > Some(0)
+        {
+            tokio::time::sleep(RECOVERY_POLL).await;
+        }
+        let commit = highest(|status| status.commit).unwrap_or(0);
+        if commit == 0 {
+            return tokio::time::sleep(UNOBSERVED_RECOVERY).await;
+        }
+        while !statuses().all(|status| status.is_some_and(|status| status.applied >= commit)) {
+            tokio::time::sleep(RECOVERY_POLL).await;
+        }
     }
 
     /// Returns how many reads and how many other operations have succeeded.
@@ -118,30 +152,9 @@ impl RunObserver for NemesisHooks {
     fn recovered(&self, nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
         self.lock().next_announcement.get_or_insert_with(Instant::now);
         Box::pin(async move {
-            let statuses = || nodes.iter().map(|node| self.view.status(*node));
-            let before = self.successes();
-            // A workload may have no reads, or only reads.
-            let has_served = |now: [u64; 2]| {
-                now != before
-                    && now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
-            };
-            while !has_served(self.successes()) {
-                tokio::time::sleep(RECOVERY_POLL).await;
-            }
-            // After all nodes have restarted, their last status may be older than the first commit.
-            let highest = |index: fn(NodeStatus) -> u64| statuses().flatten().map(index).max();
-            while highest(|status| status.commit) == Some(0)
-                && highest(|status| status.last) > Some(0)
-            {
-                tokio::time::sleep(RECOVERY_POLL).await;
-            }
-            let commit = highest(|status| status.commit).unwrap_or(0);
-            if commit == 0 {
-                return tokio::time::sleep(UNOBSERVED_RECOVERY).await;
-            }
-            while !statuses().all(|status| status.is_some_and(|status| status.applied >= commit)) {
-                tokio::time::sleep(RECOVERY_POLL).await;
-            }
+            self.lock().waiting_since = Some(Instant::now());
+            self.await_recovery(&nodes).await;
+            self.lock().waiting_since = None;
         })
     }
 

@@ -208,6 +208,11 @@ async fn await_end(
             Some(ended) = workers.join_next() => check(ended)?,
             _ = progress.tick() => emit_progress(run, start),
             _ = sample.tick() => {
+                // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
+                if fail_fast && run.nemesis_hooks.waiting_time() > run.plan.recovery_limit {
+                    run.warn("the work ended early, because the cluster was not seen to recover".to_owned());
+                    return Ok(EndReason::Complete);
+                }
                 run.sample();
                 run.check_files()?;
             }
