@@ -55,9 +55,12 @@ pub struct Args {
     /// Maximum size of the entries in an append, in bytes; chunks of snapshots shrink with it
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 20)]
     pub message_size: usize,
-    /// Take a snapshot after this many entries, and keep half as many in the log [default: after 32 MiB of log]
+    /// Take a snapshot after this many entries [default: after 32 MiB of log]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub snapshot_every: u64,
+    /// Keep this many entries before a snapshot in the log [default: half of --snapshot-every, or 4096]
+    #[arg(long, value_name = "N")]
+    pub snapshot_tail: Option<u64>,
     /// A deliberate bug; `harness list bugs`
     #[arg(long = "bug", value_name = "NAME", value_parser = parse_bug)]
     pub bugs: Vec<Bug>,
@@ -110,6 +113,7 @@ fn config(args: Args) -> Result<Config, Failure> {
     config.segment_size = args.segment_size;
     config.message_size = args.message_size;
     config.snapshot_entries = args.snapshot_every;
+    config.snapshot_tail = args.snapshot_tail;
     config.bugs = args.bugs.into_iter().collect();
     config.marks = args.marks;
     config.parent_death_signal = args.parent_death_signal;

@@ -62,9 +62,11 @@ pub struct Config {
     /// The maximum total size of the entries in one append, in bytes. A larger entry is sent alone.
     /// A snapshot chunk is at most 16 times as large.
     pub message_size: usize,
-    /// Take a snapshot after this many entries, and keep half as many in the log. 0 disables this
-    /// limit.
+    /// Take a snapshot after this many entries. 0 disables this limit.
     pub snapshot_entries: u64,
+    /// How many entries before a snapshot stay in the log, for followers that are slightly behind.
+    /// The default is half of `snapshot_entries`, if that is set.
+    pub snapshot_tail: Option<u64>,
     /// Take a snapshot after this many bytes of commands.
     pub snapshot_bytes: u64,
     /// The maximum rate at which a snapshot is written or sent, in bytes per second.
@@ -98,6 +100,7 @@ impl Config {
             segment_size: 64 << 20,
             message_size: MESSAGE_MAX,
             snapshot_entries: 0,
+            snapshot_tail: None,
             snapshot_bytes: 32 << 20,
             snapshot_rate: 32 << 20,
             bugs: Bugs::NONE,

@@ -267,16 +267,17 @@ async fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Returns the limits of the Raft core. With a snapshot every N entries, N/2 entries stay in the
-/// log. With a small N, even a slightly lagging follower needs a snapshot, so short tests cover
-/// snapshots too.
+/// log by default. With a short tail, even a slightly lagging follower needs a snapshot, so short
+/// tests cover snapshots too.
 fn limits(config: &Config) -> Limits {
     let append_bytes = config.message_size;
     // One step applies about as many small entries as one append holds.
     let apply_entries = (append_bytes / 64).clamp(1, Limits::default().apply_entries);
     let limits = Limits { append_bytes, apply_entries, ..Limits::default() };
-    match config.snapshot_entries {
-        0 => limits,
-        entries => Limits { tail_entries: entries / 2, ..limits },
+    match (config.snapshot_tail, config.snapshot_entries) {
+        (Some(tail_entries), _) => Limits { tail_entries, ..limits },
+        (None, 0) => limits,
+        (None, entries) => Limits { tail_entries: entries / 2, ..limits },
     }
 }
 
