@@ -148,7 +148,7 @@ pub struct RunArgs {
     pub slow_node: Option<NodeId>,
     /// Take a snapshot and compact the log after this many entries
     ///
-    /// Nodes of the reference cluster do so about once a second by default.
+    /// Nodes of the reference cluster do so about once a second by default. In rounds, each start of a node draws its own interval.
     #[arg(long, value_name = "N")]
     pub snapshot_every: Option<u64>,
     /// Allow lease reads, with this maximum clock drift in parts per million

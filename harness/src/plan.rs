@@ -100,6 +100,9 @@ pub struct Plan {
     /// The snapshot interval, in log entries. If unset, only the log size triggers snapshots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_every: Option<u64>,
+    /// Whether a node multiplies `snapshot_every` by a random factor each time it starts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub varies_snapshots: bool,
     /// The maximum clock drift in parts per million, if lease reads are enabled. Read-only clients then use lease
     /// reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]

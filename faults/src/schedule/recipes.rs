@@ -13,6 +13,7 @@
 //! A recipe is plain data. Its steps name fault classes, so a recipe is only used in schedules that have all of its
 //! classes.
 
+use crate::network::link::Heal;
 use crate::network::shape::PartitionShape;
 use crate::target::Target;
 
@@ -44,6 +45,8 @@ pub struct Step {
     pub same_as: Option<usize>,
     /// How the network is partitioned, if the step is a partition.
     pub shape: Option<PartitionShape>,
+    /// What a partition's heal does with the held bytes. If this is `None`, the schedule chooses.
+    pub heal: Option<Heal>,
     /// The options of the fault as JSON. If this is empty, the class draws them.
     pub how: &'static str,
     /// When the fault begins.
@@ -112,7 +115,18 @@ pub(super) const fn step(
     lasts: (u64, u64),
 ) -> Step {
     let (same_as, healed, before_heal) = (None, None, false);
-    Step { fault, target, same_as, shape: None, how: "", when, healed, before_heal, lasts }
+    Step {
+        fault,
+        target,
+        same_as,
+        shape: None,
+        heal: None,
+        how: "",
+        when,
+        healed,
+        before_heal,
+        lasts,
+    }
 }
 
 /// Returns a step that delays messages: long enough for an election to complete before they arrive, but short enough

@@ -7,10 +7,11 @@
 //! A round may leave no majority, so rounds are only for systems that survive this ([`Budget::survives_outage`]).
 //!
 //! Rounds are drawn in shuffled batches, called *decks*. A deck has a round for every recipe and every class. It also
-//! has some random fault sequences, to find bugs that no recipe targets. `builder` draws one round, and `recipes` has
-//! the recipes that only rounds use.
+//! has some random fault sequences, to find bugs that no recipe targets. `builder` draws one round. `recipes` and
+//! `races` have the recipes that only rounds use.
 
 mod builder;
+mod races;
 mod recipes;
 
 #[cfg(doc)]
@@ -31,7 +32,7 @@ const ROUND_STREAM: u64 = 105;
 const MAX_ROUNDS: usize = 2000;
 /// The number of rounds in a deck for each kind of random sequence (`storm` and `leaders-in-a-row`).
 const RANDOM_ROUNDS: usize = 5;
-/// How many copies of each recipe in [`recipes::RACES`] a deck holds.
+/// How many copies of each recipe in [`races::RACES`] a deck holds.
 const RACE_ROUNDS: usize = 4;
 
 /// A short schedule of related faults.
@@ -70,7 +71,7 @@ impl RoundKind {
     fn early_percent(self) -> u64 {
         match self {
             Self::Recipe(recipe) if recipes::RECIPES.contains(recipe) => 100,
-            Self::Recipe(recipe) if recipes::RACES.contains(recipe) => 65,
+            Self::Recipe(recipe) if races::RACES.contains(recipe) => 65,
             Self::Recipe(_) | Self::Storm | Self::LeadersInARow => 40,
             Self::Class(_) => 15,
         }
@@ -100,7 +101,7 @@ pub fn rounds(settings: &Settings, election: Duration) -> Result<Vec<Round>, Sch
 
 fn deck(classes: &[&'static dyn Fault]) -> Vec<RoundKind> {
     let has = |class: &str| classes.iter().any(|fault| fault.name() == class);
-    let races = std::iter::repeat_n(recipes::RACES, RACE_ROUNDS).flatten();
+    let races = std::iter::repeat_n(races::RACES, RACE_ROUNDS).flatten();
     let recipes = RECIPES
         .iter()
         .chain(recipes::RECIPES)

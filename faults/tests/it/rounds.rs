@@ -41,6 +41,23 @@ fn every_class_and_every_whole_recipe_is_dealt() {
 }
 
 #[test]
+fn recipes_with_options_or_a_majority_are_possible_at_every_size() {
+    for nodes in 3..=6 {
+        let (_, rounds) = drawn(nodes, 45, 1);
+        for (name, steps) in [
+            ("majority-is-removed", 2),
+            ("recovery-is-recovered", 4),
+            ("elections-in-disorder", 2),
+            ("syncs-fail-everywhere", 1),
+            ("snapshot-sync-fails", 2),
+        ] {
+            let round = rounds.iter().find(|round| round.name == name);
+            assert!(round.is_some_and(|round| round.schedule.entries.len() >= steps), "{name}");
+        }
+    }
+}
+
+#[test]
 fn rounds_keep_pace_with_the_election_timeout() {
     let [(_, fast), (_, usual)] = [60, 300].map(|election_ms| drawn(5, election_ms, 1));
     for (fast, usual) in fast.iter().zip(&usual) {

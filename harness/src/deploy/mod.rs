@@ -38,6 +38,7 @@ mod networks;
 mod process_log;
 mod proxies;
 mod record;
+mod snapshot_interval;
 mod stopping;
 
 pub(crate) use administration::MEMBERS_UNCHANGED;
@@ -239,6 +240,7 @@ struct Inner {
     settings: Settings,
     /// How many times each node has been replaced. Nodes that were never replaced have no entry.
     lives: Mutex<BTreeMap<NodeId, u32>>,
+    snapshot_intervals: Mutex<snapshot_interval::SnapshotIntervals>,
     /// Nodes that were removed from the cluster and have not been replaced yet.
     removed: Mutex<BTreeSet<NodeId>>,
     process_log: Arc<Mutex<ProcessLog>>,
@@ -301,6 +303,7 @@ impl Deployment {
             clocks: clocks.transpose()?,
             settings,
             lives: Mutex::default(),
+            snapshot_intervals: Mutex::default(),
             removed: Mutex::default(),
             process_log,
             disks,
@@ -470,7 +473,9 @@ impl Inner {
     }
 
     fn spawn(&self, node: NodeId) -> Result<i32, DeployError> {
-        let command = self.settings.system.command(&self.spec(node)?);
+        let mut spec = self.spec(node)?;
+        spec.settings.snapshot_every = lock(&self.snapshot_intervals).next(node, &spec.settings);
+        let command = self.settings.system.command(&spec);
         let log = self.paths(node)?.log.clone();
         let mut env = command.env;
         env.extend(self.clocks.iter().flat_map(|clocks| clocks.variables(node)));

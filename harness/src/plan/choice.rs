@@ -20,6 +20,7 @@ const SIZES: [u16; 6] = [5, 5, 5, 3, 4, 6];
 const CLASSES_STREAM: u64 = 0;
 const SIZES_STREAM: u64 = 1;
 const SNAPSHOTS_STREAM: u64 = 2;
+const LEASES_STREAM: u64 = 3;
 
 /// Multipliers for the usual snapshot interval. With frequent snapshots, a node that fell behind catches up from a
 /// snapshot, which may hide that its own state was wrong.
@@ -37,12 +38,10 @@ pub(super) fn snapshot_every(seed: Seed, usual: u64) -> u64 {
     usual * factor.first().copied().unwrap_or(1)
 }
 
-/// Returns the snapshot interval for a run in rounds, whose faults are shorter. The interval is chosen so that a node
-/// needs a snapshot after some faults, but not after all. Some seeds take few snapshots, because installing a snapshot
-/// hides a wrong log.
-pub(super) fn snapshot_every_in_rounds(seed: Seed, usual: u64) -> u64 {
-    let percent = deal(&[15, 40, 70, 1000], 1, seed, SNAPSHOTS_STREAM);
-    usual * percent.first().copied().unwrap_or(100) / 100
+/// Returns whether the nodes of a run in rounds use leases. Two of three seeds do. Leases need a heartbeat round in
+/// every interval and delay the votes of restarted nodes, and both can hide other bugs.
+pub(super) fn has_leases(seed: Seed) -> bool {
+    deal(&[true, true, false], 1, seed, LEASES_STREAM) == [true]
 }
 
 /// Chooses the classes for `--faults all`: all core classes and some of the others. Also returns the classes that this
@@ -65,15 +64,6 @@ pub(super) fn some_of_all(
     let omitted = omitted.collect();
     let chosen: BTreeSet<String> = core.into_iter().chain(dealt).collect();
     (chosen.into_iter().collect(), omitted)
-}
-
-/// Chooses the classes of a run in rounds. Only every fourth seed includes the class `message`, because its relays slow
-/// down the whole run. That class also forces clients to retry forwarded writes, which hides wrong answers.
-pub(super) fn all_in_rounds(available: Vec<String>, seed: Seed) -> (Vec<String>, Vec<Omitted>) {
-    let (chosen, left): (Vec<String>, Vec<String>) =
-        available.into_iter().partition(|class| class != "message" || seed.0.is_multiple_of(4));
-    let omitted = |fault| Omitted { fault, reason: "every fourth seed plays it".to_owned() };
-    (chosen, left.into_iter().map(omitted).collect())
 }
 
 /// Chooses at least one class for `--faults swarm`, and an intensity for each. Every seed omits some classes, because a

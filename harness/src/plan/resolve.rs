@@ -59,11 +59,7 @@ impl Plan {
         let round_timing = rounds::timing(args, system, nodes, timing);
         let (timing, in_rounds) = (round_timing.unwrap_or(timing), round_timing.is_some());
         let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
-        let lease_drift_ppm = args.lease_drift.or(needed);
-        if args.lease_drift.is_some() && !system.has_leases() {
-            let message = format!("`--lease-drift`: system `{}` has no leases", system.name());
-            return Err(Failure::usage(message));
-        }
+        let lease_drift_ppm = find_lease_drift(args, system)?.or(needed);
         let SelectedFaults { classes, intensities, swarm, omitted } =
             find_faults(args, system, nodes, seed, in_rounds)?;
         let mut plan = Self {
@@ -92,6 +88,7 @@ impl Plan {
             election: timing.election,
             segment_bytes: SEGMENT_BYTES,
             snapshot_every: find_snapshot_every(args, system, seed),
+            varies_snapshots: false,
             lease_drift_ppm,
             pre_vote: find_pre_vote(args, system)?,
             slow_node: args.slow_node,
@@ -113,6 +110,7 @@ impl Plan {
             None if in_rounds => plan.draw_rounds(args, system)?,
             None => plan.draw_schedule(is_drawn(args))?,
         }
+        plan.vary_snapshots(args, system);
         plan.size_segments();
         Ok(plan)
     }
@@ -121,7 +119,12 @@ impl Plan {
     fn size_segments(&mut self) {
         let mut classes = self.faults.iter().filter_map(|class| faults::registry::by_name(class));
         let small = classes.any(Fault::wants_new_files);
-        self.segment_bytes = if small { SMALL_SEGMENT_BYTES } else { SEGMENT_BYTES };
+        self.segment_bytes = match (small, self.rounds.is_empty()) {
+            (false, _) => SEGMENT_BYTES,
+            (true, true) => SMALL_SEGMENT_BYTES,
+            // The faults of a round are shorter.
+            (true, false) => SMALL_SEGMENT_BYTES / 2,
+        };
     }
 
     /// Draws the schedule. With `may_omit`, drops classes if the run is too short for all of them.
@@ -391,6 +394,14 @@ fn find_nodes(args: &RunArgs, system: &dyn System, seed: Seed) -> u16 {
     args.nodes.or(system.default_nodes()).or_else(drawn).unwrap_or(USUAL_NODES)
 }
 
+fn find_lease_drift(args: &RunArgs, system: &dyn System) -> Result<Option<u32>, Failure> {
+    if args.lease_drift.is_some() && !system.has_leases() {
+        let message = format!("`--lease-drift`: system `{}` has no leases", system.name());
+        return Err(Failure::usage(message));
+    }
+    Ok(args.lease_drift)
+}
+
 /// Returns the snapshot interval: `--snapshot-every`, or the system's default. For `all` and `swarm`, the seed may
 /// choose fewer snapshots.
 fn find_snapshot_every(args: &RunArgs, system: &dyn System, seed: Seed) -> Option<u64> {
@@ -443,9 +454,7 @@ fn find_faults(
             (chosen.classes, chosen.intensities) = choice::swarm(&available, args.time, seed);
             chosen.swarm = available;
         } else if in_rounds {
-            let (classes, left) = choice::all_in_rounds(available, seed);
-            chosen.classes = classes;
-            omitted.extend(left);
+            chosen.classes = available;
         } else {
             let (classes, left) = choice::some_of_all(available, args.time, seed);
             chosen.classes = classes;

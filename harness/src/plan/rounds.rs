@@ -17,9 +17,6 @@ const LEAST_ELECTIONS: u32 = 300;
 pub(super) const USUAL_ATTEMPT: Duration = Duration::from_millis(500);
 /// The default of `--rate`.
 pub(super) const USUAL_RATE: u32 = 500;
-/// The default of `--rate` for a run in rounds. With short timeouts, nodes need spare processor time to keep a
-/// leader.
-const RATE: u32 = 300;
 /// How many attempts fit into the deadline of an operation.
 const ATTEMPTS: u32 = 5;
 /// The number of differently seeded variants of a schedule file. After that many rounds, the variants repeat.
@@ -66,6 +63,18 @@ impl Plan {
         plan
     }
 
+    /// Lets each node of a run in rounds draw its own snapshot interval, unless the command line gives one.
+    pub(super) fn vary_snapshots(&mut self, args: &RunArgs, system: &dyn System) {
+        if self.rounds.is_empty() || args.snapshot_every.is_some() {
+            return;
+        }
+        // Snapshots grow during a run, so a long run takes them less often.
+        let minutes = (self.time.as_secs() / 60).clamp(1, 30);
+        let usual = system.snapshot_every(self.rate_per_second);
+        self.snapshot_every = usual.map(|entries| entries * minutes);
+        self.varies_snapshots = usual.is_some();
+    }
+
     /// Draws the rounds, and adapts the settings that the command line does not specify.
     pub(super) fn draw_rounds(
         &mut self,
@@ -77,17 +86,9 @@ impl Plan {
             self.attempt = (self.election * 5 / 3).min(USUAL_ATTEMPT);
             self.deadline = self.attempt * ATTEMPTS;
         }
-        if args.rate.is_none() {
-            self.rate_per_second = RATE;
-        }
-        if system.has_leases() {
+        if system.has_leases() && choice::has_leases(self.seed) {
             self.lease_drift_ppm.get_or_insert(self.fault_budget.drift_ppm);
         }
-        // Snapshots grow during a run, so a long run takes them less often.
-        let minutes = (self.time.as_secs() / 60).clamp(1, 30);
-        let usual = system.snapshot_every(self.rate_per_second).map(|entries| entries * minutes);
-        let drawn = usual.map(|usual| choice::snapshot_every_in_rounds(self.seed, usual));
-        self.snapshot_every = args.snapshot_every.or(drawn);
         self.rounds = faults::rounds(&self.schedule_settings(), self.election)
             .map_err(|error| Failure::usage(error.to_string()))?;
         Ok(())

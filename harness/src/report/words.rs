@@ -38,7 +38,9 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
         facts.extend(plan.bug.iter().map(|bug| fact("seeded bug", bug)));
         facts.extend(plan.slow_node.iter().map(|node| fact("slow node", node)));
         let every = plan.snapshot_every.iter();
-        facts.extend(every.map(|entries| fact("snapshots", format!("every {entries} entries"))));
+        let varied = if plan.varies_snapshots { ", varied at each start of a node" } else { "" };
+        let every = every.map(|entries| format!("every {entries} entries{varied}"));
+        facts.extend(every.map(|text| fact("snapshots", text)));
         facts.extend(plan.pre_vote.iter().map(|pre_vote| fact("pre-vote", pre_vote)));
     } else if let Some(seed) = header.and_then(|header| header.seed.as_ref()) {
         facts.push(fact("seed", seed));

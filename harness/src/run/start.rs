@@ -216,6 +216,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
             election: plan.election,
             segment_bytes: plan.segment_bytes,
             snapshot_every: plan.snapshot_every,
+            snapshot_seed: plan.varies_snapshots.then(|| plan.seed.derive("snapshots")),
             replaceable: plan.schedules().any(|one| one.classes().contains(&"membership")),
             lease_drift_ppm: plan.lease_drift_ppm,
             pre_vote: plan.pre_vote,

@@ -64,7 +64,12 @@ impl Candidate {
             ("attempt", Some(duration::text(plan.attempt))),
             ("heartbeat", is_tuned.then(|| duration::text(plan.heartbeat))),
             ("election", is_tuned.then(|| duration::text(plan.election))),
-            ("snapshot-every", plan.snapshot_every.map(|entries| entries.to_string())),
+            (
+                "snapshot-every",
+                plan.snapshot_every
+                    .filter(|_| !plan.varies_snapshots)
+                    .map(|entries| entries.to_string()),
+            ),
             ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
             ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
             ("slow-node", plan.slow_node.map(|node| node.to_string())),

@@ -28,7 +28,7 @@ pub(super) const ACTIONS: [(&str, &str); 20] = [
     ("snapshot", "make NODES take a snapshot"),
     ("clock", "change the clock of NODES for TIME"),
     ("power-loss", "cut the power of NODES, so that unsynced data is lost, and restart after TIME"),
-    ("disk-error", "make one fsync of NODES fail with EIO, and restart after TIME"),
+    ("disk-error", "make fsync fail on NODES with EIO, and restart after TIME"),
     ("disk-full", "fill the disk of NODES for TIME"),
     ("disk-slow", "slow down every fsync of NODES for TIME"),
     ("disk-hang", "block all disk operations of NODES for TIME"),
@@ -82,6 +82,9 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
             },
         ),
         flag("snapshot-every", "a snapshot every {} entries"),
+        plan.snapshot_every
+            .filter(|_| plan.varies_snapshots)
+            .map(|_| "a random snapshot interval at each start".to_owned()),
         flag("lease-drift", "lease reads for a clock drift of {} ppm"),
         flag("pre-vote", "no pre-vote"),
         flag("slow-node", "{} slowed down"),

@@ -162,6 +162,8 @@ pub struct NodeSettings {
     pub segment_bytes: u64,
     /// Number of log entries between snapshots. `None` leaves it to the system.
     pub snapshot_every: Option<u64>,
+    /// If set, the seed of the random factors by which `snapshot_every` differs between starts of a node.
+    pub snapshot_seed: Option<u64>,
     /// Whether nodes may be replaced during the run. If so, each node must know the addresses of
     /// its peers' replacements too.
     pub replaceable: bool,
@@ -185,6 +187,7 @@ impl Default for NodeSettings {
             election: Duration::from_millis(300),
             segment_bytes: 4 << 20,
             snapshot_every: None,
+            snapshot_seed: None,
             replaceable: false,
             lease_drift_ppm: None,
             pre_vote: None,

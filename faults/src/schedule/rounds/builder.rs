@@ -24,14 +24,26 @@ const LONGEST_FOLLOW_UP: Duration = ms(1000);
 /// not depend on the nodes' timers.
 const UNSCALED: Duration = ms(10);
 /// The options that are scaled with the election timeout.
-const SCALED_OPTIONS: [&str; 7] =
-    ["latency_ms", "jitter_ms", "held_ms", "free_ms", "slow_ms", "ms", "delay_ms"];
+const SCALED_OPTIONS: [&str; 8] = [
+    "latency_ms",
+    "jitter_ms",
+    "held_ms",
+    "free_ms",
+    "slow_ms",
+    "ms",
+    "delay_ms",
+    "after_rename_ms",
+];
 /// How many times to redraw a fault to get options that suit its target.
 const MAX_DRAFTS: usize = 8;
 /// The classes after which a node repairs its log or installs a snapshot.
 const NEED_RECOVERY: [&str; 4] = ["kill", "power-loss", "partition", "pause"];
 /// The share of rounds that end with another restart of a node that has just recovered.
 const RESTART_PERCENT: u64 = 40;
+/// The share of drawn power losses that wait for a crash point.
+const CRASH_POINT_PERCENT: u64 = 35;
+/// How long such a power loss waits, in milliseconds.
+const CRASH_POINT_WAIT_MS: u64 = 700;
 
 /// Ways to replace the leader, with their weights.
 const UNSEAT: [(u64, Step); 6] = [
@@ -96,6 +108,7 @@ impl<'a> RoundBuilder<'a> {
                 // instead of dropping them.
                 entry.heal = entry.heal.and(Some(Heal::Deliver));
             }
+            entry.heal = step.heal.or(entry.heal);
             if waits {
                 entry.duration = entry.duration.min(LONGEST_FOLLOW_UP);
             }
@@ -253,7 +266,12 @@ impl<'a> RoundBuilder<'a> {
     }
 
     fn draft(&mut self, fault: &dyn Fault) -> Draft {
-        fault.draw(self.random, self.settings.nodes, &self.settings.budget)
+        let mut draft = fault.draw(self.random, self.settings.nodes, &self.settings.budget);
+        if fault.name() == "power-loss" && self.random.chance(CRASH_POINT_PERCENT) {
+            draft.how["slow_ms"] = json!(0);
+            draft.how["after_rename_ms"] = json!(CRASH_POINT_WAIT_MS);
+        }
+        draft
     }
 
     /// Returns the next entry of the round, without adding it.

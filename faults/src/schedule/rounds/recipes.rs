@@ -1,15 +1,17 @@
 //! The recipes that only rounds use. Most of them briefly leave no majority. A schedule with fixed times allows that
 //! for a single fault, but not for a combination.
 
-use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
+use crate::network::shape::PartitionShape::{Isolate, OneWayOut};
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
-use crate::target::Target::{All, Follower, Followers, Leader, LeaderMinority};
+use crate::target::Target::{All, Follower, Followers, Leader, Majority};
 
 /// The range for the duration of a fault that takes effect immediately, in milliseconds.
-const BRIEF: (u64, u64) = (100, 200);
-const TOGETHER: &str = r#"{"kind":"together"}"#;
+pub(super) const BRIEF: (u64, u64) = (100, 200);
+pub(super) const TOGETHER: &str = r#"{"kind":"together"}"#;
+pub(super) const AT_CRASH_POINT: &str = r#"{"slow_ms":0,"torn":"nothing","after_rename_ms":600}"#;
+const LINGERS: &str = r#"{"lingers":true}"#;
 
-const fn with(how: &'static str, step: Step) -> Step {
+pub(super) const fn with(how: &'static str, step: Step) -> Step {
     Step { how, ..step }
 }
 
@@ -27,7 +29,10 @@ pub(super) static RECIPES: &[Recipe] = &[
         name: "power-lost-in-snapshot",
         about: "all nodes lose power while they write a snapshot or compact their logs",
         start: Start::AnyTime,
-        steps: &[step("power-loss", All, NOW, BRIEF), step("snapshot", All, After(5, 150), BRIEF)],
+        steps: &[
+            with(AT_CRASH_POINT, step("power-loss", All, NOW, BRIEF)),
+            step("snapshot", All, After(5, 150), BRIEF),
+        ],
     },
     Recipe {
         name: "power-lost-in-election",
@@ -70,31 +75,11 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "a deposed leader gets a snapshot in place of its log, and loses power",
         start: Start::AnyTime,
         steps: &[
-            divide(Isolate, Leader, NOW, (2200, 2600)),
+            divide(Isolate, Leader, NOW, (900, 1200)),
             step("snapshot", Leader, After(100, 200), BRIEF).before_heal_of(0),
-            with(
-                r#"{"slow_ms":40,"torn":"nothing"}"#,
-                step("power-loss", Follower, After(0, 300), BRIEF).same_as(0).once_healed(0),
-            ),
-        ],
-    },
-    Recipe {
-        name: "snapshot-interrupted",
-        about: "the connection breaks while a snapshot arrives slowly",
-        start: Start::End,
-        steps: &[
-            step("kill", Follower, NOW, (1800, 2200)),
-            step("snapshot", Leader, After(100, 200), BRIEF).before_heal_of(0),
-            with(
-                r#"{"bytes_per_second":20000}"#,
-                step("slow", Follower, After(20, 50), (900, 900)),
-            )
-            .same_as(0)
-            .before_heal_of(0),
-            with(
-                r#"{"accept":"reset","established":"reset"}"#,
-                step("unreachable", Follower, After(200, 500), BRIEF).same_as(0).once_healed(0),
-            ),
+            with(AT_CRASH_POINT, step("power-loss", Follower, After(10, 10), BRIEF))
+                .same_as(0)
+                .before_heal_of(0),
         ],
     },
     Recipe {
@@ -102,7 +87,7 @@ pub(super) static RECIPES: &[Recipe] = &[
         about: "a snapshot is held up until the next leader has brought its receiver up to date",
         start: Start::AnyTime,
         steps: &[
-            step("kill", Follower, NOW, (1800, 2200)),
+            step("kill", Follower, NOW, (500, 700)),
             step("snapshot", Leader, After(100, 200), BRIEF).before_heal_of(0),
             delay(Leader, After(20, 50), (700, 700)).before_heal_of(0),
             divide(Isolate, Leader, After(0, 350), (900, 1300)).once_healed(0),
@@ -121,14 +106,94 @@ pub(super) static RECIPES: &[Recipe] = &[
         ],
     },
     Recipe {
-        name: "short-logs-campaign",
-        about: "all nodes restart while some lack the last entries, and no node knows that these are committed",
+        name: "syncs-fail-everywhere",
+        about: "no disk writes anything, and every node must stop instead of trusting a second sync",
+        start: Start::AnyTime,
+        steps: &[with(r#"{"syncs":"every"}"#, step("disk-error", All, NOW, (400, 600)))],
+    },
+    Recipe {
+        name: "elections-in-disorder",
+        about: "messages are so late that votes and answers of earlier terms arrive in later ones",
         start: Start::End,
         steps: &[
-            divide(Isolate, Followers, NOW, (350, 350)),
-            with(TOGETHER, step("crash", All, After(150, 250), BRIEF)),
-            divide(Isolate, Followers, After(1600, 1600), (350, 350)),
-            with(TOGETHER, step("crash", All, After(1750, 1850), BRIEF)),
+            with(
+                r#"{"drop_request":0.2,"duplicate":0.4,"delay_ms":[0,330],"replay":true}"#,
+                step("message", All, NOW, (3000, 3000)),
+            ),
+            step("transfer", Follower, After(100, 300), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "removed-leader-lingers",
+        about: "a leader removes itself and keeps running, and must neither campaign nor serve reads",
+        start: Start::End,
+        steps: &[with(LINGERS, step("membership", Leader, NOW, (1500, 1500)))],
+    },
+    Recipe {
+        name: "majority-is-removed",
+        about: "one change removes a majority that is cut off, so the other nodes must not commit it alone",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Majority, NOW, (650, 800)),
+            with(LINGERS, step("membership", Majority, After(2, 2), BRIEF)).same_as(0),
+        ],
+    },
+    Recipe {
+        name: "snapshot-sync-fails",
+        about: "the sync of a new snapshot fails, so the snapshot must not replace the log",
+        start: Start::End,
+        steps: &[
+            with(r#"{"syncs":"new-file"}"#, step("disk-error", All, NOW, (200, 200))),
+            step("snapshot", All, After(10, 10), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "old-calls-return",
+        about: "a forwarded write arrives again after its client has made later ones",
+        start: Start::End,
+        steps: &[with(
+            r#"{"duplicate":0.2,"replay":true}"#,
+            step("message", All, NOW, (1500, 1500)),
+        )],
+    },
+    Recipe {
+        name: "old-terms-return",
+        about: "a new leader and its followers get messages of earlier terms, and then the leader is cut off",
+        start: Start::End,
+        steps: &[
+            with(r#"{"replay":true}"#, step("message", All, NOW, (700, 700))),
+            step("transfer", Follower, After(10, 10), BRIEF),
+            divide(Isolate, Leader, After(500, 700), (700, 900)),
+        ],
+    },
+    Recipe {
+        name: "snapshot-within-old-log",
+        about: "a deposed leader gets a snapshot that ends among its uncommitted entries",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Leader, NOW, (750, 750)),
+            step("snapshot", Leader, After(100, 250), BRIEF).before_heal_of(0),
+        ],
+    },
+    Recipe {
+        name: "disks-fill-and-clear",
+        about: "all disks are full for a while, and the nodes must notice without a restart that there is space again",
+        start: Start::End,
+        steps: &[with(r#"{"restart":false}"#, step("disk-full", All, NOW, (2400, 2400)))],
+    },
+    Recipe {
+        name: "full-disks-restart",
+        about: "all nodes restart after their disks were full, and must have everything that they acknowledged",
+        start: Start::End,
+        steps: &[with(r#"{"restart":true}"#, step("disk-full", All, NOW, (3000, 3000)))],
+    },
+    Recipe {
+        name: "slow-disks-start",
+        about: "all nodes restart, and reads queue up before the new leader has committed and applied its log",
+        start: Start::End,
+        steps: &[
+            with(r#"{"ms":50}"#, step("disk-slow", All, NOW, (1600, 1600))),
+            with(TOGETHER, step("crash", All, After(20, 100), BRIEF)),
         ],
     },
     Recipe {
@@ -168,94 +233,6 @@ pub(super) static RECIPES: &[Recipe] = &[
             delay(All, NOW, (900, 900)),
             step("membership", Follower, After(5, 5), BRIEF),
             step("kill", Leader, After(110, 170), (300, 900)),
-        ],
-    },
-];
-
-/// Short recipes that must hit a window of a few milliseconds. A deck holds each of them several times.
-pub(super) static RACES: &[Recipe] = &[
-    Recipe {
-        name: "successor-unnoticed",
-        about: "a leader hands over, and hears only a minority while its successor takes writes",
-        start: Start::End,
-        steps: &[
-            divide(OneWayIn, LeaderMinority, NOW, (300, 400)),
-            step("transfer", Follower, After(1, 1), BRIEF),
-        ],
-    },
-    Recipe {
-        name: "last-answers-held",
-        about: "a leader gets the answers to its last heartbeats just before the others replace it",
-        start: Start::End,
-        steps: &[
-            divide(OneWayIn, Leader, NOW, (250, 250)),
-            divide(OneWayOut, Leader, After(20, 70), (560, 560)).same_as(0),
-            divide(OneWayIn, Leader, After(274, 274), (360, 360)).same_as(0),
-        ],
-    },
-    Recipe {
-        name: "long-log-campaigns",
-        about: "a deposed leader returns with a long uncommitted log, while its successor has committed only a little",
-        start: Start::End,
-        steps: &[
-            divide(Halves, Leader, NOW, (480, 700)),
-            divide(Isolate, Leader, After(5, 60), (600, 700)).before_heal_of(0),
-        ],
-    },
-    Recipe {
-        name: "two-elections-missed",
-        about: "a deposed leader returns to a leader whose first append lies beyond the point where their logs part",
-        start: Start::End,
-        steps: &[
-            divide(Isolate, Leader, NOW, (650, 800)),
-            step("transfer", Follower, After(100, 170), BRIEF).before_heal_of(0),
-        ],
-    },
-    Recipe {
-        name: "transfer-arrives-late",
-        about: "the target of a transfer campaigns only after the leader has given up and committed more",
-        start: Start::End,
-        steps: &[
-            step("pause", Follower, NOW, (700, 900)),
-            step("transfer", Follower, After(1, 2), BRIEF).same_as(0),
-        ],
-    },
-    Recipe {
-        name: "change-is-overwritten",
-        about: "a leader that is cut off begins a membership change, and returns before its successor repeats it",
-        start: Start::End,
-        steps: &[
-            divide(Isolate, Leader, NOW, (400, 700)),
-            step("membership", Follower, After(3, 3), BRIEF),
-        ],
-    },
-    Recipe {
-        name: "recovery-is-recovered",
-        about: "nodes crash between two syncs of a snapshot, and again after they have repaired their files",
-        start: Start::End,
-        steps: &[
-            with(r#"{"ms":240}"#, step("disk-slow", Followers, NOW, (600, 600))),
-            step("snapshot", All, After(10, 100), BRIEF),
-            step("kill", Followers, After(350, 550), BRIEF).same_as(0),
-            step("kill", Followers, After(1200, 1300), BRIEF).same_as(0),
-        ],
-    },
-    Recipe {
-        name: "last-commit-missed",
-        about: "a minority misses only the last entries that a leader commits, and then competes in the election",
-        start: Start::End,
-        steps: &[
-            divide(Isolate, Followers, NOW, (100, 100)),
-            divide(Isolate, Leader, After(40, 80), (600, 700)),
-        ],
-    },
-    Recipe {
-        name: "learner-without-majority",
-        about: "a node joins while the voters have no majority",
-        start: Start::AnyTime,
-        steps: &[
-            step("membership", Follower, NOW, (300, 300)),
-            divide(Isolate, Followers, After(330, 520), (600, 700)),
         ],
     },
 ];

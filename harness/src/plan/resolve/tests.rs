@@ -87,16 +87,21 @@ fn every_class_is_in_the_schedule() {
 
 #[test]
 fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
+    let mut leases = Vec::new();
     for seed in 0..12 {
         let mut plan = resolve(&format!("--faults all --seed {seed}")).unwrap();
         assert!(plan.schedule.entries.is_empty() && plan.rounds.len() > 40);
-        assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (75, Some(50_000)));
+        assert!(plan.election.as_millis() == 45 && plan.varies_snapshots);
+        assert!(plan.faults.iter().any(|class| class == "message"));
+        leases.push(plan.lease_drift_ppm);
         let text = serde_json::to_string(&plan).unwrap();
         assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
         plan.check().unwrap();
         plan.rounds[0].schedule.entries[0].same_as = Some(99);
         assert!(plan.check().is_err());
     }
+    leases.sort_unstable();
+    assert_eq!(leases, [&[None; 4][..], &[Some(50_000); 8]].concat());
     assert!(resolve("--faults all --election 300ms").unwrap().rounds.is_empty());
 }
 
@@ -341,7 +346,7 @@ fn a_swarm_is_some_of_all_by_the_seed() {
 
 #[test]
 fn rounds_keep_typed_flags_that_equal_the_defaults() {
-    let plan = resolve("--faults all --rate 500 --attempt 500ms").unwrap();
-    assert!(!plan.rounds.is_empty());
+    let plan = resolve("--faults all --rate 500 --attempt 500ms --snapshot-every 100").unwrap();
+    assert!(!plan.rounds.is_empty() && !plan.varies_snapshots);
     assert_eq!((plan.rate_per_second, plan.attempt.as_millis()), (500, 500));
 }

@@ -43,6 +43,9 @@ const LEASE_BUG_DRIFT_PPM: u32 = 50_000;
 const OPERATIONS_PER_ENTRY: u32 = 5;
 /// The minimum default interval between two snapshots, in log entries.
 const SNAPSHOT_EVERY_MIN: u64 = 20;
+/// How many entries stay in the log behind a snapshot if the snapshot interval varies. With so few, a `snapshot` fault
+/// makes every lagging node install a snapshot, whatever interval the leader has drawn.
+const SHORT_TAIL: u64 = 2;
 /// The ratio of the segment size to the maximum message size. With small segments, a node then needs several appends or
 /// snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
@@ -123,7 +126,7 @@ impl NodeProgram for Reference {
     }
 
     fn fastest_timing(&self) -> Timing {
-        Timing { heartbeat: Duration::from_millis(25), election: Duration::from_millis(75) }
+        Timing { heartbeat: Duration::from_millis(15), election: Duration::from_millis(45) }
     }
 
     /// Returns roughly the number of log entries that are written in one second. After a snapshot,
@@ -157,10 +160,13 @@ impl NodeProgram for Reference {
         flag("segment-size", settings.segment_bytes.to_string());
         flag(
             "message-size",
-            (settings.segment_bytes / MESSAGES_PER_SEGMENT).min(1 << 20).to_string(),
+            (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(256, 1 << 20).to_string(),
         );
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());
+        }
+        if settings.snapshot_seed.is_some() {
+            flag("snapshot-tail", SHORT_TAIL.to_string());
         }
         if let Some(ppm) = settings.lease_drift_ppm {
             flag("lease-drift", ppm.to_string());
