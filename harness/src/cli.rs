@@ -125,7 +125,7 @@ pub struct RunArgs {
     /// With the default, each node of a usual cluster has clients of its own
     #[arg(long, value_name = "N", default_value = "20")]
     pub clients: usize,
-    /// Operations per second, of all clients together [default: 500; in rounds 300]
+    /// Operations per second, of all clients together [default: 500]
     #[arg(long, value_name = "N")]
     pub rate: Option<u32>,
     /// How long clients work

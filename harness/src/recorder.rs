@@ -75,8 +75,10 @@ struct RecorderState {
     keys: BTreeSet<String>,
     /// Whether the system gave a malformed answer to an operation.
     has_wrong_answer: bool,
-    /// How many `message` faults have started, plus how many have ended.
-    message_fault_events: u64,
+    /// How many `message` faults have started.
+    message_faults_started: u64,
+    /// How many of them have ended.
+    message_faults_ended: u64,
     live_counts: LiveCounts,
     /// Set by the first failed write. After that nothing is recorded, so that the history has no gap.
     broken: Option<String>,
@@ -130,7 +132,8 @@ impl Recorder {
                 events: None,
                 keys: BTreeSet::new(),
                 has_wrong_answer: false,
-                message_fault_events: 0,
+                message_faults_started: 0,
+                message_faults_ended: 0,
                 live_counts: LiveCounts::default(),
                 broken: None,
             }),
@@ -257,7 +260,11 @@ impl Recorder {
     /// When the line cannot be written.
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
         let mut state = self.lock();
-        state.message_fault_events += u64::from(f == "message");
+        match (f, value["phase"] == "start") {
+            ("message", true) => state.message_faults_started += 1,
+            ("message", false) => state.message_faults_ended += 1,
+            _ => {}
+        }
         state.record(
             self.origin,
             Event {
@@ -275,9 +282,9 @@ impl Recorder {
     }
 
     /// Returns the number of the period between `message` faults that the run is in, or `None` during such a fault.
-    /// Faults of this class never overlap.
     pub(crate) fn period_without_message_faults(&self) -> Option<u64> {
-        Some(self.lock().message_fault_events).filter(|events| events.is_multiple_of(2))
+        let state = self.lock();
+        Some(state.message_faults_started).filter(|started| *started == state.message_faults_ended)
     }
 
     /// Returns the number of events.

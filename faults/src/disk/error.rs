@@ -42,7 +42,7 @@ enum FailingSyncs {
     /// The first sync of a file that has a durable name.
     #[default]
     First,
-    /// Every sync of such a file.
+    /// Every sync of a file that has a durable name.
     Every,
     /// The first sync of a file that has no durable name yet.
     NewFile,

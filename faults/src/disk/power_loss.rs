@@ -20,6 +20,7 @@ use crate::process::control::{ObservedProcess, ProcessState};
 use crate::random::Random;
 use crate::schedule::Entry;
 use crate::target::Target;
+use history::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -59,6 +60,8 @@ struct PowerLossOptions {
 struct Observed {
     killed: Vec<ObservedProcess>,
     lost: Vec<NodeReply>,
+    /// The nodes whose disks stopped at a crash point.
+    crash_points: Vec<NodeId>,
 }
 
 impl Fault for PowerLoss {
@@ -67,7 +70,7 @@ impl Fault for PowerLoss {
     }
 
     fn about(&self) -> &'static str {
-        "cuts the power of some or all nodes while their syncs are slow: unsynced data is lost or torn, and unsynced \
+        "cuts the power of some or all nodes during slow syncs or after a rename: unsynced data is lost or torn, and unsynced \
          file names are lost; then they restart on what is left"
     }
 
@@ -141,12 +144,12 @@ impl Fault for PowerLoss {
             let PowerLossOptions { slow_ms, torn, after_rename_ms } =
                 options(context.entry).map_err(EnvironmentError)?;
             command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
-            match after_rename_ms {
-                Some(wait) => await_crash_points(context, Duration::from_millis(wait)).await?,
+            let mut seen = Observed::default();
+            match after_rename_ms.map(Duration::from_millis) {
+                Some(wait) => seen.crash_points = await_crash_points(context, wait).await?,
                 None => sleep(Duration::from_millis(slow_ms * 2)).await,
             }
             command_all(context, DiskCommand::Hang).await?;
-            let mut seen = Observed::default();
             for &node in context.nodes {
                 seen.killed.push(context.environment.kill(node).await?);
             }
@@ -176,11 +179,12 @@ impl Fault for PowerLoss {
     }
 }
 
-/// Sets a crash point on every disk, and waits until all have stopped there or `limit` has passed.
+/// Sets a crash point on every disk, and waits until all have stopped there or `limit` has passed. Returns the
+/// nodes whose disks have stopped.
 async fn await_crash_points(
     context: &Context<'_>,
     limit: Duration,
-) -> Result<(), EnvironmentError> {
+) -> Result<Vec<NodeId>, EnvironmentError> {
     let (disks, end) = (disks(context)?, Instant::now() + limit);
     let mut random = Random::new(context.entry.seed, CRASH_POINT_STREAM);
     let mut held_before = Vec::new();
@@ -189,14 +193,20 @@ async fn await_crash_points(
         let reply = disks.tell(node, DiskCommand::HangAfterRename { syncs }).await?;
         held_before.push((node, reply.figures.held));
     }
+    let mut reached = Vec::new();
     for (node, held) in held_before {
-        while Instant::now() < end
-            && disks.tell(node, DiskCommand::Look).await?.figures.held == held
-        {
+        loop {
+            if disks.tell(node, DiskCommand::Look).await?.figures.held > held {
+                reached.push(node);
+                break;
+            }
+            if Instant::now() >= end {
+                break;
+            }
             sleep(CRASH_POINT_POLL).await;
         }
     }
-    Ok(())
+    Ok(reached)
 }
 
 fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) -> Proof {
@@ -227,6 +237,6 @@ fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) 
             ),
         )
     };
-    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "restarted": restarted });
+    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "crash_points": seen.crash_points, "restarted": restarted });
     Proof { effective, reason, evidence }
 }

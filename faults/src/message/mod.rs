@@ -21,7 +21,8 @@
 //! **Invariants.** Without a rule in effect, a call arrives unchanged: its data, order, trailers, errors, resets and
 //! flow control. With a rule in effect, the fate of each message depends only on the seed, the link and the message
 //! number. When the rule ends, all delayed messages are sent at once, and calls that still wait for a lost message
-//! are reset. The relay limits the number of calls and connections, and the number and size of delayed or remembered messages.
+//! are reset. The relay limits the number of calls and connections, and the number and size of delayed or remembered
+//! messages.
 //!
 //! **Differences from a direct connection.** The relay answers keep-alive pings itself, so they do not tell a node that
 //! the link is held. If the target's port refuses a connection, the node sees a connection that ends at once. If the

@@ -49,7 +49,7 @@ pub(super) async fn pass_on(
 }
 
 /// Lets the caller of a lost call wait. Returns whether it gave up (`reset`) by itself. The wait ends with the fault,
-/// because a system's time to recover counts from there.
+/// because the recovery limit of the system counts from the heal.
 pub(super) async fn gives_up(relay: &RelayLink, reset: impl Future) -> bool {
     tokio::select! {
         _ = reset => true,

@@ -29,7 +29,7 @@ pub struct MessageRule {
     /// The minimum and maximum delay of request messages, in milliseconds. Each message gets its own random delay, so
     /// messages overtake each other.
     pub delay_ms: [u64; 2],
-    /// Whether messages from the last few seconds are occasionally replayed. A whole call is only replayed if it was
+    /// Whether old messages are occasionally replayed. A whole call is only replayed if it was
     /// made under this rule.
     pub replay: bool,
 }

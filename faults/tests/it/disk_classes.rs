@@ -183,7 +183,8 @@ fn what_somebody_wrote_wrongly_is_refused() {
     assert!(refused("disk-slow", Target::One, json!({ "ms": 1, "mss": 1 })).contains("mss"));
     assert!(refused("disk-full", Target::One, Value::Null).contains("`how` of a disk-full"));
     assert!(refused("disk-full", Target::All, json!({ "restart": false })).contains("at most 3"));
-    for class in ["disk-error", "disk-hang", "bit-flip"] {
+    assert!(refused("disk-error", Target::One, json!({ "syncs": "some" })).contains("`some`"));
+    for class in ["disk-hang", "bit-flip"] {
         assert_eq!(refused(class, Target::One, json!({})), format!("a {class} takes no `how`"));
     }
     assert!(refused("bit-flip", Target::Minority, Value::Null).contains("at most 1 may"));
@@ -198,6 +199,7 @@ async fn a_power_loss_waits_for_its_crash_point_but_not_for_ever() {
         let receipt = play(&stage, Entry { how, ..entry("power-loss", Target::One) }).await;
         assert!(asked(&stage)[2].starts_with("tell n1 HangAfterRename"), "{}", stage.log_text());
         let waited = (receipt.in_effect.unwrap().0 - receipt.injected.0) / 1_000_000;
+        assert_eq!(receipt.evidence["crash_points"] == json!(["n1"]), !is_idle);
         assert!(wait_ms.contains(&waited), "{waited} ms");
     }
 }

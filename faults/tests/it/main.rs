@@ -15,6 +15,7 @@ mod holding;
 mod lab;
 mod leak;
 mod message;
+mod mounted_disk;
 mod nemesis;
 mod network;
 mod one_way;

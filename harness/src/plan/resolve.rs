@@ -119,11 +119,11 @@ impl Plan {
     fn size_segments(&mut self) {
         let mut classes = self.faults.iter().filter_map(|class| faults::registry::by_name(class));
         let small = classes.any(Fault::wants_new_files);
-        self.segment_bytes = match (small, self.rounds.is_empty()) {
+        self.segment_bytes = match (small, self.varies_snapshots) {
             (false, _) => SEGMENT_BYTES,
-            (true, true) => SMALL_SEGMENT_BYTES,
-            // The faults of a round are shorter.
-            (true, false) => SMALL_SEGMENT_BYTES / 2,
+            (true, false) => SMALL_SEGMENT_BYTES,
+            // Only rounds vary the snapshots, and their faults are shorter.
+            (true, true) => SMALL_SEGMENT_BYTES / 2,
         };
     }
 
@@ -470,7 +470,9 @@ fn find_faults(
         }
         let fault = find_fault(name, "--faults")?;
         check_applicable(fault, system, nodes).map_err(|why| {
-            Failure::usage(format!("`--faults {name}` would have no effect: {why}"))
+            let is_excluded = system.does_not_survive(name) == Some(&why);
+            let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
+            Failure::usage(format!("`--faults {name}` {problem}: {why}"))
                 .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
         })?;
         chosen.insert(name.to_owned());

@@ -68,8 +68,10 @@ impl Plan {
         if self.rounds.is_empty() || args.snapshot_every.is_some() {
             return;
         }
-        // Snapshots grow during a run, so a long run takes them less often.
-        let minutes = (self.time.as_secs() / 60).clamp(1, 30);
+        // Snapshots grow during a run, so a long run takes them less often. A schedule file keeps the interval of a
+        // short run, because `shrink` plays the same file for different times.
+        let most_minutes = if args.schedule.is_some() { 1 } else { 30 };
+        let minutes = (self.time.as_secs() / 60).clamp(1, most_minutes);
         let usual = system.snapshot_every(self.rate_per_second);
         self.snapshot_every = usual.map(|entries| entries * minutes);
         self.varies_snapshots = usual.is_some();

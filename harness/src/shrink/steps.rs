@@ -23,7 +23,7 @@ pub(super) const ACTIONS: [(&str, &str); 20] = [
     ("unreachable", "block new connections to NODES for TIME"),
     ("client-cut", "hold back the traffic between clients and NODES for TIME"),
     ("message", "lose, repeat and reorder the messages of NODES for TIME"),
-    ("membership", "remove NODES from the cluster, and add an empty node in its place after TIME"),
+    ("membership", "remove NODES from the cluster, and add empty nodes instead after TIME"),
     ("transfer", "transfer the leadership to NODES"),
     ("snapshot", "make NODES take a snapshot"),
     ("clock", "change the clock of NODES for TIME"),
@@ -84,7 +84,7 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
         flag("snapshot-every", "a snapshot every {} entries"),
         plan.snapshot_every
             .filter(|_| plan.varies_snapshots)
-            .map(|_| "a random snapshot interval at each start".to_owned()),
+            .map(|_| "a snapshot interval that each start of a node draws anew, between a few and a thousand entries, and almost no log kept behind a snapshot".to_owned()),
         flag("lease-drift", "lease reads for a clock drift of {} ppm"),
         flag("pre-vote", "no pre-vote"),
         flag("slow-node", "{} slowed down"),
@@ -154,6 +154,13 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
             format!("for the last {value} % of that time, let it run but cut it off from its peers")
         }
         ("together", _) => "the paused nodes reach each other then".to_owned(),
+        ("lingers", _) => "let the removed nodes run until then".to_owned(),
+        ("syncs", "first") => "only the first fsync fails".to_owned(),
+        ("syncs", "every") => "every fsync of new data fails".to_owned(),
+        ("syncs", _) => "only the first fsync of a newly created file fails".to_owned(),
+        ("after_rename_ms", _) => format!(
+            "before that, wait up to {value} ms for a rename, and stop the disk at one of the next four fsyncs"
+        ),
         ("slow_ms", _) => format!("before that, make each fsync {value} ms slower"),
         ("torn", _) => format!("parts of the unsynced writes survive ({value})"),
         ("ms", _) => format!("by {value} ms"),

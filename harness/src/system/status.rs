@@ -120,7 +120,7 @@ pub struct RaftState {
     pub voters: Vec<Member>,
     /// The log index at which this configuration is known to apply.
     pub configured: u64,
-    /// Whether the node is a follower that has applied its latest configuration, and has no vote in it.
+    /// Whether the node is a follower that has applied its latest configuration, and is not a voter in it.
     pub is_non_voter: bool,
 }
 

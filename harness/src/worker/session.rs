@@ -80,7 +80,9 @@ impl Session {
             workloads::perform(self.context.workload, self.client.as_mut(), invocation, deadline);
         let completion = match tokio::time::timeout(deadline + GRACE, answer).await {
             Ok(Completion::Fail { error })
-                if is_refusal(&error) && self.may_be_duplicated(period) =>
+                if invocation.f != "read"
+                    && is_refusal(&error)
+                    && self.may_be_duplicated(period) =>
             {
                 Completion::Info { error }
             }

@@ -31,6 +31,7 @@ impl KvClient for Flaky {
             if silent {
                 std::future::pending::<()>().await;
             }
+            tokio::task::yield_now().await;
             match operation {
                 KvOperation::Read { .. } => Ok(KvAnswer::Value(None)),
                 KvOperation::Cas { .. } => Ok(KvAnswer::Mismatch),
@@ -142,6 +143,13 @@ async fn a_refusal_through_a_fixed_node_proves_nothing_while_messages_are_duplic
     assert!(!is_definite("delete", json!(null), pinned).await);
     assert!(is_definite("delete", json!(null), None).await, "its requests are not forwarded");
     assert!(is_definite("cas", json!([1, 2]), pinned).await, "a mismatch was executed");
-    context.recorder.nemesis("message", json!({"phase": "end"})).unwrap();
+    let message = |phase| context.recorder.nemesis("message", json!({ "phase": phase })).unwrap();
+    message("start");
+    assert!(!is_definite("delete", json!(null), pinned).await, "two faults overlap");
+    message("end");
+    message("end");
     assert!(is_definite("delete", json!(null), pinned).await);
+    let delete_late = is_definite("delete", json!(null), pinned);
+    let whole_fault = async { (message("start"), message("end")) };
+    assert!(!tokio::join!(biased; delete_late, whole_fault).0, "a fault began and ended meanwhile");
 }

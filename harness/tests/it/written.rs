@@ -484,3 +484,13 @@ fn nothing_is_left_of_a_run_that_is_killed() {
     harness.wait().unwrap();
     wait_until(&|| left_behind(&place).is_empty(), "something is left");
 }
+
+#[test]
+fn a_fault_that_the_file_excludes_is_refused() {
+    let Some(place) = place_to_run() else { return };
+    place
+        .file("frail.toml", format!("does_not_survive = [\"pause\"]\n{}", place.read("tiny.toml")));
+    let left = place.harness("run --system frail.toml --faults kill,pause");
+    assert_eq!(left.code, 254, "{}", left.stderr);
+    assert!(left.stderr.contains("`--faults pause` is no fair test"), "{}", left.stderr);
+}

@@ -133,7 +133,7 @@ fn a_leader_commits_an_entry_of_its_own_term_first() {
 }
 
 #[test]
-fn a_node_without_a_vote_begins_no_election() {
+fn a_non_voter_does_not_campaign() {
     let removed = RaftState { is_non_voter: true, ..at(4, 5) };
     let candidate = RaftState { term: 3, leader: None, vote: Some(n(4)), ..at(4, 5) };
     let after = |before: &RaftState, now| violation(&[before.clone(), now]);

@@ -79,7 +79,7 @@ fn none_and_all() {
 
 #[test]
 fn every_class_is_in_the_schedule() {
-    let plan = resolve("--faults all --time 15s").unwrap();
+    let plan = resolve("--faults all --time 15s --election 300ms").unwrap();
     let mut classes = plan.schedule.classes();
     classes.sort_unstable();
     assert_eq!(classes, plan.faults);

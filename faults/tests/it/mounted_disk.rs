@@ -1,0 +1,237 @@
+//! Tests a real mount against the data written to it, and the faults that it can be told to have.
+
+use faults::disk::mount::Mount;
+use faults::disk::namespace::{IdMaps, probe};
+use faults::disk::{DiskCommand, DiskReply, Image, Promises, Torn};
+use nix::errno::Errno;
+use std::fs::{self, File, OpenOptions};
+use std::io::{BufRead, BufReader, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// A mount that only this thread can see, and the connection to its controller.
+struct Mounted {
+    place: tempfile::TempDir,
+    line: BufReader<UnixStream>,
+}
+
+impl Mounted {
+    fn new() -> Self {
+        let place = tempfile::tempdir().unwrap();
+        let mount = Mount::new(place.path(), Promises::Posix, 64 << 20).unwrap();
+        let (line, theirs) = UnixStream::pair().unwrap();
+        std::thread::spawn(move || mount.serve(theirs).unwrap());
+        line.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        let mut mounted = Self { place, line: BufReader::new(line) };
+        mounted.hear().unwrap();
+        mounted
+    }
+
+    fn hear(&mut self) -> Result<DiskReply, String> {
+        let mut text = String::new();
+        self.line.read_line(&mut text).unwrap();
+        serde_json::from_str(&text).unwrap()
+    }
+
+    fn tell(&mut self, order: DiskCommand) -> Result<DiskReply, String> {
+        writeln!(self.line.get_mut(), "{}", serde_json::to_string(&order).unwrap()).unwrap();
+        self.hear()
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.place.path().join(name)
+    }
+}
+
+/// Runs a test on a thread in its own mount namespace, or prints why it is skipped.
+fn with_mounts(test: impl FnOnce() + Send + 'static) {
+    let mut output = std::io::stderr().lock();
+    if let Err(why) = probe() {
+        return writeln!(output, "skipped: {why}").unwrap();
+    }
+    if !nix::unistd::geteuid().is_root() {
+        return writeln!(output, "skipped: only root mounts from one thread of several").unwrap();
+    }
+    drop(output);
+    let thread = std::thread::spawn(|| {
+        IdMaps::new().enter().unwrap();
+        test();
+    });
+    if let Err(panic) = thread.join() {
+        std::panic::resume_unwind(panic);
+    }
+}
+
+fn sync(folder: &Path) {
+    File::open(folder).unwrap().sync_all().unwrap();
+}
+
+#[test]
+fn a_mounted_disk_loses_what_was_not_synced_and_a_process_reads_the_rest() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let root = mounted.place.path().to_owned();
+        fs::create_dir(mounted.path("sub")).unwrap();
+        for (name, synced) in [("one", true), ("two", false), ("sub/three", true)] {
+            let mut file = File::create(mounted.path(name)).unwrap();
+            file.write_all(&[1; 10_000]).unwrap();
+            file.sync_data().unwrap();
+            file.seek(SeekFrom::Start(4000)).unwrap();
+            file.write_all(&[2; 100]).unwrap();
+            if synced {
+                file.sync_all().unwrap();
+            }
+        }
+        sync(&root);
+        fs::rename(mounted.path("one"), mounted.path("renamed")).unwrap();
+        File::create(mounted.path("never-named")).unwrap().sync_all().unwrap();
+        OpenOptions::new().write(true).open(mounted.path("two")).unwrap().set_len(7).unwrap();
+        // Before the power loss, processes see the unsynced changes too.
+        assert_eq!(fs::read(mounted.path("two")).unwrap(), [1; 7]);
+        let open = File::open(mounted.path("two")).unwrap();
+        let early = mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 });
+        assert_eq!(early.unwrap_err(), "1 of its files are still open");
+        drop(open);
+        let answer = mounted.tell(DiskCommand::Lose { torn: Torn::Nothing, seed: 1 }).unwrap();
+        let image = Image::of(&root).unwrap();
+        assert_eq!(answer.digest, Some(image.digest()));
+        let mut left = Image::default();
+        let mut one = vec![1; 10_000];
+        left.file("two".to_owned(), one.clone());
+        one[4000..4100].fill(2);
+        left.file("one".to_owned(), one);
+        left.directory("sub".to_owned());
+        assert_eq!(image, left, "the name in `sub` was not synced, nor the rename");
+        let lost = answer.lost.unwrap();
+        assert_eq!(
+            (lost.bytes, lost.names),
+            (9993, 4),
+            "a cut, a name each, and the old one is back"
+        );
+        mounted.tell(DiskCommand::Keep).unwrap();
+    });
+}
+
+#[test]
+fn a_mounted_disk_fails_fills_slows_and_hangs_as_it_is_told() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let mut file = File::create(mounted.path("a")).unwrap();
+        sync(mounted.place.path());
+        file.write_all(b"before").unwrap();
+        file.sync_data().unwrap();
+        mounted.tell(DiskCommand::FailSync).unwrap();
+        file.sync_data().unwrap();
+        file.write_all(b" lost").unwrap();
+        assert_eq!(file.sync_data().unwrap_err().raw_os_error(), Some(Errno::EIO as i32));
+        file.sync_data().unwrap();
+        assert_eq!(fs::read(mounted.path("a")).unwrap(), b"before lost");
+        mounted.tell(DiskCommand::Evict).unwrap();
+        assert_eq!(fs::read(mounted.path("a")).unwrap(), b"before\0\0\0\0\0");
+
+        mounted.tell(DiskCommand::Fill).unwrap();
+        assert_eq!(file.write_all_at(b"BEFORE", 0).ok(), Some(()));
+        let full = file.write_all_at(&[1; 9000], 0).unwrap_err();
+        assert_eq!(full.raw_os_error(), Some(Errno::ENOSPC as i32));
+        mounted.tell(DiskCommand::Heal).unwrap();
+        file.write_all_at(&[1; 9000], 0).unwrap();
+
+        mounted.tell(DiskCommand::Slow { ms: 150 }).unwrap();
+        let begin = Instant::now();
+        file.sync_data().unwrap();
+        assert!(begin.elapsed() >= Duration::from_millis(150));
+        mounted.tell(DiskCommand::Hang).unwrap();
+        let hung = std::thread::spawn(move || {
+            file.write_all_at(b"late", 0).unwrap();
+            Instant::now()
+        });
+        while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
+            std::thread::yield_now();
+        }
+        let healed = Instant::now();
+        let answer = mounted.tell(DiskCommand::Heal).unwrap();
+        assert!(hung.join().unwrap() >= healed, "it ended before the disk did");
+        let figures = answer.figures;
+        assert_eq!((figures.failed_syncs, figures.slow_syncs, figures.held), (1, 1, 1));
+        assert_eq!((figures.refused, figures.overflowed), (1, 0));
+    });
+}
+
+#[test]
+fn a_process_on_a_hung_disk_can_be_killed() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        mounted.tell(DiskCommand::Hang).unwrap();
+        let mut child = std::process::Command::new("/bin/sh")
+            .args(["-c", "echo x > \"$0\""])
+            .arg(mounted.path("file"))
+            .spawn()
+            .unwrap();
+        while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
+            std::thread::yield_now();
+        }
+        assert!(child.try_wait().unwrap().is_none(), "it waits");
+        child.kill().unwrap();
+        let begin = Instant::now();
+        child.wait().unwrap();
+        assert!(begin.elapsed() < Duration::from_secs(5));
+        mounted.tell(DiskCommand::Heal).unwrap();
+        assert!(fs::read_dir(mounted.place.path()).unwrap().next().is_none());
+    });
+}
+
+#[test]
+fn a_broken_disk_fails_every_sync_of_new_data_until_it_is_healed() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let mut file = File::create(mounted.path("a")).unwrap();
+        sync(mounted.place.path());
+        mounted.tell(DiskCommand::FailEverySync).unwrap();
+        for _ in 0..3 {
+            file.write_all(b"new").unwrap();
+            assert!(file.sync_data().is_err() && file.sync_data().is_ok());
+        }
+        mounted.tell(DiskCommand::Heal).unwrap();
+        file.write_all(b"new").unwrap();
+        file.sync_data().unwrap();
+    });
+}
+
+#[test]
+fn a_failed_sync_can_be_aimed_at_a_new_file() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let old = File::create(mounted.path("old")).unwrap();
+        sync(mounted.place.path());
+        let new = File::create(mounted.path("new")).unwrap();
+        mounted.tell(DiskCommand::FailNewFileSync).unwrap();
+        let succeeded = [&old, &new, &new].map(|mut file| {
+            file.write_all(b"data").unwrap();
+            file.sync_data().is_ok()
+        });
+        assert_eq!(succeeded, [true, false, true]);
+    });
+}
+
+#[test]
+fn a_disk_stops_at_its_crash_point() {
+    with_mounts(|| {
+        let mut mounted = Mounted::new();
+        let file = File::create(mounted.path("a")).unwrap();
+        let syncs = mounted.tell(DiskCommand::HangAfterRename { syncs: 2 }).unwrap().figures.syncs;
+        let (from, to) = (mounted.path("a"), mounted.path("b"));
+        let writer = std::thread::spawn(move || {
+            (0..4).for_each(|_| file.sync_data().unwrap());
+            fs::rename(from, to).unwrap();
+            (0..4).for_each(|_| file.sync_data().unwrap());
+        });
+        while mounted.tell(DiskCommand::Look).unwrap().figures.held == 0 {
+            assert!(!writer.is_finished(), "the disk never stopped");
+        }
+        assert_eq!(mounted.tell(DiskCommand::Look).unwrap().figures.syncs, syncs + 4 + 2);
+        mounted.tell(DiskCommand::Heal).unwrap();
+        writer.join().unwrap();
+    });
+}
