@@ -6,7 +6,7 @@
 //! evicted from memory. A node that retries the sync and trusts the result loses data without
 //! noticing. A correct node stops instead. It may therefore exit with an error during this fault,
 //! and the report lists the exit. When the fault is healed, every affected node is killed, its
-//! pages are evicted, and it restarts with only the data that reached its disk.
+//! pages are evicted, and it restarts with only the data that reached its disk (unless `stays_cached` is set).
 //!
 //! A log's next record usually rewrites the page that a single failed sync has lost, and so hides the loss. The option
 //! `syncs` can therefore make every sync fail, or aim at a new file such as a snapshot.
@@ -33,6 +33,8 @@ pub struct DiskError;
 #[serde(deny_unknown_fields, default)]
 struct DiskErrorOptions {
     syncs: FailingSyncs,
+    /// Whether the unwritten pages stay in memory. The restarted nodes then read data that the next power loss takes.
+    stays_cached: bool,
 }
 
 /// Which syncs of new data fail.
@@ -85,7 +87,7 @@ impl Fault for DiskError {
         context: &'a Context<'a>,
     ) -> BoxFuture<'a, Result<Value, EnvironmentError>> {
         Box::pin(async move {
-            let DiskErrorOptions { syncs } =
+            let DiskErrorOptions { syncs, .. } =
                 options_or_default(context.entry).map_err(EnvironmentError)?;
             let command = match syncs {
                 FailingSyncs::First => DiskCommand::FailSync,
@@ -104,7 +106,8 @@ impl Fault for DiskError {
         Box::pin(async move {
             let after = heal_all(context).await?;
             let killed = kill_all(context).await;
-            let evicted = evict_all(context).await;
+            let options: DiskErrorOptions = options_or_default(context.entry).unwrap_or_default();
+            let evicted = if options.stays_cached { Ok(()) } else { evict_all(context).await };
             let words = ("syncs failed", "no new data was synced");
             let proof = prove_by_counter(seen, &after, |figures| figures.failed_syncs, words);
             let proof = restart_after(context, &killed, proof).await?;

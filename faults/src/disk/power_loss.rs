@@ -34,7 +34,7 @@ const MAX_RENAME_WAIT_MS: u64 = 1500;
 const CRASH_POINT_POLL: Duration = Duration::from_millis(3);
 /// How many syncs a disk carries out between the rename and its crash point, with weights. The first sync usually makes
 /// the rename durable.
-const SYNCS_AFTER_RENAME: [(u64, u8); 4] = [(15, 0), (50, 1), (25, 2), (10, 3)];
+const SYNCS_AFTER_RENAME: [(u64, u8); 4] = [(10, 0), (45, 1), (30, 2), (15, 3)];
 /// The random stream that chooses the crash points.
 const CRASH_POINT_STREAM: u64 = 2;
 

@@ -212,3 +212,10 @@ async fn a_disk_error_can_fail_every_sync_or_that_of_a_new_file() {
         assert_eq!(asked(&stage)[1], format!("tell n1 {command}"));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_pages_of_a_failed_sync_can_stay_cached_across_the_restart() {
+    let (stage, how) = (FakeEnvironment::new(1), json!({ "stays_cached": true }));
+    play(&stage, Entry { how, ..entry("disk-error", Target::One) }).await;
+    assert_eq!(asked(&stage)[2..5], ["tell n1 Heal", "kill n1", "restart n1"]);
+}

@@ -155,6 +155,7 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
         }
         ("together", _) => "the paused nodes reach each other then".to_owned(),
         ("lingers", _) => "let the removed nodes run until then".to_owned(),
+        ("stays_cached", _) => "keep the page cache across the restart".to_owned(),
         ("syncs", "first") => "only the first fsync fails".to_owned(),
         ("syncs", "every") => "every fsync of new data fails".to_owned(),
         ("syncs", _) => "only the first fsync of a newly created file fails".to_owned(),

@@ -123,6 +123,21 @@ pub(super) static RACES: &[Recipe] = &[
         steps: &[Step { heal: Some(Heal::Cut), ..divide(OneWayOut, Leader, NOW, (150, 250)) }],
     },
     Recipe {
+        name: "power-lost-in-snapshot",
+        about: "all nodes lose power while they write a snapshot or compact their logs",
+        start: Start::End,
+        steps: &[
+            with(AT_CRASH_POINT, step("power-loss", All, NOW, BRIEF)),
+            step("snapshot", All, After(5, 20), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "leader-sync-fails",
+        about: "a leader stops on a failed sync, and its followers commit the entries that it could not store",
+        start: Start::End,
+        steps: &[step("disk-error", Leader, NOW, (200, 200))],
+    },
+    Recipe {
         name: "last-commit-missed",
         about: "a minority misses only the last entries that a leader commits, and then competes in the election",
         start: Start::End,

@@ -26,15 +26,6 @@ pub(super) static RECIPES: &[Recipe] = &[
         ],
     },
     Recipe {
-        name: "power-lost-in-snapshot",
-        about: "all nodes lose power while they write a snapshot or compact their logs",
-        start: Start::AnyTime,
-        steps: &[
-            with(AT_CRASH_POINT, step("power-loss", All, NOW, BRIEF)),
-            step("snapshot", All, After(5, 150), BRIEF),
-        ],
-    },
-    Recipe {
         name: "power-lost-in-election",
         about: "all nodes lose power while they store their votes",
         start: Start::AnyTime,
@@ -158,12 +149,24 @@ pub(super) static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "old-terms-return",
-        about: "a new leader and its followers get messages of earlier terms, and then the leader is cut off",
+        about: "a leader leads again, meets the messages of its earlier term, and is cut off",
         start: Start::End,
         steps: &[
-            with(r#"{"replay":true}"#, step("message", All, NOW, (700, 700))),
-            step("transfer", Follower, After(10, 10), BRIEF),
-            divide(Isolate, Leader, After(500, 700), (700, 900)),
+            step("snapshot", Leader, NOW, BRIEF),
+            step("transfer", Follower, After(200, 200), BRIEF),
+            step("transfer", Follower, After(400, 400), BRIEF).same_as(0),
+            with(r#"{"replay":true}"#, step("message", All, After(400, 400), (600, 600))),
+            divide(Isolate, Leader, After(850, 1000), (700, 900)),
+        ],
+    },
+    Recipe {
+        name: "unknown-member-leads",
+        about: "a node misses a membership change, and returns when the new member leads",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Follower, NOW, (1900, 1900)),
+            step("membership", Follower, After(10, 10), BRIEF),
+            step("transfer", Follower, After(300, 400), BRIEF).same_as(1).before_heal_of(0),
         ],
     },
     Recipe {
