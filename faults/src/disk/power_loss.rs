@@ -60,7 +60,7 @@ struct PowerLossOptions {
 struct Observed {
     killed: Vec<ObservedProcess>,
     lost: Vec<NodeReply>,
-    /// The nodes whose disks stopped at a crash point.
+    /// The nodes that reached a crash point.
     crash_points: Vec<NodeId>,
 }
 
@@ -180,7 +180,7 @@ impl Fault for PowerLoss {
 }
 
 /// Sets a crash point on every disk, and waits until all have stopped there or `limit` has passed. Returns the
-/// nodes whose disks have stopped.
+/// nodes that reached a crash point.
 async fn await_crash_points(
     context: &Context<'_>,
     limit: Duration,

@@ -1,4 +1,4 @@
-//! Tests a real mount against the data written to it, and the faults that it can be told to have.
+//! Tests reads, writes and disk faults on a real mount.
 
 use faults::disk::mount::Mount;
 use faults::disk::namespace::{IdMaps, probe};

@@ -206,8 +206,8 @@ fn change_within_term(before: &RaftState, now: &RaftState) -> Option<String> {
         .then(|| format!("{member} removed entries in term {term}, although its log agreed with that of the leader"))
 }
 
-/// Checks whether a learner or a removed member has campaigned. A member whose log has changed may have been a voter
-/// between the two answers.
+/// Checks whether a learner or a removed member has campaigned. Skips the check if the log has changed, because the
+/// member may then have been a voter between the two answers.
 fn disruption(before: &RaftState, now: &RaftState) -> Option<String> {
     let RaftState { member, term, configured, .. } = *now;
     let log = |state: &RaftState| (state.last, state.last_term, state.truncations);
