@@ -156,12 +156,12 @@ fn prove(seen: &Value, replaced: &[ObservedProcess], with: &Members) -> Proof {
     let gone: Vec<ObservedProcess> = parse(seen, "gone").unwrap_or_default();
     let prove_one = |new: &ObservedProcess| {
         let node = new.node;
-        let survived = |old: &&ObservedProcess| {
-            old.node == node && (old.state != ProcessState::Gone || old.pid == new.pid)
-        };
-        match (gone.iter().find(survived), with.voter(node)) {
+        match (gone.iter().find(|old| old.node == node), with.voter(node)) {
             _ if without.voters.is_empty() => Err("its removal was not observed".to_owned()),
-            (Some(old), _) => Err(format!("process {} of {node} was still there", old.pid)),
+            (None, _) => Err(format!("the old process of {node} was not seen to end")),
+            (Some(old), _) if old.state != ProcessState::Gone || old.pid == new.pid => {
+                Err(format!("process {} of {node} was still there", old.pid))
+            }
             _ if without.voter(node).is_some() => {
                 Err(format!("{node} still voted after its removal"))
             }
@@ -216,6 +216,7 @@ mod tests {
         let older = members(6, &[(1, 0), (2, 1), (3, 0)]);
         for (seen, replaced, with) in [
             (Value::Null, &new, &with),
+            (json!({"without": without, "gone": []}), &new, &with),
             (seen(&still, &gone), &new, &with),
             (seen(&without, &sighting(20, ProcessState::Running)), &new, &with),
             (seen(&without, &gone), &gone, &with),
