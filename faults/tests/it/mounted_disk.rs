@@ -45,6 +45,13 @@ impl Mounted {
     }
 }
 
+impl Drop for Mounted {
+    /// Heals the disk. Otherwise a test that fails while the disk hangs could never remove its folder.
+    fn drop(&mut self) {
+        drop(writeln!(self.line.get_mut(), "{}", serde_json::json!(DiskCommand::Heal)));
+    }
+}
+
 /// Runs a test on a thread in its own mount namespace, or prints why it is skipped.
 fn with_mounts(test: impl FnOnce() + Send + 'static) {
     let mut output = std::io::stderr().lock();
