@@ -3,10 +3,11 @@
 use super::CheckOptions;
 use super::input::{self, malformed};
 use crate::deploy::DeploymentRecord;
+use crate::event::Phase;
 use crate::exit::Failure;
 use crate::plan::Plan;
 use crate::results::{
-    Observation, ObservationHeader, Revision, RevisionHeader, RunFolder, read_lines,
+    Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, read_lines,
 };
 use crate::system;
 use faults::Receipt;
@@ -27,7 +28,7 @@ pub struct CheckInput {
     pub history: History,
     /// The receipts of the faults.
     pub receipts: Vec<Receipt>,
-    /// Observations of the nodes and of the harness.
+    /// Observations of the nodes and of the harness, up to the start of the check.
     pub observations: Vec<Observation>,
     /// The store revisions that came with answers; `None` if the system has no revisions.
     pub revisions: Option<Vec<Revision>>,
@@ -85,11 +86,21 @@ impl CheckInput {
             name: folder.name(),
             history,
             receipts: lines::<IgnoredAny, _>(&folder.faults(), &mut notes),
-            observations: lines::<ObservationHeader, _>(&folder.cluster(), &mut notes),
+            observations: until_check(lines::<ObservationHeader, _>(&folder.cluster(), &mut notes)),
             plan: Some(plan),
             notes,
         })
     }
+}
+
+/// Drops the observations after the start of the check. The run's own verdict could not see them, and judging the
+/// folder again must give the same verdict.
+fn until_check(mut observations: Vec<Observation>) -> Vec<Observation> {
+    let check = Observed::Phase { phase: Phase::Check };
+    if let Some(position) = observations.iter().position(|observation| observation.what == check) {
+        observations.truncate(position + 1);
+    }
+    observations
 }
 
 /// Reads the receipts and observations of a run without its history. An unreadable file counts as empty.

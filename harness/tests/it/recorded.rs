@@ -129,6 +129,21 @@ fn the_verdict_of_a_finished_run_stays() {
     assert_eq!(place.read(&format!("{RUN}/verdict.json")), before);
 }
 
+/// A run warns about a starved machine after it has written its verdict.
+#[test]
+fn observations_after_the_check_do_not_change_a_second_verdict() {
+    let place = killed(&read_after_two_writes("7"));
+    let checks = |lines: [&str; 2]| {
+        let lines = lines.map(|line| format!("{{\"time\":9,{line}}}\n")).concat();
+        place.file(&format!("{RUN}/cluster.jsonl"), format!("{{\"cluster\":1}}\n{lines}"));
+        place.harness(&format!("check {RUN} --json")).stdout
+    };
+    let check = r#""type":"phase","phase":"check""#;
+    let note = r#""type":"note","text":"this machine was starved""#;
+    assert!(checks([note, check]).contains("this machine was starved"));
+    assert!(!checks([check, note]).contains("this machine was starved"));
+}
+
 /// Returns a run folder whose verdict says that something other than the system failed.
 fn failed(history: &str) -> Place {
     let place = killed(history);
