@@ -268,7 +268,7 @@ pub fn judge(
     let coverage = match &recorded.plan {
         Some(plan) => {
             let coverage = run_checks(&facts, &mut checks);
-            verdict::note_stalled_rounds(&mut checks, &facts, &plan.rounds);
+            verdict::note_stalled_rounds(&mut checks, &facts, &plan.rounds, plan.time);
             checks.extend(verdict::replicas(&facts));
             checks.extend(written::is_file(&plan.system).then(|| verdict::clients(&facts)));
             checks.extend(has_protocol_check(&plan.system).then(|| verdict::protocol(&facts)));

@@ -7,6 +7,7 @@ use crate::results::Observed;
 use crate::system::Counters;
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The warning about `sync` and `syncfs`. The kernel does not forward these calls to a FUSE server, and a user-defined
 /// system may rely on them.
@@ -102,20 +103,29 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
     check
 }
 
-/// Sets the `coverage` verdict to unknown if most of the work phase had no faults because the next round kept waiting
-/// for the cluster to recover.
+/// Sets the `coverage` verdict to unknown if the next round kept waiting for the cluster to recover, so that most of
+/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
 pub(crate) fn note_stalled_rounds(
     checks: &mut [Check],
     facts: &Facts<'_>,
     rounds: &[faults::Round],
+    planned: Duration,
 ) {
     /// How long the fault-free tail of a run may exceed the longest round before it counts as a stall.
     const USUAL_REST_SECONDS: f64 = 5.0;
     let longest = rounds.iter().map(faults::Round::length).max();
     let times = [facts.phase(Phase::Work), facts.last_heal(), facts.phase(Phase::Heal)];
-    if let (Some(longest), [Some(start), Some(healed), Some(end)]) =
+    let (Some(longest), [Some(start), Some(healed), Some(end)]) =
         (longest, times.map(|time| time.map(|time| time.as_seconds())))
-        && end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS)
+    else {
+        return;
+    };
+    let is_mostly_idle =
+        end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS);
+    // A violation or a signal also ends the work early, but then the run does not settle.
+    let has_ended_early = facts.phase(Phase::Settle).is_some()
+        && end - start + USUAL_REST_SECONDS < planned.as_secs_f64();
+    if (is_mostly_idle || has_ended_early)
         && let Some(check) = checks.iter_mut().find(|check| check.name == "coverage")
     {
         check.verdict = Ruling::Unknown;

@@ -391,16 +391,19 @@ fn an_answer_without_a_meaning_never_passes() {
 
 #[test]
 fn rounds_that_stop_early_are_no_pass() {
-    let phases = [(0, Phase::Work), (30, Phase::Heal)]
+    let phases = [(0, Phase::Work), (30, Phase::Heal), (31, Phase::Settle)]
         .map(|(at, phase)| seen(at, Observed::Phase { phase }));
     let rounds = [faults::Round { name: "kill".to_owned(), schedule: faults::Schedule::default() }];
-    for (healed, expected) in [(28, Ruling::Valid), (3, Ruling::Unknown)] {
+    for (healed, planned, expected) in
+        [(28, 30, Ruling::Valid), (3, 30, Ruling::Unknown), (20, 600, Ruling::Unknown)]
+    {
         let mut checks = [super::Check::new("coverage", Ruling::Valid, "")];
         let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
         super::note_stalled_rounds(
             &mut checks,
             &facts(&history, &injections, &phases, &[]),
             &rounds,
+            Duration::from_secs(planned),
         );
         assert_eq!(checks[0].verdict, expected);
     }
