@@ -86,14 +86,15 @@ impl Nemesis {
     }
 
     /// Like [`play`](Self::play), but repeats faults that had no effect, until one fault of their class has an effect.
-    /// The repeats stay within `budget`, and end before the schedule does.
+    /// The repeats stay within `budget`, and end before the schedule does. They may replace later faults of classes
+    /// that have had an effect.
     pub async fn play_repeating(
         schedule: &Schedule,
         budget: &Budget,
         environment: &dyn Environment,
         stop: impl Future<Output = ()> + Send,
     ) -> PlayedSchedule {
-        let repeats = Repeats::new(schedule, environment.nodes().len(), budget);
+        let repeats = Repeats::new(schedule, environment.nodes(), budget);
         Self::play_with(schedule, Some(&repeats), environment, stop).await
     }
 
@@ -191,22 +192,33 @@ impl<'a> Player<'a> {
         let mut all = Vec::new();
         let mut next = Some(entry.clone());
         while let Some(entry) = next.take() {
-            let Some((receipt, failure)) = self.play(&entry, stopped.clone()).await else { break };
+            let Some((receipt, failure)) = self.play(&entry, repeats, stopped.clone()).await else {
+                break;
+            };
             if let (Some(repeats), None) = (repeats, &failure) {
-                next = repeats.next(&entry, receipt.effective, self.start.elapsed());
+                let leader = self.environment.leader();
+                next = repeats.next(&entry, &receipt, leader, self.start.elapsed());
             }
             all.push((receipt, failure));
         }
         all
     }
 
-    async fn play(&self, entry: &Entry, mut stopped: watch::Receiver<bool>) -> Option<EndedFault> {
+    async fn play(
+        &self,
+        entry: &Entry,
+        repeats: Option<&Repeats>,
+        mut stopped: watch::Receiver<bool>,
+    ) -> Option<EndedFault> {
         let fault = registry::by_name(&entry.fault)?;
         let event_seen = tokio::select! {
             biased;
             () = wait_until_set(&mut stopped) => return None,
             seen = self.wait_for(entry.trigger) => seen,
         };
+        if repeats.is_some_and(|repeats| repeats.is_skipped(entry)) {
+            return None;
+        }
         let receipt = self.begin(entry, fault, event_seen);
         let context = Context {
             environment: self.environment,

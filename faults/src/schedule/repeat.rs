@@ -2,15 +2,18 @@
 //!
 //! Whether a fault has an effect partly depends on chance: a slow disk only shows when a node syncs, and an unreachable
 //! node only shows when a process tries to connect. A class that has had no effect has not been tested, so it gets
-//! further attempts until one has an effect or the schedule ends. Each attempt lasts longer and chooses its nodes
-//! again.
+//! further attempts until one has an effect or the schedule ends. Each attempt lasts longer and hits a node that the
+//! class has not hit yet. If the schedule is full, later faults of classes that have had an effect are skipped.
 
 use crate::claims::Budget;
 use crate::random::Random;
-use crate::schedule::timeline::{BudgetTimeline, Span};
+use crate::receipt::Receipt;
+use crate::schedule::timeline::{BudgetTimeline, Span, SpanId};
 use crate::schedule::{Entry, Schedule, Trigger};
-use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use crate::target::Target;
+use history::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The random stream for the seed of the next attempt.
@@ -24,7 +27,7 @@ const LONGEST: Duration = Duration::from_secs(6);
 
 /// Decides which faults of a schedule are repeated, and when.
 pub(crate) struct Repeats {
-    nodes: usize,
+    nodes: Vec<NodeId>,
     budget: Budget,
     /// The time at which the last fault of the schedule has healed.
     end: Duration,
@@ -33,63 +36,111 @@ pub(crate) struct Repeats {
 
 struct RepeatState {
     timeline: BudgetTimeline,
+    /// The faults of the schedule that are not skipped.
+    planned: Vec<PlannedFault>,
+    /// The ids of the faults that have given way to an attempt.
+    skipped: BTreeSet<u64>,
     /// The classes that have had an effect.
     effective: BTreeSet<String>,
+    /// The nodes that each class has hit without an effect.
+    tried: BTreeMap<String, BTreeSet<NodeId>>,
     next_id: u64,
 }
 
+#[derive(Clone, Copy)]
+struct PlannedFault {
+    id: u64,
+    span: Span,
+    span_id: SpanId,
+    /// Whether the fault shares its nodes with another one. The budget counts such nodes once.
+    is_linked: bool,
+}
+
 impl Repeats {
-    /// Prepares to repeat faults of `schedule` on a system of `nodes` nodes.
-    pub(crate) fn new(schedule: &Schedule, nodes: usize, budget: &Budget) -> Self {
+    /// Prepares to repeat faults of `schedule` on a system of these nodes.
+    pub(crate) fn new(schedule: &Schedule, nodes: Vec<NodeId>, budget: &Budget) -> Self {
         let mut timeline = BudgetTimeline::new(budget.down);
-        let spans = schedule.entries.iter().filter_map(|entry| Span::of(entry, nodes, budget));
-        let mut end = Duration::ZERO;
-        for span in spans {
-            end = end.max(span.end);
-            timeline.add(span);
-        }
+        let reused: BTreeSet<u64> = schedule.entries.iter().filter_map(|one| one.same_as).collect();
+        let planned = schedule.entries.iter().filter_map(|entry| {
+            let span = Span::of(entry, nodes.len(), budget)?;
+            let is_linked = entry.same_as.is_some() || reused.contains(&entry.id);
+            Some(PlannedFault { id: entry.id, span, span_id: timeline.add(span), is_linked })
+        });
+        let planned: Vec<PlannedFault> = planned.collect();
+        let end = planned.iter().map(|fault| fault.span.end).max().unwrap_or_default();
         let next_id = schedule.entries.iter().map(|entry| entry.id).max().unwrap_or(0) + 1;
-        let state = RepeatState { timeline, effective: BTreeSet::new(), next_id };
+        let (skipped, effective, tried) = Default::default();
+        let state = RepeatState { timeline, planned, skipped, effective, tried, next_id };
         Self { nodes, budget: *budget, end, state: Mutex::new(state) }
+    }
+
+    fn state(&self) -> MutexGuard<'_, RepeatState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the entry has given way to an attempt.
+    pub(crate) fn is_skipped(&self, entry: &Entry) -> bool {
+        self.state().skipped.contains(&entry.id)
     }
 
     /// Records whether a fault had an effect. Returns the next attempt if its class has had no effect so far and the
     /// attempt fits into the budget. `now` is the time since the start of the schedule.
-    pub(crate) fn next(&self, entry: &Entry, effective: bool, now: Duration) -> Option<Entry> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if effective {
+    pub(crate) fn next(
+        &self,
+        entry: &Entry,
+        receipt: &Receipt,
+        leader: Option<NodeId>,
+        now: Duration,
+    ) -> Option<Entry> {
+        let mut state = self.state();
+        if receipt.effective {
             state.effective.insert(entry.fault.clone());
         }
         if state.effective.contains(&entry.fault) {
             return None;
         }
+        let tried = state.tried.entry(entry.fault.clone()).or_default();
+        tried.extend(&receipt.nodes);
+        let target = self.aim(entry, tried, leader);
         let seed = Random::new(entry.seed, REPEAT_STREAM).draw() >> 11;
-        let longer = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
-        let attempts = [longer, entry.duration].map(|duration| Entry {
-            id: state.next_id,
-            duration,
-            same_as: None,
-            seed,
-            ..entry.clone()
-        });
-        let (next, span) =
-            attempts.into_iter().find_map(|next| self.earliest(&state.timeline, next, now))?;
+        let attempt = Entry { id: state.next_id, target, same_as: None, seed, ..entry.clone() };
+        let duration = (entry.duration * 3 / 2).min(LONGEST).max(entry.duration);
+        let from = Duration::from_millis(u64::try_from((now + PAUSE).as_millis()).ok()?);
+        let (next, span) = self
+            .earliest(&state.timeline, &Entry { duration, ..attempt.clone() }, from)
+            .or_else(|| self.earliest(&state.timeline, &attempt, from))
+            .or_else(|| self.make_room(&mut state, &attempt, from))?;
         state.timeline.add(span);
         state.next_id += 1;
         Some(next)
     }
 
-    /// Places the entry at the earliest time at or after `now` where it fits into the budget.
+    /// Chooses the target of an attempt: the leader, or else the first node that has not been tried. Some systems do
+    /// all their work on one of these. The target stays if it is part of what the fault means.
+    fn aim(&self, entry: &Entry, tried: &BTreeSet<NodeId>, leader: Option<NodeId>) -> Target {
+        let is_fixed = entry.shape.is_some()
+            || matches!(
+                entry.target,
+                Target::Follower | Target::Followers | Target::Majority | Target::All
+            );
+        let mut untried = leader.iter().chain(&self.nodes).filter(|node| !tried.contains(node));
+        match untried.next() {
+            _ if is_fixed => entry.target,
+            Some(node) => Target::Node(*node),
+            None => Target::One,
+        }
+    }
+
+    /// Places the entry at the earliest time at or after `time` where it fits into the budget.
     fn earliest(
         &self,
         timeline: &BudgetTimeline,
-        entry: Entry,
-        now: Duration,
+        entry: &Entry,
+        mut time: Duration,
     ) -> Option<(Entry, Span)> {
-        let mut time = Duration::from_millis(u64::try_from((now + PAUSE).as_millis()).ok()?);
         loop {
             let next = Entry { trigger: Trigger::At { time }, ..entry.clone() };
-            let span = Span::of(&next, self.nodes, &self.budget)?;
+            let span = Span::of(&next, self.nodes.len(), &self.budget)?;
             if span.end > self.end {
                 return None;
             }
@@ -98,5 +149,34 @@ impl Repeats {
             }
             time += POSTPONE_STEP;
         }
+    }
+
+    /// Places an attempt by skipping later faults of classes that have had an effect. Skips nothing if the schedule has
+    /// another fault of the attempt's class anyway.
+    fn make_room(
+        &self,
+        state: &mut RepeatState,
+        attempt: &Entry,
+        from: Duration,
+    ) -> Option<(Entry, Span)> {
+        let later = || state.planned.iter().filter(|fault| fault.span.start >= from).copied();
+        if later().any(|fault| fault.span.fault.name() == attempt.fault) {
+            return None;
+        }
+        let is_spare = |fault: &PlannedFault| {
+            !fault.is_linked && state.effective.contains(fault.span.fault.name())
+        };
+        let spare: Vec<PlannedFault> = later().filter(is_spare).collect();
+        let mut timeline = state.timeline.clone();
+        spare.iter().for_each(|fault| timeline.remove(fault.span_id));
+        let (next, span) = self.earliest(&timeline, attempt, from)?;
+        let overlaps =
+            |fault: &&PlannedFault| fault.span.start < span.end && span.start < fault.span.end;
+        for fault in spare.iter().filter(overlaps) {
+            state.timeline.remove(fault.span_id);
+            state.skipped.insert(fault.id);
+        }
+        state.planned.retain(|fault| !state.skipped.contains(&fault.id));
+        Some((next, span))
     }
 }

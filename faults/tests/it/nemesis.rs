@@ -200,6 +200,31 @@ async fn a_fault_without_an_effect_is_repeated_until_it_has_one() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
+    let mut entries = vec![
+        entry(1, "pause", at(0), 900, Target::One),
+        entry(2, "disk-slow", at(1000), 900, Target::Node(history::NodeId(2))),
+    ];
+    entries[1].how = json!({"ms": 100});
+    // With three nodes, these faults leave no room for another one.
+    entries.extend((3..12).map(|id| entry(id, "pause", at(id * 1000 - 1000), 900, Target::One)));
+    entries.push(entry(12, "kill", at(11_000), 900, Target::One));
+    let stage = FakeEnvironment::new(3);
+    stage.lead(3);
+    stage.seen.lock().unwrap().idle_disks = true;
+    let (schedule, budget) = (schedule_of(entries), Budget::majority(3));
+    let played = Nemesis::play_repeating(&schedule, &budget, &stage, pending()).await;
+    let of = |class: &'static str| played.receipts.iter().filter(move |one| one.fault == class);
+    let hit: Vec<u16> = of("disk-slow").map(|receipt| receipt.nodes[0].0).take(3).collect();
+    assert_eq!(hit, [2, 3, 1]);
+    assert_eq!(of("kill").count(), 1, "an untested class does not give way");
+    let mut receipts = played.receipts.clone();
+    receipts.sort_by_key(|receipt| receipt.injected);
+    let follows = |pair: &[Receipt]| pair[0].healed.unwrap() <= pair[1].injected;
+    assert!(receipts.windows(2).all(follows), "{receipts:?}");
+}
+
 /// A clock fault may target a paused node, which sees the change when it resumes. It does not target dead nodes.
 #[tokio::test(start_paused = true)]
 async fn only_a_clock_is_set_of_a_node_that_is_stopped() {
