@@ -37,6 +37,9 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(14);
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
 /// How often to check whether a change has taken effect.
 const PAUSE: Duration = Duration::from_millis(8);
+/// How long a change may wait before it is proposed to the next leader. A repeated change hides a node that still
+/// follows the first, overwritten one.
+const HESITATION: Duration = Duration::from_millis(150);
 /// The prefix of the error for a membership change that timed out.
 pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
 
@@ -157,6 +160,12 @@ fn removal(members: &Members, leaving: &[Member]) -> Option<Change> {
     go.first().or(learner).copied().map(Change::Remove)
 }
 
+/// Returns whether to wait before a change is proposed again in `term`. Every third new leader gets it at once, because
+/// other bugs need a change right after an election.
+fn hesitates(asked_term: Option<u64>, term: u64) -> bool {
+    asked_term.is_some_and(|asked| asked < term) && !term.is_multiple_of(3)
+}
+
 fn failed(why: impl Into<String>) -> EnvironmentError {
     EnvironmentError(why.into())
 }
@@ -204,6 +213,8 @@ impl<W: RunObserver> RealEnvironment<W> {
         let administrator = self.administrator()?;
         let mut newest = self.latest_members.lock().await;
         let end = Instant::now() + limit;
+        // The term of the leader that was asked last.
+        let mut asked_term = None;
         loop {
             let views = self.views().await?;
             let members =
@@ -215,8 +226,12 @@ impl<W: RunObserver> RealEnvironment<W> {
                 }
                 (None, _) => "no node reports a settled configuration".to_owned(),
                 (_, None) => "no node leads".to_owned(),
-                (Some(members), Some((address, _))) => match next(&members) {
+                (Some(members), Some((address, view))) => match next(&members) {
                     None => "a change is under way".to_owned(),
+                    Some(_) if hesitates(asked_term.replace(view.term), view.term) => {
+                        sleep(HESITATION).await;
+                        "the leader has changed".to_owned()
+                    }
                     Some(change) => {
                         let asked = administrator.change(*address, change, CALL_LIMIT).await;
                         asked.err().unwrap_or_else(|| "the change is not visible yet".to_owned())
