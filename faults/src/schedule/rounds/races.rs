@@ -3,7 +3,7 @@
 use super::recipes::{AT_CRASH_POINT, BRIEF, TOGETHER, with};
 use crate::network::link::Heal;
 use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut};
-use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, divide, step};
+use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
 use crate::target::Target::{All, Follower, Followers, Leader, LeaderMinority};
 
 pub(super) static RACES: &[Recipe] = &[
@@ -135,7 +135,19 @@ pub(super) static RACES: &[Recipe] = &[
         name: "leader-sync-fails",
         about: "a leader stops on a failed sync, and its followers commit the entries that it could not store",
         start: Start::End,
-        steps: &[step("disk-error", Leader, NOW, (200, 200))],
+        steps: &[
+            delay(All, NOW, (400, 400)),
+            step("disk-error", Leader, After(100, 150), (200, 200)),
+        ],
+    },
+    Recipe {
+        name: "snapshot-within-old-log",
+        about: "a deposed leader gets a snapshot that ends among its uncommitted entries",
+        start: Start::End,
+        steps: &[
+            divide(Isolate, Leader, NOW, (750, 750)),
+            step("snapshot", Leader, After(100, 250), BRIEF).before_heal_of(0),
+        ],
     },
     Recipe {
         name: "last-commit-missed",

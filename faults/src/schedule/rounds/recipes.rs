@@ -170,15 +170,6 @@ pub(super) static RECIPES: &[Recipe] = &[
         ],
     },
     Recipe {
-        name: "snapshot-within-old-log",
-        about: "a deposed leader gets a snapshot that ends among its uncommitted entries",
-        start: Start::End,
-        steps: &[
-            divide(Isolate, Leader, NOW, (750, 750)),
-            step("snapshot", Leader, After(100, 250), BRIEF).before_heal_of(0),
-        ],
-    },
-    Recipe {
         name: "disks-fill-and-clear",
         about: "all disks are full for a while, and the nodes must notice without a restart that there is space again",
         start: Start::End,

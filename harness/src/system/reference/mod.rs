@@ -44,8 +44,9 @@ const OPERATIONS_PER_ENTRY: u32 = 5;
 /// The minimum default interval between two snapshots, in log entries.
 const SNAPSHOT_EVERY_MIN: u64 = 20;
 /// How many entries stay in the log behind a snapshot if the snapshot interval varies. With so few, a `snapshot` fault
-/// makes every lagging node install a snapshot, whatever interval the leader has drawn.
-const SHORT_TAIL: u64 = 2;
+/// makes every lagging node install a snapshot, whatever interval the leader has drawn. Every second node keeps
+/// none, so that its first snapshot as a leader ends among the uncommitted entries of its predecessor.
+const SHORT_TAILS: [u64; 2] = [2, 0];
 /// The ratio of the segment size to the maximum message size. With small segments, a node then needs several appends or
 /// snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
@@ -166,7 +167,7 @@ impl NodeProgram for Reference {
             flag("snapshot-every", entries.to_string());
         }
         if settings.snapshot_seed.is_some() {
-            flag("snapshot-tail", SHORT_TAIL.to_string());
+            flag("snapshot-tail", SHORT_TAILS[usize::from(spec.node.0 % 2)].to_string());
         }
         if let Some(ppm) = settings.lease_drift_ppm {
             flag("lease-drift", ppm.to_string());
