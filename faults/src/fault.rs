@@ -258,7 +258,7 @@ pub trait Fault: Send + Sync {
     }
 
     /// Returns whether the fault may target a node that another fault has taken down, or is about to take down. Such a
-    /// node is chosen only by `same_as`, by the target `all`, or if no other node is left.
+    /// node is chosen only by `same_as`, by the target `all`, by its name, or if no other node is left.
     fn can_target_down_node(&self) -> bool {
         false
     }

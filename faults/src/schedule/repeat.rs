@@ -2,8 +2,8 @@
 //!
 //! Whether a fault has an effect partly depends on chance: a slow disk only shows when a node syncs, and an unreachable
 //! node only shows when a process tries to connect. A class that has had no effect has not been tested, so it gets
-//! further attempts until one has an effect or the schedule ends. Each attempt lasts longer and hits a node that the
-//! class has not hit yet. If the schedule is full, later faults of classes that have had an effect are skipped.
+//! further attempts until one has an effect or the schedule ends. Where possible, an attempt lasts longer and hits
+//! another node. If the schedule is full, a few attempts replace later faults of classes that have had an effect.
 
 use crate::claims::Budget;
 use crate::random::Random;
@@ -25,6 +25,9 @@ const POSTPONE_STEP: Duration = Duration::from_millis(100);
 /// The cap on an attempt's extended duration.
 const LONGEST: Duration = Duration::from_secs(6);
 
+/// How many attempts of one class may replace other faults. The class may be unable to have any effect on this system.
+const MAX_REPLACEMENTS: usize = 4;
+
 /// Decides which faults of a schedule are repeated, and when.
 pub(crate) struct Repeats {
     nodes: Vec<NodeId>,
@@ -42,8 +45,10 @@ struct RepeatState {
     skipped: BTreeSet<u64>,
     /// The classes that have had an effect.
     effective: BTreeSet<String>,
-    /// The nodes that each class has hit without an effect.
+    /// The nodes at which each class was aimed without an effect.
     tried: BTreeMap<String, BTreeSet<NodeId>>,
+    /// How many attempts of each class have replaced other faults.
+    replacements: BTreeMap<String, usize>,
     next_id: u64,
 }
 
@@ -69,8 +74,9 @@ impl Repeats {
         let planned: Vec<PlannedFault> = planned.collect();
         let end = planned.iter().map(|fault| fault.span.end).max().unwrap_or_default();
         let next_id = schedule.entries.iter().map(|entry| entry.id).max().unwrap_or(0) + 1;
-        let (skipped, effective, tried) = Default::default();
-        let state = RepeatState { timeline, planned, skipped, effective, tried, next_id };
+        let (skipped, effective, tried, replacements) = Default::default();
+        let state =
+            RepeatState { timeline, planned, skipped, effective, tried, replacements, next_id };
         Self { nodes, budget: *budget, end, state: Mutex::new(state) }
     }
 
@@ -101,6 +107,10 @@ impl Repeats {
         }
         let tried = state.tried.entry(entry.fault.clone()).or_default();
         tried.extend(&receipt.nodes);
+        if let Target::Node(node) = entry.target {
+            // The receipt does not name a node that was down, and that node may stay down.
+            tried.insert(node);
+        }
         let target = self.aim(entry, tried, leader);
         let seed = Random::new(entry.seed, REPEAT_STREAM).draw() >> 11;
         let attempt = Entry { id: state.next_id, target, same_as: None, seed, ..entry.clone() };
@@ -126,6 +136,7 @@ impl Repeats {
         let mut untried = leader.iter().chain(&self.nodes).filter(|node| !tried.contains(node));
         match untried.next() {
             _ if is_fixed => entry.target,
+            Some(node) if Some(*node) == leader => Target::Leader,
             Some(node) => Target::Node(*node),
             None => Target::One,
         }
@@ -160,7 +171,10 @@ impl Repeats {
         from: Duration,
     ) -> Option<(Entry, Span)> {
         let later = || state.planned.iter().filter(|fault| fault.span.start >= from).copied();
-        if later().any(|fault| fault.span.fault.name() == attempt.fault) {
+        let replacements = state.replacements.entry(attempt.fault.clone()).or_default();
+        if *replacements >= MAX_REPLACEMENTS
+            || later().any(|fault| fault.span.fault.name() == attempt.fault)
+        {
             return None;
         }
         let is_spare = |fault: &PlannedFault| {
@@ -170,6 +184,7 @@ impl Repeats {
         let mut timeline = state.timeline.clone();
         spare.iter().for_each(|fault| timeline.remove(fault.span_id));
         let (next, span) = self.earliest(&timeline, attempt, from)?;
+        *replacements += 1;
         let overlaps =
             |fault: &&PlannedFault| fault.span.start < span.end && span.start < fault.span.end;
         for fault in spare.iter().filter(overlaps) {

@@ -218,6 +218,8 @@ async fn repeats_try_the_leader_and_then_each_node_in_place_of_tested_faults() {
     let of = |class: &'static str| played.receipts.iter().filter(move |one| one.fault == class);
     let hit: Vec<u16> = of("disk-slow").map(|receipt| receipt.nodes[0].0).take(3).collect();
     assert_eq!(hit, [2, 3, 1]);
+    assert_eq!(of("disk-slow").nth(1).unwrap().target, Target::Leader);
+    assert_eq!(of("disk-slow").count(), 5, "only four attempts replace other faults");
     assert_eq!(of("kill").count(), 1, "an untested class does not give way");
     let mut receipts = played.receipts.clone();
     receipts.sort_by_key(|receipt| receipt.injected);
