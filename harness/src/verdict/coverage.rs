@@ -123,8 +123,8 @@ pub(crate) fn note_stalled_rounds(
     let is_mostly_idle =
         end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS);
     // A violation or a signal also ends the work early, but then the run does not settle.
-    let has_ended_early = facts.phase(Phase::Settle).is_some()
-        && end - start + USUAL_REST_SECONDS < planned.as_secs_f64();
+    let has_ended_early =
+        facts.phase(Phase::Settle).is_some() && end - start < planned.as_secs_f64();
     if (is_mostly_idle || has_ended_early)
         && let Some(check) = checks.iter_mut().find(|check| check.name == "coverage")
     {

@@ -395,7 +395,7 @@ fn rounds_that_stop_early_are_no_pass() {
         .map(|(at, phase)| seen(at, Observed::Phase { phase }));
     let rounds = [faults::Round { name: "kill".to_owned(), schedule: faults::Schedule::default() }];
     for (healed, planned, expected) in
-        [(28, 30, Ruling::Valid), (3, 30, Ruling::Unknown), (20, 600, Ruling::Unknown)]
+        [(28, 30, Ruling::Valid), (3, 30, Ruling::Unknown), (20, 31, Ruling::Unknown)]
     {
         let mut checks = [super::Check::new("coverage", Ruling::Valid, "")];
         let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
