@@ -95,9 +95,20 @@ pub trait Administration: Send + Sync {
         })
     }
 
+    /// Returns the node's last process if it was seen to end and no other one is running. A node may end by itself when
+    /// it learns of its removal.
+    fn ended_process(&self, _node: NodeId) -> Option<ObservedProcess> {
+        None
+    }
+
     /// Terminates the process of a removed node, and starts a new one with an empty data folder and a new identity. If
     /// the new process is already running, this only reports its state.
     fn replace(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>>;
+
+    /// Adds the replaced node as a learner, without promoting it. By default this is left to [`Self::admit`].
+    fn add_learner(&self, _node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {
+        Box::pin(async { Ok(()) })
+    }
 
     /// Adds the replaced node as a learner, waits until it has caught up, and promotes it to a voter. Returns the
     /// configuration in which the node votes.

@@ -9,7 +9,6 @@
 //! the same final configuration whether or not the first attempt took effect.
 
 use crate::claims::{Budget, Load, Power};
-use crate::disk::control::kill_all;
 use crate::error::{BoxFuture, EnvironmentError};
 use crate::fault::{Context, Draft, Fault, Proof, options_or_default};
 use crate::membership::administration::{Administration, Members};
@@ -20,6 +19,9 @@ use crate::target::Target;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
+
+/// The longest time that a new node can be kept as a learner. It is a part of the heal.
+const MAX_LEARNER_MS: u64 = 2000;
 
 /// The fault class `membership`.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +34,8 @@ struct MembershipOptions {
     /// Whether removed nodes keep running until their successors start. They must neither disturb the cluster nor serve
     /// old data.
     lingers: bool,
+    /// How long new nodes stay learners at least. A learner must not count towards any majority.
+    learner_ms: u64,
 }
 
 impl Fault for Membership {
@@ -61,7 +65,11 @@ impl Fault for Membership {
     }
 
     fn check(&self, entry: &Entry, nodes: usize, _budget: &Budget) -> Result<(), String> {
-        options_or_default::<MembershipOptions>(entry)?;
+        let MembershipOptions { learner_ms, .. } = options_or_default(entry)?;
+        // Nodes join one at a time, because a system may refuse a second learner.
+        if learner_ms > MAX_LEARNER_MS || (learner_ms > 0 && entry.target.size(nodes) > 1) {
+            return Err(format!("`learner_ms` is for one node, and at most {MAX_LEARNER_MS}"));
+        }
         if entry.target.size(nodes) >= nodes {
             return Err(format!("one member must stay, and `{}` would remove all", entry.target));
         }
@@ -93,12 +101,16 @@ impl Fault for Membership {
         seen: &'a mut Value,
     ) -> BoxFuture<'a, Result<(), EnvironmentError>> {
         Box::pin(async move {
-            let MembershipOptions { lingers } =
+            let MembershipOptions { lingers, .. } =
                 options_or_default(context.entry).map_err(EnvironmentError)?;
             let before_kill = if lingers { context.entry.duration } else { Duration::ZERO };
             context.sleep(before_kill).await;
-            // A node that has learned of its removal may have ended by itself.
-            seen["gone"] = json!(kill_all(context).await);
+            let (administration, mut gone) = (administration(context)?, Vec::new());
+            for &node in context.nodes {
+                let killed = context.environment.kill(node).await.ok();
+                gone.extend(killed.or_else(|| administration.ended_process(node)));
+            }
+            seen["gone"] = json!(gone);
             context.sleep(context.entry.duration - before_kill).await;
             Ok(())
         })
@@ -127,6 +139,7 @@ impl Fault for Membership {
             for &node in context.nodes {
                 replaced.push(administration.replace(node).await?);
             }
+            keep_as_learners(context, administration).await?;
             for &node in context.nodes {
                 with = administration.admit(node).await?;
             }
@@ -142,6 +155,22 @@ fn administration<'a>(context: &Context<'a>) -> Result<&'a dyn Administration, E
     }
     let administration = context.environment.administration();
     administration.ok_or_else(|| EnvironmentError("this cluster cannot be administered".to_owned()))
+}
+
+/// Adds the new nodes as learners and waits, if the options ask for that.
+async fn keep_as_learners(
+    context: &Context<'_>,
+    administration: &dyn Administration,
+) -> Result<(), EnvironmentError> {
+    let MembershipOptions { learner_ms, .. } =
+        options_or_default(context.entry).map_err(EnvironmentError)?;
+    if learner_ms > 0 {
+        for &node in context.nodes {
+            administration.add_learner(node).await?;
+        }
+        context.sleep(Duration::from_millis(learner_ms)).await;
+    }
+    Ok(())
 }
 
 fn may_leave(

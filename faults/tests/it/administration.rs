@@ -122,3 +122,23 @@ async fn removed_nodes_may_linger_until_their_successors_start() {
     );
     assert_eq!(stage.log_text().trim_start(), golden);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_node_can_stay_a_learner_for_a_while() {
+    let stage = FakeEnvironment::new(3);
+    let receipt = one_with(&stage, "membership", Target::Leader, json!({"learner_ms": 500})).await;
+    assert!(receipt.effective, "{}", receipt.reason);
+    let log = stage.log_text();
+    assert!(log.contains("1370 add learner n2\n 1890 admit n2"), "{log}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_that_cannot_be_killed_counts_only_if_it_has_ended() {
+    for has_ended in [true, false] {
+        let stage = FakeEnvironment::new(3);
+        stage.fail("kill", 1);
+        stage.seen.lock().unwrap().down.extend(has_ended.then_some(NodeId(2)));
+        let receipt = one_with(&stage, "membership", Target::Leader, json!({})).await;
+        assert_eq!(receipt.effective, has_ended, "{}", receipt.reason);
+    }
+}

@@ -192,6 +192,16 @@ impl Administration for FakeEnvironment {
         })
     }
 
+    fn ended_process(&self, node: NodeId) -> Option<ObservedProcess> {
+        let seen = self.seen.lock().unwrap();
+        let process = ObservedProcess { node, pid: seen.pids[&node], state: ProcessState::Gone };
+        seen.down.contains(&node).then_some(process)
+    }
+
+    fn add_learner(&self, node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {
+        Box::pin(self.administer("add learner", node))
+    }
+
     fn replace(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         Box::pin(async move {
             self.administer("replace", node).await?;

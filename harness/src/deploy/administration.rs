@@ -7,13 +7,14 @@
 //! older than the last one observed is ignored.
 
 use super::environment::{RealEnvironment, RunObserver};
+use super::evidence::sighting;
 use super::process_log::Intent;
 use super::{DeployError, Deployment, Inner, KILL_LIMIT, lock};
 use crate::guardian::NodeSignal;
 use crate::system::{Administrator, AdministratorView, Change};
 use faults::{
     Administration, BoxFuture, EnvironmentError, Handover, Member, Members, ObservedProcess,
-    SnapshotTaken,
+    ProcessState, SnapshotTaken,
 };
 use history::NodeId;
 use std::net::SocketAddr;
@@ -37,8 +38,8 @@ const ADMIT_LIMIT: Duration = Duration::from_secs(14);
 const HANDOVER_LIMIT: Duration = Duration::from_secs(2);
 /// How often to check whether a change has taken effect.
 const PAUSE: Duration = Duration::from_millis(8);
-/// How long a change may wait before it is proposed to the next leader. A repeated change hides a node that still
-/// follows the first, overwritten one.
+/// How long a change may wait before it is proposed to the next leader. The old leader may wrongly keep the
+/// configuration of a truncated entry. That shows only until the same configuration is appended again.
 const HESITATION: Duration = Duration::from_millis(150);
 /// The prefix of the error for a membership change that timed out.
 pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
@@ -246,6 +247,24 @@ impl<W: RunObserver> RealEnvironment<W> {
         }
     }
 
+    /// Adds the node as a learner, and promotes it if it `must_vote`.
+    async fn join(&self, node: NodeId, must_vote: bool) -> Result<Members, EnvironmentError> {
+        let member = self.deployment.member(node);
+        let address = self.deployment.joining_address(node);
+        let address = address.ok_or_else(|| failed(format!("{node} has no peers to join")))?;
+        let has_joined = |members: &Members| {
+            members.voters.contains(&member) || (!must_vote && members.learners.contains(&member))
+        };
+        let next = |members: &Members| {
+            Some(if members.learners.contains(&member) {
+                Change::Promote(member)
+            } else {
+                Change::Add { member, address }
+            })
+        };
+        self.change_members(ADMIT_LIMIT, has_joined, next).await
+    }
+
     async fn hand_over(&self, to: NodeId) -> Result<Handover, EnvironmentError> {
         let administrator = self.administrator()?;
         // Waiting for a paused node would delay the transfer until the pause is over.
@@ -313,25 +332,21 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
         })
     }
 
+    fn ended_process(&self, node: NodeId) -> Option<ObservedProcess> {
+        let pid = lock(&self.deployment.inner.process_log).ended_pid(node)?;
+        Some(sighting(node, pid, ProcessState::Gone))
+    }
+
     fn replace(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.run_blocking(move |deployment| deployment.replace(node))
     }
 
+    fn add_learner(&self, node: NodeId) -> BoxFuture<'_, Result<(), EnvironmentError>> {
+        Box::pin(async move { self.join(node, false).await.map(drop) })
+    }
+
     fn admit(&self, node: NodeId) -> BoxFuture<'_, Result<Members, EnvironmentError>> {
-        Box::pin(async move {
-            let member = self.deployment.member(node);
-            let address = self.deployment.joining_address(node);
-            let address = address.ok_or_else(|| failed(format!("{node} has no peers to join")))?;
-            let next = move |members: &Members| {
-                Some(if members.learners.contains(&member) {
-                    Change::Promote(member)
-                } else {
-                    Change::Add { member, address }
-                })
-            };
-            self.change_members(ADMIT_LIMIT, move |members| members.voters.contains(&member), next)
-                .await
-        })
+        Box::pin(self.join(node, true))
     }
 
     fn transfer(&self, to: NodeId) -> BoxFuture<'_, Result<Handover, EnvironmentError>> {

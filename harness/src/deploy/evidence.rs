@@ -242,7 +242,7 @@ impl Inner {
     }
 }
 
-fn sighting(node: NodeId, pid: i32, state: ProcessState) -> ObservedProcess {
+pub(super) fn sighting(node: NodeId, pid: i32, state: ProcessState) -> ObservedProcess {
     // Process IDs are positive, so the conversion is lossless.
     ObservedProcess { node, pid: pid.unsigned_abs(), state }
 }

@@ -195,6 +195,15 @@ impl ProcessLog {
         }
     }
 
+    /// Returns the ID of the node's last process if it has ended and no other one is running.
+    pub(super) fn ended_pid(&self, node: NodeId) -> Option<i32> {
+        let last = self.events.iter().rev().find_map(|event| match event {
+            NodeEvent::Exit(exit) if exit.node == node => Some(exit.pid),
+            _ => None,
+        });
+        last.filter(|_| self.pid(node).is_none())
+    }
+
     pub(super) fn paused(&mut self, node: NodeId, paused: bool) {
         if let Some(state) = self.nodes.get_mut(&node) {
             state.paused = paused;
@@ -298,6 +307,16 @@ mod tests {
 
     fn exit(status: ExitStatus) -> ProcessExit {
         ProcessExit { node: NODE, pid: 42, status }
+    }
+
+    #[test]
+    fn an_ended_process_is_reported_until_the_next_one_starts() {
+        let mut process_log = process_log();
+        assert_eq!(process_log.ended_pid(NODE), None);
+        process_log.exited(exit(ExitStatus::Code(78)));
+        assert_eq!(process_log.ended_pid(NODE), Some(42));
+        process_log.spawned(NODE, 43);
+        assert_eq!(process_log.ended_pid(NODE), None);
     }
 
     #[test]

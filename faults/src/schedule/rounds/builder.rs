@@ -24,7 +24,7 @@ const LONGEST_FOLLOW_UP: Duration = ms(1000);
 /// not depend on the nodes' timers.
 const UNSCALED: Duration = ms(10);
 /// The options that are scaled with the election timeout.
-const SCALED_OPTIONS: [&str; 8] = [
+const SCALED_OPTIONS: [&str; 9] = [
     "latency_ms",
     "jitter_ms",
     "held_ms",
@@ -33,6 +33,7 @@ const SCALED_OPTIONS: [&str; 8] = [
     "ms",
     "delay_ms",
     "after_rename_ms",
+    "learner_ms",
 ];
 /// How many times to redraw a fault to get options that suit its target.
 const MAX_DRAFTS: usize = 8;

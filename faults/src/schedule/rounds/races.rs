@@ -6,6 +6,8 @@ use crate::network::shape::PartitionShape::{Halves, Isolate, OneWayIn, OneWayOut
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, delay, divide, step};
 use crate::target::Target::{All, Follower, Followers, Leader, LeaderMinority};
 
+const STAYS_LEARNER: &str = r#"{"learner_ms":700}"#;
+
 pub(super) static RACES: &[Recipe] = &[
     Recipe {
         name: "successor-unnoticed",
@@ -160,11 +162,11 @@ pub(super) static RACES: &[Recipe] = &[
     },
     Recipe {
         name: "learner-without-majority",
-        about: "a node joins while the voters have no majority",
-        start: Start::AnyTime,
+        about: "a leader has a majority only if it counts a learner",
+        start: Start::End,
         steps: &[
-            step("membership", Follower, NOW, (300, 300)),
-            divide(Isolate, Followers, After(330, 520), (600, 700)),
+            with(STAYS_LEARNER, step("membership", Follower, NOW, (20, 20))),
+            divide(Isolate, Followers, After(550, 650), (300, 300)),
         ],
     },
 ];
