@@ -7,10 +7,12 @@
 //! Most reads of a list repeat what earlier reads returned. So the history stores only the longest
 //! list read from each key, and the length of each read.
 
+mod contents;
 mod operations;
 
 use super::text::ListText;
 use crate::hash::Table;
+pub use contents::StoredAccess;
 pub use operations::Operations;
 
 /// The ID of a transaction. IDs count from 0 in invocation order.

@@ -97,7 +97,7 @@ mod text;
 mod versions;
 
 pub use anomaly::{Access, Anomaly, AnomalyKind, Names, Proof, Reason, Step};
-pub use history::{DataType, History, KeyId, Operations, Outcome, TxnId, ValueId};
+pub use history::{DataType, History, KeyId, Operations, Outcome, StoredAccess, TxnId, ValueId};
 pub use level::Level;
 pub use report::{LevelRuling, Report, Undecided};
 
