@@ -30,5 +30,7 @@ jobs:
       - name: Allow user namespaces
         run: sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
         continue-on-error: true
+      # .ci/scripts installs ESLint and TypeScript with it.
+      - uses: mamba-org/setup-micromamba@v2
       - name: Whole of CI
         run: .ci/run
