@@ -48,5 +48,8 @@ jobs:
           GH_TOKEN: ${{ github.token }}
         run: |
           sha256sum --check ./*.sha256
-          gh release create "$GITHUB_REF_NAME" ./*.tar.gz* --repo "$GITHUB_REPOSITORY" --verify-tag \
+          # A version such as 0.2.0-rc.1 must not become the latest release.
+          kind=()
+          if [[ ${GITHUB_REF_NAME%%+*} == *-* ]]; then kind=(--prerelease --latest=false); fi
+          gh release create "$GITHUB_REF_NAME" ./*.tar.gz* --repo "$GITHUB_REPOSITORY" --verify-tag "${kind[@]}" \
             --notes "Changes: $GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md"
