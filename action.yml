@@ -12,7 +12,7 @@ inputs:
     description: How long clients work
     default: 1m
   arguments:
-    description: Further flags of `harness run`, such as `--nodes 3 --count 5`
+    description: Further flags of `harness run`, such as `--nodes 3 --count 5`; they win over the inputs above
   allow-unknown:
     description: Whether the step succeeds if too little was tested for a verdict
     default: "false"

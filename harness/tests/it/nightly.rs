@@ -138,6 +138,9 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
             ("GITHUB_OUTPUT", "output"),
             ("GITHUB_STEP_SUMMARY", "summary"),
             ("INPUT_FAULTS", "none"),
+            // The defaults of action.yml.
+            ("INPUT_SYSTEM", "reference"),
+            ("INPUT_TIME", "1m"),
         ]);
         Left::of(command.env("INPUT_ARGUMENTS", arguments).output().unwrap())
     };
@@ -148,5 +151,9 @@ fn the_action_keeps_a_failed_run_and_evaluates_no_input() {
         output.strip_prefix("results=").unwrap().strip_suffix("\nverdict=invalid\n").unwrap();
     assert_eq!(std::fs::read_dir(results).unwrap().count(), 1);
     assert!(place.read("summary").contains("Broken promise"));
+    let run = std::fs::read_dir(results).unwrap().next().unwrap().unwrap().path();
+    let left = step(&format!("--replay {} --fail-fast --results 'my runs'", run.display()));
+    assert_eq!(left.code, 1, "{left:?}");
+    assert_eq!(std::fs::read_dir(folder.join("my runs")).unwrap().count(), 1);
     assert!(step("--bug \"$(echo x)\"").stderr.contains("unknown bug `$(echo x)`"));
 }
