@@ -12,9 +12,38 @@
 
 use crate::HistoryError;
 use std::borrow::Cow;
+use std::cell::Cell;
 
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 const FENCE: &[u8] = b"```";
+/// How many bytes are processed before the caller is asked again whether to stop.
+const STOP_INTERVAL_BYTES: usize = 1 << 20;
+
+/// Asks the caller at intervals whether to stop a pass over a long text.
+pub(crate) struct StopCheck<'a> {
+    stop: &'a dyn Fn() -> bool,
+    /// The offset at which to ask next.
+    due: Cell<usize>,
+}
+
+impl<'a> StopCheck<'a> {
+    pub(crate) fn new(stop: &'a dyn Fn() -> bool) -> Self {
+        Self { stop, due: Cell::new(STOP_INTERVAL_BYTES) }
+    }
+
+    /// Fails if the caller wants to stop. `at` is the offset that the pass has reached.
+    #[inline]
+    pub(crate) fn proceed(&self, at: usize) -> Result<(), HistoryError> {
+        if at < self.due.get() {
+            return Ok(());
+        }
+        if (self.stop)() {
+            return Err(HistoryError::Read { line: 1, source: std::io::Error::other("stopped") });
+        }
+        self.due.set(at + STOP_INTERVAL_BYTES);
+        Ok(())
+    }
+}
 
 /// Returns whether text that starts with these bytes can be read directly, without [`to_plain`].
 #[must_use]
@@ -29,17 +58,31 @@ pub fn is_plain(start: &[u8]) -> bool {
 /// [`HistoryError::Event`] at the first character that is not UTF-16, or at text that follows the
 /// closing code fence.
 pub fn to_plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, HistoryError> {
-    let mut text = to_utf8(bytes)?;
+    to_plain_until(Cow::Borrowed(bytes), &|| false)
+}
+
+/// Like [`to_plain`], but calls `stop` about once per MiB, and converts owned UTF-8 in place.
+///
+/// # Errors
+/// As [`to_plain`], and [`HistoryError::Read`] once `stop` returns true.
+#[allow(unreachable_pub)]
+pub fn to_plain_until<'a>(
+    bytes: Cow<'a, [u8]>,
+    stop: &dyn Fn() -> bool,
+) -> Result<Cow<'a, [u8]>, HistoryError> {
+    let mut text = to_utf8(bytes, &StopCheck::new(stop))?;
     if has_returns_alone(&text) {
-        text.to_mut().iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
+        text.to_mut()
+            .iter_mut()
+            .for_each(|byte| *byte = if *byte == b'\r' { b'\n' } else { *byte });
     }
-    let preamble = Preamble::of(&text);
+    let preamble = Preamble::until(&text, &StopCheck::new(stop))?;
     if preamble.length > 0 {
         let start = text.len() - without_mark(&text).len();
         blank(&mut text.to_mut()[start..preamble.length]);
     }
     if preamble.opens_fence {
-        close_fence(text.to_mut(), preamble.length)?;
+        close_fence(text.to_mut(), preamble.length, &StopCheck::new(stop))?;
     }
     Ok(text)
 }
@@ -64,6 +107,7 @@ pub(crate) fn without_mark(bytes: &[u8]) -> &[u8] {
 }
 
 /// The comments and the code fence that may come before the history.
+#[derive(Default)]
 struct Preamble {
     /// The number of bytes up to the end of the last comment or fence, including the byte order
     /// mark. 0 if there is neither a comment nor a fence.
@@ -73,9 +117,14 @@ struct Preamble {
 
 impl Preamble {
     fn of(text: &[u8]) -> Self {
-        let mut found = Self { length: 0, opens_fence: false };
+        Self::until(text, &StopCheck::new(&|| false)).unwrap_or_default()
+    }
+
+    fn until(text: &[u8], stop: &StopCheck<'_>) -> Result<Self, HistoryError> {
+        let mut found = Self::default();
         let mut at = text.len() - without_mark(text).len();
         for line in text[at..].split_inclusive(|byte| matches!(byte, b'\n' | b'\r')) {
+            stop.proceed(at)?;
             at += line.len();
             let line = line.trim_ascii();
             if line.is_empty() {
@@ -88,7 +137,7 @@ impl Preamble {
             found.opens_fence |= is_fence;
             found.length = at;
         }
-        found
+        Ok(found)
     }
 }
 
@@ -114,13 +163,14 @@ fn closes_fence(line: &[u8]) -> bool {
 
 /// Blanks out the closing code fence, searching from the offset `at`. The fence may be missing, for
 /// example at the end of a page.
-fn close_fence(text: &mut [u8], mut at: usize) -> Result<(), HistoryError> {
+fn close_fence(text: &mut [u8], mut at: usize, stop: &StopCheck<'_>) -> Result<(), HistoryError> {
     let mut lines = text[at..].split_inclusive(|byte| *byte == b'\n');
     let fence = lines.find(|line| {
         at += line.len();
-        closes_fence(line.trim_ascii())
+        closes_fence(line.trim_ascii()) || stop.proceed(at).is_err()
     });
     let Some(length) = fence.map(<[u8]>::len) else { return Ok(()) };
+    stop.proceed(at)?;
     if let Some(next) = text[at..].iter().position(|byte| !byte.is_ascii_whitespace()) {
         return Err(HistoryError::Event {
             line: 1 + text[..at + next].iter().filter(|byte| **byte == b'\n').count() as u64,
@@ -133,7 +183,7 @@ fn close_fence(text: &mut [u8], mut at: usize) -> Result<(), HistoryError> {
 }
 
 fn blank(lines: &mut [u8]) {
-    lines.iter_mut().filter(|byte| !byte.is_ascii_whitespace()).for_each(|byte| *byte = b' ');
+    lines.iter_mut().for_each(|byte| *byte = if byte.is_ascii_whitespace() { *byte } else { b' ' });
 }
 
 /// Returns whether the text uses bare carriage returns as line endings. The last line may still end
@@ -142,7 +192,9 @@ fn blank(lines: &mut [u8]) {
 fn has_returns_alone(text: &[u8]) -> bool {
     let lines = text.trim_ascii_end();
     let fewest = if text.ends_with(b"\n") { 2 } else { 1 };
-    !lines.contains(&b'\n') && lines.iter().filter(|byte| **byte == b'\r').count() >= fewest
+    !lines.contains(&b'\n')
+        && lines.contains(&b'\r')
+        && lines.iter().filter(|byte| **byte == b'\r').nth(fewest - 1).is_some()
 }
 
 /// Returns whether the text begins with a UTF-16 byte order mark.
@@ -150,12 +202,13 @@ fn is_utf16(start: &[u8]) -> bool {
     start.starts_with(b"\xff\xfe") || start.starts_with(b"\xfe\xff")
 }
 
-fn to_utf8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, HistoryError> {
-    if !is_utf16(bytes) {
-        return Ok(Cow::Borrowed(bytes));
+fn to_utf8<'a>(bytes: Cow<'a, [u8]>, stop: &StopCheck<'_>) -> Result<Cow<'a, [u8]>, HistoryError> {
+    if !is_utf16(&bytes) {
+        return Ok(bytes);
     }
     let mut text = String::with_capacity(bytes.len() / 2);
-    for character in char::decode_utf16(units(bytes)) {
+    for character in char::decode_utf16(units(&bytes)) {
+        stop.proceed(text.len())?;
         match character {
             Ok(character) => text.push(character),
             Err(_) => return Err(not_utf16(&text)),
@@ -184,5 +237,25 @@ fn not_utf16(before: &str) -> HistoryError {
         line: 1 + before.matches('\n').count() as u64,
         column: 1 + line.chars().count() as u64,
         problem: "the byte order mark says UTF-16, but the text is not valid UTF-16".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_long_pass_can_be_stopped() {
+        let times = STOP_INTERVAL_BYTES + 2;
+        for bytes in [
+            b"\n".repeat(times),
+            b"#\n".repeat(times),
+            [b"```\n", &b"x\n".repeat(times)[..]].concat(),
+            [b"\xff\xfe", &b"x\0".repeat(times)[..]].concat(),
+        ] {
+            assert!(to_plain_until(Cow::Borrowed(&bytes), &|| false).is_ok());
+            let stopped = to_plain_until(Cow::Borrowed(&bytes), &|| true);
+            assert!(matches!(stopped, Err(HistoryError::Read { .. })), "{:?}", &bytes[..4]);
+        }
     }
 }

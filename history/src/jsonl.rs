@@ -6,7 +6,7 @@
 //! could lose evidence. The error gives the line, the column and what was expected.
 
 mod blocks;
-mod parse;
+pub(crate) mod parse;
 mod read;
 mod scan;
 mod write;

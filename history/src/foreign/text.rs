@@ -1,10 +1,12 @@
-//! The input text with a line index, shared by the readers of all foreign formats.
+//! The input text, shared by the readers of all foreign formats.
 //!
-//! The readers work with byte offsets. Only errors need a line and a column, so these are computed
-//! when an error occurs. Lines end in `\n` or `\r\n`. A byte order mark at the start is skipped.
+//! The readers work with byte offsets. Lines are counted on demand, because an index of all lines
+//! could be larger than the text. Lines end in `\n` or `\r\n`. A byte order mark at the start is
+//! skipped. The text also tells the readers when the caller wants them to stop.
 
 use crate::HistoryError;
-use crate::encoding::without_mark;
+use crate::encoding::{StopCheck, without_mark};
+use std::cell::Cell;
 
 /// An error at a byte offset.
 #[derive(Debug)]
@@ -33,54 +35,101 @@ pub(super) struct Line<'a> {
 /// The whole input.
 pub(super) struct Text<'a> {
     text: &'a str,
-    /// The offset of the first byte of each line.
-    starts: Vec<usize>,
+    /// The offset that was last looked up, and the number of its line.
+    cursor: Cell<(usize, u64)>,
+    stop: StopCheck<'a>,
 }
 
 impl<'a> Text<'a> {
     /// Decodes the bytes as UTF-8.
     pub(super) fn new(bytes: &'a [u8]) -> Result<Self, HistoryError> {
+        Self::until(bytes, &|| false)
+    }
+
+    /// Like [`Self::new`], but reading ends early once `stop` returns true. The caller must then
+    /// discard the result.
+    pub(super) fn until(bytes: &'a [u8], stop: &'a dyn Fn() -> bool) -> Result<Self, HistoryError> {
         let bytes = without_mark(bytes);
         let text = std::str::from_utf8(bytes).map_err(|error| {
             let good = &bytes[..error.valid_up_to()];
             let line_start = good.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1);
             HistoryError::Event {
-                line: 1 + good.iter().filter(|b| **b == b'\n').count() as u64,
+                line: 1 + newlines(good),
                 column: (good.len() - line_start) as u64 + 1,
                 problem: "this is not UTF-8 text".to_owned(),
             }
         })?;
-        let ends = text.bytes().enumerate().filter(|(_, byte)| *byte == b'\n');
-        let starts = std::iter::once(0).chain(ends.map(|(at, _)| at + 1)).collect();
-        Ok(Self { text, starts })
+        Ok(Self { text, cursor: Cell::new((0, 1)), stop: StopCheck::new(stop) })
+    }
+
+    /// Fails if the caller wants reading to stop. `at` is the offset that the reader has reached.
+    pub(super) fn proceed(&self, at: usize) -> Result<(), HistoryError> {
+        self.stop.proceed(at)
     }
 
     pub(super) fn as_str(&self) -> &'a str {
         self.text
     }
 
-    /// Returns the number of the line that contains this offset, counted from 1.
+    /// Returns the number of the line that contains this offset, counted from 1. It takes time in
+    /// proportion to the distance from the previous offset.
     pub(super) fn line(&self, at: usize) -> u64 {
-        self.starts.partition_point(|start| *start <= at) as u64
+        let (bytes, at) = (self.text.as_bytes(), at.min(self.text.len()));
+        let line = match self.cursor.get() {
+            (from, line) if from <= at => line + newlines(&bytes[from..at]),
+            (from, line) => line - newlines(&bytes[at..from]),
+        };
+        self.cursor.set((at, line));
+        line
     }
 
     /// Converts an error with an offset into one with a line and a column. Both count from 1. The
     /// column counts bytes.
     pub(super) fn refuse(&self, syntax_error: SyntaxError) -> HistoryError {
         let line = self.line(syntax_error.at);
-        let column = syntax_error.at - self.starts[line as usize - 1] + 1;
+        let before = &self.text.as_bytes()[..syntax_error.at.min(self.text.len())];
+        let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+        let column = syntax_error.at - start + 1;
         HistoryError::Event { line, column: column as u64, problem: syntax_error.problem }
     }
 
     /// Iterates over all lines. Text after the last newline is a line only if it is not empty.
+    /// Ends early if the caller wants reading to stop.
     pub(super) fn lines(&self) -> impl Iterator<Item = Line<'a>> {
         let (text, mut at) = (self.text, 0);
-        text.split_inclusive('\n').zip(1..).map(move |(whole, number)| {
+        text.split_inclusive('\n').zip(1..).map_while(move |(whole, number)| {
             let line = whole.strip_suffix('\n');
             let bare = line.map_or(whole, |line| line.strip_suffix('\r').unwrap_or(line));
             let found = Line { at, number, text: bare, terminated: line.is_some() };
             at += whole.len();
-            found
+            self.proceed(found.at).is_ok().then_some(found)
         })
+    }
+}
+
+fn newlines(bytes: &[u8]) -> u64 {
+    // A sum of bytes is vectorised much better than a sum of words, and cannot overflow in a chunk.
+    let in_chunk = |chunk: &[u8]| chunk.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>();
+    bytes.chunks(128).map(|chunk| u64::from(in_chunk(chunk))).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Text;
+
+    #[test]
+    fn lines_are_found_in_any_order() {
+        let bytes = "ab\n".repeat(200);
+        let text = Text::new(bytes.as_bytes()).unwrap();
+        for at in [0, 2, 3, 599, 600, 5, 6, 6, 450, 0] {
+            assert_eq!(text.line(at), 1 + at as u64 / 3, "{at}");
+        }
+    }
+
+    #[test]
+    fn lines_end_when_the_caller_stops() {
+        let bytes = format!("{}\n", "x".repeat(1023)).repeat(4096);
+        let count = |stops| Text::until(bytes.as_bytes(), &move || stops).unwrap().lines().count();
+        assert_eq!((count(false), count(true)), (4096, 1024));
     }
 }

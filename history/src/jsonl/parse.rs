@@ -66,9 +66,19 @@ fn parse<'a, T: Deserialize<'a>>(line: &'a [u8]) -> Result<T, (u64, String)> {
         let problem = if error.is_eof() {
             "the line ends in the middle of a value".to_owned()
         } else {
-            let text = error.to_string();
-            text.split_once(" at line ").map_or(text.clone(), |(problem, _)| problem.to_owned())
+            describe(&error)
         };
         (column.max(1) as u64, problem)
     })
+}
+
+/// Returns the reason for an error of serde, without its position.
+pub(crate) fn describe(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    match text.split_once(" at line ").map_or(&*text, |(problem, _)| problem) {
+        "recursion limit exceeded" => {
+            "values are nested deeper than 127, the recursion limit".to_owned()
+        }
+        problem => problem.to_owned(),
+    }
 }

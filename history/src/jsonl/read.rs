@@ -128,12 +128,9 @@ fn first_text<R: Read>(blocks: &mut Blocks<R>) -> Result<(Block, u64), HistoryEr
             block.start = BYTE_ORDER_MARK.len();
         }
         is_start = false;
-        while let Some(newline) = block.lines().iter().position(|byte| *byte == b'\n')
-            && is_blank(&block.lines()[..newline])
-        {
-            block.start += newline + 1;
-            blank_lines += 1;
-        }
+        let (lines, length) = leading_blank_lines(block.lines());
+        block.start += length;
+        blank_lines += lines;
         if !block.lines().is_empty() || block.end.is_some() {
             return Ok((block, blank_lines));
         }
@@ -151,6 +148,13 @@ fn after_blank_lines(error: HistoryError, blank_lines: u64) -> HistoryError {
         },
         other => other,
     }
+}
+
+/// Returns the number of whole blank lines at the start of `bytes`, and their length.
+fn leading_blank_lines(bytes: &[u8]) -> (u64, usize) {
+    let blanks = &bytes[..bytes.len() - bytes.trim_ascii_start().len()];
+    let length = blanks.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+    (blanks.iter().filter(|byte| **byte == b'\n').count() as u64, length)
 }
 
 fn is_blank(line: &[u8]) -> bool {
@@ -243,7 +247,8 @@ fn has_no_clock(history: &History) -> bool {
 
 /// A line that was parsed by `scan` or by serde.
 enum Parsed<'a> {
-    Blank,
+    /// This many blank lines in a row.
+    Blank(u64),
     Borrowed(BorrowedEvent<'a>),
     Event(Box<Event>),
 }
@@ -263,10 +268,14 @@ fn parse_lines(bytes: &[u8]) -> ParsedLines<'_> {
             rest = &rest[length..];
             continue;
         }
+        if let (count @ 1.., length) = leading_blank_lines(rest) {
+            lines.push(Parsed::Blank(count));
+            rest = &rest[length..];
+            continue;
+        }
         let newline = rest.iter().position(|byte| *byte == b'\n');
         let (line, after) = rest.split_at(newline.map_or(rest.len(), |at| at + 1));
         match parse::event(line) {
-            _ if is_blank(line) => lines.push(Parsed::Blank),
             Ok(event) => lines.push(Parsed::Event(Box::new(event))),
             Err(problem) => return (lines, Some(problem)),
         }
@@ -318,14 +327,17 @@ impl PairingState {
 
     #[inline]
     fn push(&mut self, line: Parsed<'_>) -> Result<(), HistoryError> {
-        self.lines += 1;
         // Positions count events from 0.
         let position = self.events;
         let pushed = match line {
-            Parsed::Blank => return Ok(()),
+            Parsed::Blank(count) => {
+                self.lines += count;
+                return Ok(());
+            }
             Parsed::Borrowed(line) => self.pairing.push(position, line),
             Parsed::Event(mut event) => self.pairing.push(position, BorrowedEvent::of(&mut event)),
         };
+        self.lines += 1;
         self.events += 1;
         pushed.map_err(|problem| HistoryError::Contradiction {
             line: Some(self.lines),

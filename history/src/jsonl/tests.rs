@@ -379,6 +379,20 @@ fn a_line_without_end_is_refused_before_it_is_in_memory() {
 }
 
 #[test]
+fn the_deepest_nesting_is_named() {
+    let read = |depth: usize| {
+        // The event itself is the first level.
+        let value = "[".repeat(depth - 1) + &"]".repeat(depth - 1);
+        let event = r#"{"index":0,"time":1,"process":0,"type":"invoke","f":"write","value":"#;
+        let file = format!("{{\"history\":1,\"workload\":\"kv\"}}\n\n \r\n{event}{value}}}\n");
+        read_jsonl(file.as_bytes()).map(|_| ()).map_err(|error| error.to_string())
+    };
+    assert_eq!(read(127), Ok(()));
+    let refused = read(128).unwrap_err();
+    assert!(refused.starts_with("line 4, ") && refused.contains("deeper than 127"), "{refused}");
+}
+
+#[test]
 fn a_malformed_line_ends_the_reading() {
     struct Counting<'a>(&'a mut usize, &'a [u8]);
     impl Read for Counting<'_> {

@@ -1,0 +1,64 @@
+//! Quotes the words of commands that are printed for a user to paste into a shell.
+//!
+//! A quoted word survives being displayed. It has no control character and no run of spaces, and
+//! nothing that a terminal, a page or a CI service would replace or interpret.
+
+use std::fmt::Write;
+
+/// Quotes a text so that a POSIX shell reads it as one word.
+#[must_use]
+pub fn shell_word(text: &str) -> String {
+    // In zsh, a leading `=` expands to the path of a command.
+    let is_plain = |(at, c): &(usize, char)| {
+        c.is_alphanumeric() || "/.-_+:,@%".contains(*c) || (*c == '=' && *at > 0)
+    };
+    if !text.chars().all(|c| c.is_alphanumeric() || matches!(c, ' '..='~')) {
+        return printed(text);
+    }
+    let special = text.char_indices().filter(|one| !is_plain(one)).count();
+    if text.is_empty() || (special > 1 && !text.contains([' ', '\'', '`', '#'])) {
+        return format!("'{text}'");
+    }
+    let escaped = |one| (!is_plain(&one)).then_some('\\').into_iter().chain([one.1]);
+    text.char_indices().flat_map(escaped).collect()
+}
+
+/// Returns a word that `printf` expands to the text. Unlike `$'…'`, that also works in older
+/// versions of dash.
+fn printed(text: &str) -> String {
+    let body = text.trim_end_matches('\n');
+    let mut format = String::new();
+    for (at, c) in body.char_indices() {
+        if c.is_alphanumeric() || "/._+:,=@".contains(c) || (c == '-' && at > 0) {
+            format.push(c);
+        } else {
+            for byte in c.encode_utf8(&mut [0; 4]).bytes() {
+                let _ = write!(format, "\\{byte:03o}");
+            }
+        }
+    }
+    // Command substitution drops trailing newlines, so only `$'…'` can express them.
+    let newlines = "$'\\n'".repeat(text.len() - body.len());
+    format!("\"$(printf '{format}')\"{newlines}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::shell_word;
+
+    #[test]
+    fn each_word_gets_the_plainest_form() {
+        for (text, word) in [
+            ("results/größe=1", "results/größe=1"),
+            ("", "''"),
+            ("=ls", r"\=ls"),
+            ("it's  $x", r"it\'s\ \ \$x"),
+            ("[7,8]", "'[7,8]'"),
+            ("##[a]", r"\#\#\[a\]"),
+            ("-a\n%→", r#""$(printf '\055a\012\045\342\206\222')""#),
+            ("a\n", r#""$(printf 'a')"$'\n'"#),
+        ] {
+            assert_eq!(shell_word(text), word);
+        }
+    }
+}
