@@ -65,7 +65,6 @@ pub fn to_plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, HistoryError> {
 ///
 /// # Errors
 /// As [`to_plain`], and [`HistoryError::Read`] once `stop` returns true.
-#[allow(unreachable_pub)]
 pub fn to_plain_until<'a>(
     bytes: Cow<'a, [u8]>,
     stop: &dyn Fn() -> bool,

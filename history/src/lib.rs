@@ -73,8 +73,9 @@ mod jsonl;
 mod name;
 mod operation;
 mod pairing;
+mod shell;
 
-pub use encoding::{is_plain, to_plain};
+pub use encoding::{is_plain, to_plain, to_plain_until};
 pub use error::HistoryError;
 pub use event::{Event, Kind, Nanos, NodeId, ParseNodeIdError, Process};
 pub use exact::{parse_value, value_text};
@@ -88,3 +89,4 @@ pub use jsonl::{
 };
 pub use name::{Name, key_text};
 pub use operation::{Operation, Outcome, Unusual};
+pub use shell::shell_word;
