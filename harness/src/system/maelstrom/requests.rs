@@ -70,8 +70,10 @@ enum AnswerField {
     Nothing,
     /// The answer has any value in this field.
     Any(&'static str),
-    /// The answer has a list in this field.
+    /// The answer has a list in this field. `null` is an empty list, because Go writes that for a nil slice.
     List(&'static str),
+    /// The answer has a map in this field. `null` is an empty map, because Go writes that for a nil map.
+    Map(&'static str),
     /// The answer has an integer in this field.
     Whole(&'static str),
 }
@@ -91,12 +93,12 @@ impl RequestFormat {
             ("g-counter" | "pn-counter", "read") => ("read", None, AnswerField::Whole("value")),
             ("append" | "rw-register", "txn") => ("txn", Some("txn"), AnswerField::List("txn")),
             ("kafka", "send") => ("send", Some("msg"), AnswerField::Whole("offset")),
-            ("kafka", "poll") => ("poll", Some("offsets"), AnswerField::Any("msgs")),
+            ("kafka", "poll") => ("poll", Some("offsets"), AnswerField::Map("msgs")),
             ("kafka", "commit_offsets") => {
                 ("commit_offsets", Some("offsets"), AnswerField::Nothing)
             }
             ("kafka", "list_committed_offsets") => {
-                ("list_committed_offsets", Some("keys"), AnswerField::Any("offsets"))
+                ("list_committed_offsets", Some("keys"), AnswerField::Map("offsets"))
             }
             _ => return None,
         };
@@ -122,16 +124,18 @@ impl RequestFormat {
         if kind.strip_suffix("_ok") != Some(self.kind) {
             return None;
         }
-        let (field, fits): (_, fn(&Value) -> bool) = match self.answer {
-            AnswerField::Nothing => return Some(invocation.value.clone()),
-            AnswerField::Any(field) => (field, |_| true),
-            // `null` means "no value" in a history, so it cannot be an element of a list.
-            AnswerField::List(field) => {
-                (field, |list| list.as_array().is_some_and(|list| !list.iter().any(Value::is_null)))
-            }
-            AnswerField::Whole(field) => (field, Value::is_i64),
+        let or_empty = |field, empty| {
+            body.get(field).map(|value: &Value| if value.is_null() { empty } else { value.clone() })
         };
-        body.get(field).filter(|value| fits(value)).cloned()
+        match self.answer {
+            AnswerField::Nothing => Some(invocation.value.clone()),
+            AnswerField::Any(field) => body.get(field).cloned(),
+            // `null` means "no value" in a history, so it cannot be an element of a list.
+            AnswerField::List(field) => or_empty(field, json!([]))
+                .filter(|list| list.as_array().is_some_and(|list| !list.contains(&Value::Null))),
+            AnswerField::Map(field) => or_empty(field, json!({})).filter(Value::is_object),
+            AnswerField::Whole(field) => body.get(field).filter(|value| value.is_i64()).cloned(),
+        }
     }
 }
 
@@ -225,7 +229,15 @@ mod tests {
         g-counter | read | null | {"type":"read"} | {"type":"read_ok","value":7} | 7
         g-counter | read | null | {"type":"read"} | {"type":"read_ok","value":7.5} |
         append | txn | [["r",1,null]] | {"type":"txn","txn":[["r",1,null]]} | {"type":"txn_ok","txn":[["r",1,[2]]]} | [["r",1,[2]]]
-        append | txn | [] | {"type":"txn","txn":[]} | {"type":"txn_ok","txn":null} |
+        broadcast | read | null | {"type":"read"} | {"type":"read_ok","messages":null} | []
+        broadcast | read | null | {"type":"read"} | {"type":"read_ok","messages":{}} |
+        broadcast | read | null | {"type":"read"} | {"type":"read_ok"} |
+        g-set | read | null | {"type":"read"} | {"type":"read_ok","value":null} | []
+        g-counter | read | null | {"type":"read"} | {"type":"read_ok","value":null} |
+        append | txn | [["r",1,null]] | {"type":"txn","txn":[["r",1,null]]} | {"type":"txn_ok","txn":null} | []
+        kafka | poll | {"1":0} | {"type":"poll","offsets":{"1":0}} | {"type":"poll_ok","msgs":null} | {}
+        kafka | poll | {"1":0} | {"type":"poll","offsets":{"1":0}} | {"type":"poll_ok","msgs":[]} |
+        kafka | list_committed_offsets | ["1"] | {"type":"list_committed_offsets","keys":["1"]} | {"type":"list_committed_offsets_ok","offsets":null} | {}
         kafka | poll | {"1":0} | {"type":"poll","offsets":{"1":0}} | {"type":"poll_ok","msgs":{}} | {}
     "#;
 

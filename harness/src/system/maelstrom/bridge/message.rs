@@ -190,12 +190,15 @@ pub(super) fn check_answer(body: &Value) -> Result<(), String> {
         "commit_offsets_ok" | "write_ok" | "cas_ok" | "add_ok" | "broadcast_ok" | "topology_ok" => {
             &[]
         }
-        "error" if body.get("code").is_some_and(Value::is_i64) => return Ok(()),
-        "error" => return Err("its error has no integer `code`".to_owned()),
+        // Maelstrom's library for Go omits the code 0, a timeout. An error without a code is indefinite.
+        "error" if body.get("code").is_none_or(|code| code.is_i64() || code.is_null()) => {
+            return Ok(());
+        }
+        "error" => return Err("the `code` of its error is not an integer".to_owned()),
         other => return Err(format!("nothing is answered with a `{other}` here")),
     };
     if let Some(missing) = own.iter().find(|name| !body.contains_key(**name)) {
-        return Err(format!("a `{kind}` without `{missing}`"));
+        return Err(format!("a `{kind}` without `{missing}`, which is needed even if empty or 0"));
     }
     let known =
         |name: &str| ["type", "in_reply_to", "msg_id"].contains(&name) || own.contains(&name);
@@ -306,6 +309,8 @@ mod tests {
             with("echo_ok", "echo", json!({"a": 1})),
             head("add_ok"),
             with("error", "code", json!(20)),
+            with("error", "code", json!(null)),
+            head("error"),
             json!({"type": "error", "in_reply_to": 4, "code": 1001, "text": "x", "extra": [1]}),
         ] {
             assert_eq!(check_answer(&good), Ok(()), "{good}");
@@ -318,7 +323,7 @@ mod tests {
             (head("read_ok"), "a `read_ok` without `value`"),
             (with("write_ok", "value", json!(1)), "a `write_ok` has no `value`"),
             (with("write_ok", "msg_id", json!("a")), "its `msg_id` is not an integer"),
-            (head("error"), "its error has no integer `code`"),
+            (with("error", "code", json!("20")), "the `code` of its error is not an integer"),
             (head("echo_ok"), "a `echo_ok` without `echo`"),
             (head("scan_ok"), "nothing is answered with a `scan_ok` here"),
         ] {
