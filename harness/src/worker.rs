@@ -8,6 +8,7 @@
 //! The run's generator decides what a worker does next, the run's [`Pace`] decides when, and the worker's
 //! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
 
+pub(crate) mod affinity;
 pub(crate) mod handover;
 mod pace;
 mod role;

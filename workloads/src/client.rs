@@ -150,6 +150,13 @@ pub trait KvClient: Send {
     /// system's first answer. Clients that never retry need not implement this.
     fn stop_retrying(&mut self) {}
 
+    /// Returns the node that will execute `invocation`, if a pinned client sends it to another node than its own. For
+    /// example, a client of a read-only replica may send its writes to the primary.
+    fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
+        let _ = invocation;
+        None
+    }
+
     /// Returns the node that answered last, or the node that was asked last if none has answered.
     fn node(&self) -> Option<NodeId>;
 }

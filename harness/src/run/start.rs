@@ -19,7 +19,7 @@ use crate::stall::StallMonitor;
 use crate::system::{
     self, ClientObservers, ClientSettings, Companion, NodeSettings, Probe, Route, System,
 };
-use crate::worker::{Clients, WorkerContext};
+use crate::worker::{Clients, WorkerContext, affinity};
 use history::{Header, NodeId};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -186,9 +186,12 @@ fn worker_context(
     recorder: Arc<Recorder>,
     observers: ClientObservers,
 ) -> WorkerContext {
+    let (system, addresses) = (deployment.system(), deployment.client_addresses());
+    let stays = affinity::judges_sessions(workload, plan.consistency.as_deref(), system.is_store());
     let clients = SystemClients {
-        system: deployment.system(),
-        addresses: deployment.client_addresses(),
+        system,
+        session_nodes: if stays { addresses.keys().copied().collect() } else { Vec::new() },
+        addresses,
         attempt: plan.attempt,
         leases: plan.lease_drift_ppm.is_some(),
         workload: workload.name(),
@@ -264,6 +267,8 @@ impl Nodes for DirectNodes {
 struct SystemClients {
     system: &'static dyn System,
     addresses: BTreeMap<NodeId, SocketAddr>,
+    /// All nodes if each process must stay with one node; otherwise empty.
+    session_nodes: Vec<NodeId>,
     attempt: Duration,
     /// Whether read-only clients use lease reads. All other reads, including the final ones, are quorum reads.
     leases: bool,
@@ -285,6 +290,10 @@ impl Clients for SystemClients {
             workload: self.workload,
         };
         self.system.client(&settings, &self.observers)
+    }
+
+    fn session_nodes(&self) -> &[NodeId] {
+        &self.session_nodes
     }
 }
 

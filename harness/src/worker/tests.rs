@@ -153,3 +153,67 @@ async fn a_refusal_through_a_fixed_node_proves_nothing_while_messages_are_duplic
     let whole_fault = async { (message("start"), message("end")) };
     assert!(!tokio::join!(biased; delete_late, whole_fault).0, "a fault began and ended meanwhile");
 }
+
+/// Clients of three nodes whose processes must stay with one node. n1 refuses everything, n2 reports a conflict for
+/// every write, and n3 sends its writes to n2.
+struct Replicas;
+
+struct ReplicaClient(Option<NodeId>);
+
+impl Clients for Replicas {
+    fn client(&self, node: Option<NodeId>, _reader: bool) -> Box<dyn KvClient> {
+        Box::new(ReplicaClient(node))
+    }
+
+    fn session_nodes(&self) -> &[NodeId] {
+        &[NodeId(1), NodeId(2), NodeId(3)]
+    }
+}
+
+impl KvClient for ReplicaClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        _deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        Box::pin(std::future::ready(match (self.0, operation) {
+            (Some(NodeId(1)), _) => Err(ClientError::definite("not-leader", "")),
+            (_, KvOperation::Read { .. }) => Ok(KvAnswer::Value(None)),
+            _ => Err(ClientError::definite("txn-conflict", "")),
+        }))
+    }
+
+    fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
+        (self.0 == Some(NodeId(3)) && invocation.f == "write").then_some(NodeId(2))
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.0
+    }
+}
+
+/// Performs reads (`r`) and writes (`w`) in one session. Returns the process and the node of each.
+async fn processes_and_nodes(node: Option<NodeId>, operations: &str) -> String {
+    let context = WorkerContext { clients: Arc::new(Replicas), ..context(&Arc::default()) };
+    let mut session = Session::open(context.clone(), node);
+    for letter in operations.chars() {
+        let (f, value) = if letter == 'r' { ("read", json!(null)) } else { ("write", json!(1)) };
+        session.perform(&Invocation { f, key: Some("k1".to_owned()), value }).await.unwrap();
+    }
+    let events = context.recorder.events_from(0);
+    let ends = events.iter().filter(|event| event.kind != Kind::Invoke);
+    let ends = ends.map(|event| format!("{}{}", event.process, event.node.unwrap()));
+    ends.collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_leaves_a_refusing_node_as_a_new_process_and_stays_after_conflicts() {
+    let moved = processes_and_nodes(None, "rrrwwwwr").await;
+    assert_eq!(moved, "c0n1 c0n1 c0n1 c1n2 c1n2 c1n2 c1n2 c1n2");
+    assert_eq!(processes_and_nodes(Some(NodeId(1)), "rrrr").await, "c0n1 c0n1 c0n1 c0n1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn operations_that_go_to_another_node_have_their_own_process() {
+    assert_eq!(processes_and_nodes(Some(NodeId(3)), "rwrw").await, "c0n3 c1n3 c0n3 c1n3");
+}

@@ -1,0 +1,61 @@
+//! Decides whether each process of a run must stay with one node.
+//!
+//! A session is the conversation of one client with one node, as in Jepsen and Maelstrom. A system that promises each
+//! session its own past promises nothing to a client that has moved to another node. A client may move in the middle of
+//! an operation, when the invocation is already recorded. So such clients are not used where sessions are judged.
+
+use checker::transactions::Level;
+use workloads::Workload;
+
+/// Returns whether a run judges the order within each process, and not merely as a part of real-time order.
+/// `consistency` is the stated promise. `is_store` says that the system is a store, which promises real-time order.
+pub(crate) fn judges_sessions(
+    workload: &dyn Workload,
+    consistency: Option<&str>,
+    is_store: bool,
+) -> bool {
+    match (workload.check(), consistency) {
+        ("isolation", Some(model)) => has_sessions(model),
+        // Without a stated promise, the result lists all levels, including those with sessions.
+        ("isolation", None) => !is_store || workload.name() == "causal",
+        // The offsets of one process's sends must increase.
+        _ => workload.name() == "kafka",
+    }
+}
+
+fn has_sessions(model: &str) -> bool {
+    match Level::from_name(model) {
+        Some(level) => {
+            level.implies(Level::StrongSessionReadUncommitted)
+                && !level.implies(Level::StrongReadUncommitted)
+        }
+        // Most other models, such as `sequential` and `read-your-writes`, are judged by a level with sessions.
+        None => model != "linearizable",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::judges_sessions;
+
+    #[test]
+    fn processes_stay_with_their_nodes_only_if_their_order_is_judged() {
+        for (workload, consistency, is_store, expected) in [
+            ("append", Some("strong-session-serializable"), true, true),
+            ("rw-register", Some("causal"), true, true),
+            ("append", Some("read-your-writes"), false, true),
+            ("append", Some("strict-serializable"), false, false),
+            ("append", Some("linearizable"), false, false),
+            ("append", Some("snapshot-isolation"), false, false),
+            ("append", None, false, true),
+            ("append", None, true, false),
+            ("causal", None, true, true),
+            ("kafka", None, false, true),
+            ("lock", Some("sequential"), true, false),
+        ] {
+            let judged = workloads::by_name(workload).unwrap();
+            let judged = judges_sessions(judged, consistency, is_store);
+            assert_eq!(judged, expected, "{workload} {consistency:?}");
+        }
+    }
+}
