@@ -1,11 +1,15 @@
 //! The check `power`: a run in which nothing could go wrong proves nothing.
 
+mod unanswered;
+
 use super::{Check, Facts, OutcomeCounts, Ruling};
 use history::Outcome;
 use std::collections::BTreeMap;
 
-/// Checks that every invoked function succeeded at least once. Compare-and-set and delete are exempt if the system
-/// rejects them as unsupported. The message says which functions are missing, how many operations overlapped on a key,
+/// Checks that every invoked function succeeded at least once, and that every node answered clients. Compare-and-set and
+/// delete are exempt if the system rejects them as unsupported.
+///
+/// The message says which functions are missing, how many operations overlapped on a key,
 /// how often a compare-and-set succeeded, and how many reads overlapped a change of leader.
 #[must_use]
 pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
@@ -25,6 +29,8 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
         message.push_str(&format!(" · no {} here", power.unsupported.join(" and no ")));
     }
     let senseless = meaningless_answers(facts);
+    let unanswered = unanswered::describe(facts);
+    let mut hint = "a longer `--time` gives every function more chances";
     let ruling = if senseless > 0 {
         message = format!("{senseless} answers did not match their requests");
         Ruling::Unknown
@@ -34,6 +40,9 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     } else if is_idle_until_last_heal(facts) {
         message = "no operation succeeded before the last fault ended, so nothing could be lost"
             .to_owned();
+        Ruling::Unknown
+    } else if let Some(unanswered) = unanswered {
+        (message, hint) = (unanswered, unanswered::HINT);
         Ruling::Unknown
     } else if power.never_ok.is_empty() {
         Ruling::Valid
@@ -52,7 +61,7 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
         check = check.fact("cas_success_rate", cas.success_rate);
     }
     if ruling == Ruling::Unknown && senseless == 0 {
-        check.hints.push("a longer `--time` gives every function more chances".to_owned());
+        check.hints.push(hint.to_owned());
     }
     for f in &power.never_issued {
         check.warnings.push(format!("no {f} was issued; try a longer `--time`"));

@@ -408,3 +408,31 @@ fn rounds_that_stop_early_are_no_pass() {
         assert_eq!(checks[0].verdict, expected);
     }
 }
+
+#[test]
+fn a_node_must_answer_but_may_refuse() {
+    let settle = [seen(10, Observed::Phase { phase: Phase::Settle })];
+    // n1 serves everything. n2 is asked to read before the last heal, and to write and read after it.
+    let judge = |[early, write, read]: [Kind; 3], why: &str| {
+        let n2 = [("read", 2, 3, 4, early), ("write", 2, 11, 12, write), ("read", 2, 13, 14, read)];
+        let mut history = history(&[&SERVED[..4], &n2].concat());
+        for operation in &mut history.operations {
+            if let Outcome::Fail { error, .. } | Outcome::Info { error, .. } =
+                &mut operation.outcome
+            {
+                *error = Some(why.to_owned().into());
+            }
+        }
+        let check = power(&facts(&history, &[], &settle, &[]), 0);
+        (check.verdict != Ruling::Valid).then_some(check.message)
+    };
+    let mute = Some("n2 never answered a client".to_owned());
+    assert_eq!(judge([Kind::Info; 3], "timeout"), mute);
+    assert_eq!(judge([Kind::Fail; 3], "unreached"), mute);
+    assert_eq!(judge([Kind::Fail; 3], "ConnectionRefusedError"), mute);
+    assert_eq!(judge([Kind::Fail; 3], "not-leader"), None);
+    assert_eq!(judge([Kind::Info; 3], "unknown-error"), None);
+    assert_eq!(judge([Kind::Info, Kind::Ok, Kind::Ok], "timeout"), None);
+    let no_write = Some("n2 answered no write at the end of the run".to_owned());
+    assert_eq!(judge([Kind::Ok, Kind::Info, Kind::Ok], "timeout"), no_write);
+}
