@@ -59,6 +59,12 @@ pub trait Store: Send {
     /// store sent them. Waits briefly if there are none. A call that resumes where the previous one
     /// ended reuses its stream.
     fn watch(&mut self, prefix: String, from: u64) -> StoreFuture<'_, WatchBatch>;
+
+    /// Returns the oldest revision that can be watched, if the store named it when the last watch failed with
+    /// [`COMPACTED`].
+    fn oldest_revision(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// A condition of a transaction.

@@ -3,6 +3,9 @@
 //! A `write` returns its revision. A `watch` gives a start revision and returns the next changes. A
 //! watcher resumes after the last revision it received, even across faults. Sometimes it rewinds,
 //! so that nodes must deliver old changes too. `deliveries` judges the history.
+//!
+//! At the end, every node must deliver the last revisions. If a node has compacted some of them,
+//! the final watch starts at the node's oldest revision, and the answer names that revision.
 
 mod deliveries;
 
@@ -82,7 +85,9 @@ impl Workload for Watches {
         }
         let changes = answer.map(|answer| {
             let count = pluralized(answer["changes"].as_array().map_or(0, Vec::len), "change");
-            format!(" → {count} through {}", shortened(&answer["through"]))
+            let oldest = answer.get("from").map(|from| format!(" from {}", shortened(from)));
+            let (oldest, through) = (oldest.unwrap_or_default(), shortened(&answer["through"]));
+            format!(" → {count}{oldest} through {through}")
         });
         format!("watch from {}{}", shortened(&operation.input["from"]), changes.unwrap_or_default())
     }
@@ -142,8 +147,35 @@ async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value
         let write = StoreStep::Write(key, invocation.value.to_string());
         return Ok(json!(store::commit(store, Vec::new(), vec![write]).await?.revision));
     }
-    let mut from: u64 = store::argument(&invocation.value["from"])?;
-    let until = invocation.value["until"].as_u64().unwrap_or(0);
+    let asked: u64 = store::argument(&invocation.value["from"])?;
+    let until = invocation.value["until"].as_u64();
+    let mut from = asked;
+    // The store's deadline ends this loop.
+    loop {
+        // After a compaction, wait for the oldest revision even if it is beyond `until`. Otherwise a node could pass
+        // without delivering anything.
+        let last = if from == asked { until } else { until.max(Some(from)) };
+        match changes_through(store, from, last.unwrap_or(0)).await {
+            Ok(mut answer) => {
+                if from != asked {
+                    answer["from"] = json!(from);
+                }
+                return Ok(answer);
+            }
+            Err(error) if error.code == COMPACTED && until.is_some() => {
+                from = store.oldest_revision().filter(|oldest| *oldest > from).ok_or(error)?;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Watches from revision `from` until the store has covered revision `last`.
+async fn changes_through(
+    store: &mut dyn Store,
+    mut from: u64,
+    last: u64,
+) -> Result<Value, ClientError> {
     let mut changes = Vec::new();
     // The store's deadline ends this loop.
     loop {
@@ -152,7 +184,7 @@ async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value
             let key = change.key.strip_prefix(PREFIX).unwrap_or(&change.key);
             changes.push(json!([change.revision, key, store::parse_text::<Value>(&change.value)?]));
         }
-        if batch.through >= until {
+        if batch.through >= last {
             return Ok(json!({"through": batch.through, "changes": changes}));
         }
         from = batch.through + 1;

@@ -89,6 +89,22 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
     }
 }
 
+#[test]
+fn watches_are_decided_although_etcd_compacts_its_history() {
+    if !there_is_etcd() {
+        return;
+    }
+    let place = Place::new();
+    let left = place.harness(
+        "run --system etcd --workload watch --nodes 1 --heartbeat 20ms --election 100ms --faults none \
+         --time 3s --clients 4 --attempt 20s --seed 1 -- --auto-compaction-retention=1s",
+    );
+    assert_eq!(left.code, 0, "{left:?}");
+    let history = place.read("results/latest/history.jsonl");
+    let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
+    assert!(last["value"]["from"].as_u64() > Some(1), "nothing was compacted: {last}");
+}
+
 /// Without network namespaces the members share a network, and the proxies have to identify their callers.
 #[test]
 fn etcd_survives_where_namespaces_are_forbidden() {

@@ -9,6 +9,10 @@
 //! 4. A write that began after a revision was known has a greater revision.
 //! 5. Every change comes from a write that may have happened.
 //!
+//! A final watch, which has `until`, may answer with a later `from` if the node has compacted the earlier revisions.
+//! The answer then claims nothing about those. The verdict says how many acknowledged writes no watch delivered, and is
+//! unknown if that is most of them.
+//!
 //! Only the first broken rule is reported. Otherwise a counterexample, which omits most writes,
 //! would also be reported for rule 5.
 
@@ -20,7 +24,7 @@ use crate::promise::{
 };
 use history::{Operation, value_text};
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 pub(super) const FUNCTIONS: &[&str] = &["write", "watch"];
 
@@ -49,18 +53,24 @@ struct Delivery<'a> {
     from: u64,
     through: u64,
     changes: Vec<Sighting<'a>>,
+    /// Whether `from` is later than requested, because of a compaction.
+    is_shortened: bool,
 }
 
 impl<'a> Delivery<'a> {
-    fn decode(watch: &'a Operation, from: u64, answer: &'a Value) -> Option<Self> {
+    fn decode(watch: &'a Operation, asked: u64, answer: &'a Value) -> Option<Self> {
         let change = |change: &'a Value| {
             let write = (change[1].as_str()?, value_text(change.get(2)?));
             Some(Sighting { revision: change[0].as_u64()?, write, by: watch })
         };
         let changes = answer["changes"].as_array()?.iter().map(change).collect::<Option<_>>()?;
-        let until = watch.input["until"].as_u64().unwrap_or(0);
-        let through = answer["through"].as_u64().filter(|through| *through >= until)?;
-        Some(Self { watch, from, through, changes })
+        let until = watch.input["until"].as_u64();
+        let through = answer["through"].as_u64().filter(|through| Some(*through) >= until)?;
+        let from = match answer.get("from").filter(|_| until.is_some()) {
+            Some(oldest) => oldest.as_u64()?.max(asked),
+            None => asked,
+        };
+        Some(Self { watch, from, through, changes, is_shortened: from > asked })
     }
 
     /// Checks rule 1.
@@ -152,6 +162,37 @@ impl<'a> WatchHistory<'a> {
         self.deliveries.iter().try_for_each(|delivery| self.check_sources(delivery))
     }
 
+    /// Returns the verdict of a history that breaks no rule.
+    fn verdict(&self) -> WorkloadVerdict {
+        let changes = || self.deliveries.iter().flat_map(|delivery| &delivery.changes);
+        let delivered = changes().count();
+        if delivered == 0 {
+            let why = "no watch delivered a change, so nothing was shown";
+            return WorkloadVerdict::Unknown(why.to_owned());
+        }
+        let shortened = || self.deliveries.iter().filter(|delivery| delivery.is_shortened);
+        let empty = shortened().find(|delivery| delivery.changes.is_empty());
+        let empty = empty.map(|delivery| process_and_node(delivery.watch));
+        if let Some(nodes) = self.final_watches.unanswered().or(empty) {
+            return WorkloadVerdict::Unknown(format!("{nodes} did not deliver the last changes"));
+        }
+        let valid =
+            format!("{} delivered in order, without a gap", pluralized(delivered, "change"));
+        let Some(oldest) = shortened().map(|delivery| delivery.from).min() else {
+            return WorkloadVerdict::Valid(valid);
+        };
+        let seen: HashSet<u64> = changes().map(|change| change.revision).collect();
+        let is_unseen = |revision: &u64| *revision < oldest && !seen.contains(revision);
+        let unseen = self.acknowledged.iter().map(|write| write.revision).filter(is_unseen).count();
+        let all = self.acknowledged.len();
+        let compacted = format!("{unseen} of {all} writes were compacted before a watch saw them");
+        match unseen {
+            0 => WorkloadVerdict::Valid(valid),
+            _ if unseen * 2 > all => WorkloadVerdict::Unknown(compacted),
+            _ => WorkloadVerdict::Valid(format!("{valid}; {compacted}")),
+        }
+    }
+
     /// Checks rule 2, and returns the change of each revision.
     fn agreed_log(&self) -> Result<BTreeMap<u64, &Sighting<'a>>, PromiseViolation> {
         let (mut log, mut by_write) = (BTreeMap::new(), HashMap::new());
@@ -234,19 +275,9 @@ pub(super) fn judge(operations: &[Operation]) -> Result<WorkloadVerdict, DecodeE
         };
         added.map_err(|problem| DecodeError::new(operation, problem))?;
     }
-    let delivered: usize = history.deliveries.iter().map(|delivery| delivery.changes.len()).sum();
-    let verdict = match (history.check(), history.final_watches.unanswered()) {
-        (Err(violation), _) => WorkloadVerdict::Invalid(vec![violation]),
-        _ if delivered == 0 => {
-            WorkloadVerdict::Unknown("no watch delivered a change, so nothing was shown".to_owned())
-        }
-        (Ok(()), Some(nodes)) => {
-            WorkloadVerdict::Unknown(format!("{nodes} did not deliver the last changes"))
-        }
-        (Ok(()), None) => WorkloadVerdict::Valid(format!(
-            "{} delivered in order, without a gap",
-            pluralized(delivered, "change")
-        )),
+    let verdict = match history.check() {
+        Ok(()) => history.verdict(),
+        Err(violation) => WorkloadVerdict::Invalid(vec![violation]),
     };
     Ok(history.impossible.and(verdict))
 }

@@ -49,3 +49,25 @@ fn silent_watches_do_not_pass() {
     let silent = On("n2", "watch", r#"{"from":1,"until":5}"#);
     assert_verdict(&[from_3(WITH_UNKNOWN), silent], "unknown: n2 did not deliver");
 }
+
+#[test]
+fn a_final_watch_is_judged_from_the_oldest_revision_of_its_node() {
+    let last = |answer| Ok("watch", r#"{"from":1,"until":5}"#, answer);
+    let compacted = || last(r#"{"from":5,"through":5,"changes":[[5,"",40]]}"#);
+    let early = Ok("watch", r#"{"from":1}"#, r#"{"through":2,"changes":[[2,"",10]]}"#);
+    assert_verdict(&[early, compacted()], "valid: 2 changes");
+    let told = "valid: 1 change delivered in order, without a gap; 1 of 2 writes were compacted";
+    assert_verdict(&[compacted()], told);
+    let only_last = last(r#"{"from":6,"through":6,"changes":[[6,"",50]]}"#);
+    assert_verdict(&[Ok("write", "50", "6"), only_last], "unknown: 2 of 3 writes were compacted");
+    let nothing = last(r#"{"from":6,"through":5,"changes":[]}"#);
+    assert_verdict(&[from_3(WITH_UNKNOWN), nothing], "unknown: c");
+}
+
+#[test]
+fn a_compaction_excuses_no_gap() {
+    let gap = r#"{"from":2,"through":5,"changes":[[5,"",40]]}"#;
+    assert_verdict(&[Ok("watch", r#"{"from":1,"until":5}"#, gap)], "invalid: a watch skipped");
+    let late = r#"{"from":5,"through":5,"changes":[[5,"",40]]}"#;
+    assert_verdict(&[Ok("watch", r#"{"from":1}"#, late)], "invalid: a watch skipped");
+}

@@ -91,6 +91,8 @@ pub struct EtcdClient {
     /// When the current operation must end.
     deadline: Instant,
     watch: Option<watch::OpenWatch>,
+    /// The oldest revision of the member that cancelled the last watch.
+    oldest_revision: Option<u64>,
 }
 
 impl EtcdClient {
@@ -119,6 +121,7 @@ impl EtcdClient {
             revisions,
             deadline: Instant::now(),
             watch: None,
+            oldest_revision: None,
         }
     }
 

@@ -2,13 +2,13 @@
 //!
 //! A lock is a key with a lease. Its fencing token is the revision that created the key.
 
-use super::super::answer::{self, AttemptError, LEASE_NOT_FOUND, UNCONFIRMED};
+use super::super::answer::{self, AttemptError, COMPACTED, LEASE_NOT_FOUND, UNCONFIRMED};
 use super::super::api::{
     Compare, DeleteRangeRequest, LeaseGrantRequest, LeaseRequest, PutRequest, RangeRequest,
     RequestOp, Stub, TxnRequest, prefix_end,
 };
-use super::watch::OpenWatch;
-use super::{EtcdClient, Repeat, SeenRevision};
+use super::watch::{OpenWatch, WatchProgress};
+use super::{EtcdClient, Repeat, SeenRevision, final_error};
 use workloads::{
     ClientError, Committed, Guard, Store, StoreEntry, StoreFuture, StoreStep, WatchBatch,
 };
@@ -123,10 +123,22 @@ impl Store for EtcdClient {
                     Ok(((open.next(&mut stub, wait).await?, open), None))
                 }
             };
-            let (batch, open) = self.perform(Repeat::Always, send).await?;
-            self.watch = Some(open);
-            Ok(batch)
+            match self.perform(Repeat::Always, send).await? {
+                (WatchProgress::Batch(batch), open) => {
+                    self.watch = Some(open);
+                    Ok(batch)
+                }
+                (WatchProgress::Compacted { oldest }, _) => {
+                    self.oldest_revision = Some(oldest);
+                    let message = format!("the oldest revision is {oldest}");
+                    Err(final_error(Some(AttemptError::new(COMPACTED, message))))
+                }
+            }
         })
+    }
+
+    fn oldest_revision(&self) -> Option<u64> {
+        self.oldest_revision
     }
 }
 

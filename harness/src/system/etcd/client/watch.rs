@@ -3,7 +3,7 @@
 //! A batch claims to be complete only up to its last event. Progress notifications are not requested, because older
 //! releases send them ahead of the events.
 
-use super::super::answer::{AttemptError, COMPACTED, STATUS};
+use super::super::answer::{AttemptError, STATUS};
 use super::super::api::{
     StatusRequest, Stub, WatchCreateRequest, WatchRequest, WatchResponse, prefix_end,
 };
@@ -16,6 +16,15 @@ use workloads::{StoreEntry, WatchBatch};
 /// The maximum number of responses in one batch.
 const RESPONSES_MAX: usize = 1024;
 
+/// What a member sent on a watch stream.
+pub(super) enum WatchProgress {
+    Batch(WatchBatch),
+    /// The member cancelled the watch, because it has no revisions before `oldest`.
+    Compacted {
+        oldest: u64,
+    },
+}
+
 /// A watch stream and its position.
 pub(super) struct OpenWatch {
     node: NodeId,
@@ -23,6 +32,7 @@ pub(super) struct OpenWatch {
     /// The first revision that was not reported yet.
     from: u64,
     stream: Streaming<WatchResponse>,
+    is_cancelled: bool,
 }
 
 impl OpenWatch {
@@ -35,12 +45,12 @@ impl OpenWatch {
         let (key, range_end) = (prefix.into(), prefix_end(prefix));
         let create = Some(WatchCreateRequest { key, range_end, start_revision: from });
         let stream = stub.watch(WatchRequest { create }).await?;
-        Ok(Self { node, prefix: prefix.to_owned(), from, stream })
+        Ok(Self { node, prefix: prefix.to_owned(), from, stream, is_cancelled: false })
     }
 
     /// Returns whether this stream can be reused for a watch with these arguments.
     pub(super) fn is_at(&self, node: NodeId, prefix: &str, from: u64) -> bool {
-        self.node == node && self.prefix == prefix && self.from == from
+        !self.is_cancelled && self.node == node && self.prefix == prefix && self.from == from
     }
 
     /// Waits up to `wait` for a change. Returns all changes that have arrived by then.
@@ -48,14 +58,19 @@ impl OpenWatch {
         &mut self,
         stub: &mut Stub,
         wait: Duration,
-    ) -> Result<WatchBatch, AttemptError> {
+    ) -> Result<WatchProgress, AttemptError> {
         let mut changes: Vec<StoreEntry> = Vec::new();
         for _ in 0..RESPONSES_MAX {
             let wait = if changes.is_empty() { wait } else { Duration::ZERO };
             let Ok(response) = timeout(wait, self.stream.message()).await else { break };
             match response? {
-                Some(WatchResponse { compact_revision: 1.., .. }) => {
-                    return Err(AttemptError::new(COMPACTED, "the watch was cancelled"));
+                Some(WatchResponse { compact_revision: oldest @ 1.., .. }) => {
+                    // Report the changes that came first, so that they are judged. The next call opens a new stream.
+                    if changes.is_empty() {
+                        return Ok(WatchProgress::Compacted { oldest: oldest.unsigned_abs() });
+                    }
+                    self.is_cancelled = true;
+                    break;
                 }
                 Some(WatchResponse { canceled: false, events, .. }) => {
                     changes.extend(
@@ -72,6 +87,6 @@ impl OpenWatch {
         let revisions = changes.iter().map(|change| change.revision);
         let through = revisions.fold(self.from.saturating_sub(1), u64::max);
         self.from = through.saturating_add(1);
-        Ok(WatchBatch { through, changes })
+        Ok(WatchProgress::Batch(WatchBatch { through, changes }))
     }
 }
