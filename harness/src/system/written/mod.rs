@@ -115,7 +115,7 @@ impl DescribedSystem {
         if !about.is_file() || about.len() > FILE_LIMIT_BYTES {
             return Err("it is not a file, or larger than 1 MiB".to_owned());
         }
-        let text = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
+        let text = crate::plan::read_settings(path)?;
         let path = std::path::absolute(path).map_err(|error| error.to_string())?;
         let description = file::parse(&text, path.parent().unwrap_or(Path::new("/")))?;
         let file = file.to_owned();
@@ -350,6 +350,25 @@ mod tests {
             [("reference", false), ("my.toml", true), ("./etcd", true), ("toml", false)]
         {
             assert_eq!(is_file(name), told, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_however_an_editor_saved_it() {
+        let text = "# a store\nname = 'one'\nabout = 'grün'\nstart = '''\ncd x\nexec y\n'''\nclient = 'x'\n\
+            ports = { peers = [1], client = 2 }\n";
+        let windows = text.replace('\n', "\r\n");
+        let marked = format!("\u{feff}{windows}");
+        let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let returns = text.replace('\n', "\r");
+        for bytes in [windows.into_bytes(), marked.into_bytes(), little, big, returns.into_bytes()]
+        {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, &bytes).unwrap();
+            let read = DescribedSystem::read(file.path().to_str().unwrap()).unwrap().description;
+            assert_eq!(read.about, "grün", "{bytes:?}");
+            assert_eq!(read.start, Command::Line("cd x\nexec y\n".to_owned()), "{bytes:?}");
         }
     }
 
