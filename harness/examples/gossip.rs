@@ -9,8 +9,8 @@
 //! harness run --system maelstrom --bin target/release/examples/gossip --workload broadcast --faults partition,pause
 //! ```
 //!
-//! Arguments switch on bugs: with `--silent` nodes send each other nothing, `--short` picks ids below a hundred, and
-//! `--mumble` cuts off the end of some echoes.
+//! Arguments switch on bugs: with `--silent` nodes send each other nothing, with `--once` they never resend, `--short`
+//! picks ids below a hundred, and `--mumble` cuts off the end of some echoes.
 
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +41,7 @@ pub(crate) fn serve(
     for argument in arguments {
         match argument.as_str() {
             "--silent" => node.silent = true,
+            "--once" => node.once = true,
             "--short" => node.short = true,
             "--mumble" => node.mumble = true,
             other => return Err(io::Error::other(format!("unknown argument `{other}`"))),
@@ -55,6 +56,9 @@ pub(crate) fn serve(
             let mut shared = clock.lock().unwrap_or_else(PoisonError::into_inner);
             let (node, output) = &mut *shared;
             let told = node.tell();
+            if node.once {
+                node.assume_delivered();
+            }
             if write(output, &told).is_err() {
                 return;
             }
@@ -88,6 +92,7 @@ struct Node {
     broadcast: bool,
     ids: u64,
     silent: bool,
+    once: bool,
     short: bool,
     mumble: bool,
 }
@@ -144,6 +149,13 @@ impl Node {
             (!missing.is_empty()).then(|| self.to(&json!(other), body))
         };
         others.filter_map(message).collect()
+    }
+
+    /// Treats all elements as acknowledged by every peer.
+    fn assume_delivered(&mut self) {
+        for other in &self.others {
+            self.known.insert(other.clone(), self.elements.clone());
+        }
     }
 
     fn heard(&self, told: &Value) -> Value {

@@ -26,6 +26,12 @@ pub trait FaultTolerance {
         None
     }
 
+    /// Returns whether the system expects a partition to lose the messages between its nodes. If not, a partition may
+    /// also delay them until the heal, as TCP does.
+    fn loses_messages(&self) -> bool {
+        false
+    }
+
     /// Returns the guarantees of the system's simulated disks: those of POSIX alone, or those of
     /// ext4.
     fn disk_promises(&self) -> Promises {

@@ -110,7 +110,31 @@ fn transactions_and_logs_run_under_their_maelstrom_names() {
         ));
         assert_eq!(left.code, code, "{} {}", left.stdout, left.stderr);
         assert_eq!(check(&verdict(&place), "protocol")["verdict"], "valid");
+        assert_processes_stay_with_their_nodes(&place);
     }
+}
+
+/// Asserts that each process is bound to one node before it invokes anything.
+fn assert_processes_stay_with_their_nodes(place: &Place) {
+    let mut nodes = std::collections::HashMap::new();
+    for line in place.read("results/latest/history.jsonl").lines().skip(1) {
+        let event: Value = serde_json::from_str(line).unwrap();
+        let node = nodes.entry(event["process"].to_string()).or_insert(event["node"].clone());
+        assert!(node.is_string() && *node == event["node"], "{line}");
+    }
+}
+
+#[test]
+fn a_partition_loses_messages_even_if_its_schedule_would_deliver_them() {
+    let place = Place::new();
+    node(&place, "gossip");
+    let entry = "[[entry]]\nat = '200ms'\nfault = 'partition'\nfor = '1s'\nhow.accept = 'hang'\n";
+    place.file("cut.toml", entry);
+    let words = "--bin gossip --rate 100 --schedule cut.toml --time 2s -- --once";
+    let (code, own) = run(&place, "broadcast", words);
+    assert_eq!(code, 1, "{own:#}");
+    assert!(own["message"].as_str().unwrap().contains("lost: acknowledged"), "{own:#}");
+    assert!(place.read("results/latest/faults.jsonl").contains(r#""heal":"cut""#));
 }
 
 #[test]

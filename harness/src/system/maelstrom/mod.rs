@@ -191,6 +191,10 @@ impl FaultTolerance for Maelstrom {
         Budget { down, ..Budget::default() }
     }
 
+    fn loses_messages(&self) -> bool {
+        true
+    }
+
     fn recovery_limit(&self, _election: Duration) -> Duration {
         RECOVERY_LIMIT
     }

@@ -4,7 +4,8 @@
 //! pair of nodes has its own address to dial. The connection is one-way. A partially written line
 //! is resent on the next connection. Lines that were written shortly before a connection breaks may
 //! be lost, as on any network. Connection attempts are rate-limited, so a peer that is down costs
-//! little. If a write blocks, later messages wait in the queue.
+//! little. If a write blocks, later messages wait in the queue. A partition ends with a reset of the
+//! connection, so the lines that were written during the partition are lost.
 //!
 //! One connection leads to the services, in both directions. It does not pass through the proxies.
 //!
