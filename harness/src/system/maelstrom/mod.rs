@@ -103,7 +103,8 @@ impl System for Maelstrom {
             return Err(refuse("it is not a file"));
         }
         if found.permissions().mode() & 0o111 == 0 {
-            return Err(refuse("it is not executable").hint(format!("try `chmod +x {name}`")));
+            let word = history::shell_word(&name.to_string());
+            return Err(refuse("it is not executable").hint(format!("try `chmod +x {word}`")));
         }
         Ok(())
     }
