@@ -1,11 +1,12 @@
 //! The trait that every workload implements.
 
+use crate::transactions::TransactionVerdict;
 use crate::{
     Datum, DecodeError, Generator, Invocation, IsolationJudgement, OnlineJudge, Settings,
     StoreProgram,
 };
 use checker::{Judgement, Limits};
-use history::{Header, History, NodeId, Operation};
+use history::{Header, History, Nanos, NodeId, Operation};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -80,6 +81,30 @@ pub trait Workload: Sync {
     ) -> Option<Result<IsolationJudgement, DecodeError>> {
         let _ = (history, options);
         None
+    }
+
+    /// Like [`Self::judge_isolation`], but also returns warnings, such as writes that seem lost.
+    fn judge_transactions(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Option<Result<TransactionVerdict, DecodeError>> {
+        Some(self.judge_isolation(history, options)?.map(TransactionVerdict::from))
+    }
+
+    /// Marks the final reads in the history of a run, if the generator does not mark them itself. They began at `from`,
+    /// after all faults were healed, and were sent to `nodes` nodes.
+    ///
+    /// An acknowledged write of a transaction that no final read shows violates every isolation level.
+    fn mark_final_reads(&self, history: &mut History, from: Nanos, nodes: u16) {
+        let _ = (history, from, nodes);
+    }
+
+    /// Marks the read-only transactions that did not run on `primary` as reads on asynchronous replicas. They need only
+    /// be read atomic, even if the history promises snapshot isolation or serializability. If `primary` is `None`, any
+    /// node may have been a replica.
+    fn mark_replica_reads(&self, history: &mut History, primary: Option<NodeId>) {
+        let _ = (history, primary);
     }
 
     /// Returns a standalone invalid history for a violation. `operations` contains the indexes of

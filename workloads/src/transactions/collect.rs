@@ -1,6 +1,8 @@
 //! Converts a history to the checker's compact representation.
 
 use super::decode::{self, Access, Transaction};
+use super::lost::Clock;
+use super::marks::Marks;
 use super::names::Names;
 use crate::decode::answer;
 use crate::promise::{failed, precedes, wrong_answer};
@@ -17,6 +19,11 @@ pub(super) struct Collected {
     /// The operations with impossible answers, each with an explanation.
     pub(super) impossible: Vec<(u64, String)>,
     pub(super) rewrites: Rewrites,
+    pub(super) clock: Clock,
+    /// The transactions that are marked as final reads, in ascending order.
+    pub(super) finals: Vec<TxnId>,
+    /// Whether a transaction is marked as a read on a replica.
+    pub(super) has_replica_reads: bool,
 }
 
 /// Maps each initial value that was both read and written, with its key, to the position of its
@@ -51,14 +58,20 @@ pub(super) fn collect_with(
     rewrites: &Rewrites,
     attribution: Attribution,
 ) -> Result<Collected, DecodeError> {
-    let mut collector = Collector::new(data_type, history, rewrites, attribution);
-    for event in events(&history.operations) {
-        match event {
-            Event::Invoke(place) => collector.invoke(place)?,
-            Event::Complete(place) => collector.complete(place)?,
-        }
-    }
-    Ok(collector.finish())
+    Collector::new(data_type, history, rewrites, attribution).run()
+}
+
+/// Converts the operations again, as the primary must have ordered them. Keys and values keep their numbers.
+///
+/// A transaction on a replica keeps only its first read. A single read fits into any order, right after the write that
+/// it returned, and it still shows the order of its key's versions.
+pub(super) fn collect_primary(
+    data_type: DataType,
+    history: &History,
+) -> Result<Collected, DecodeError> {
+    let rewrites = Rewrites::new();
+    let collector = Collector::new(data_type, history, &rewrites, Attribution::Initial);
+    Collector { is_primary: true, ..collector }.run()
 }
 
 /// The invocation or completion of the operation at this position in the history.
@@ -98,6 +111,8 @@ struct Collector<'a> {
     latest: HashMap<u64, usize>,
     rewrites: &'a Rewrites,
     attribution: Attribution,
+    /// Whether to shorten the transactions on replicas; see [`collect_primary`].
+    is_primary: bool,
     /// The first writer of each key and value, excluding failed writes. Empty if the history has no
     /// initial values.
     written: HashMap<(KeyId, ValueId), usize>,
@@ -117,6 +132,9 @@ impl<'a> Collector<'a> {
             names: Names::default(),
             impossible: Vec::new(),
             rewrites: Rewrites::new(),
+            clock: Clock::default(),
+            finals: Vec::new(),
+            has_replica_reads: false,
         };
         Self {
             data_type,
@@ -125,9 +143,20 @@ impl<'a> Collector<'a> {
             latest: HashMap::new(),
             rewrites,
             attribution,
+            is_primary: false,
             written: HashMap::new(),
             initial_reads: HashSet::new(),
         }
+    }
+
+    fn run(mut self) -> Result<Collected, DecodeError> {
+        for event in events(&self.history.operations) {
+            match event {
+                Event::Invoke(place) => self.invoke(place)?,
+                Event::Complete(place) => self.complete(place)?,
+            }
+        }
+        Ok(self.finish())
     }
 
     fn invoke(&mut self, place: usize) -> Result<(), DecodeError> {
@@ -144,7 +173,8 @@ impl<'a> Collector<'a> {
         {
             self.collected.transactions.complete(previous as TxnId, Outcome::Ok);
         }
-        self.collected.transactions.invoke(process);
+        let txn = self.collected.transactions.invoke(process);
+        self.collected.clock.invoke(txn, operation.invoked);
         Ok(())
     }
 
@@ -159,10 +189,16 @@ impl<'a> Collector<'a> {
             let sentence = wrong_answer(operation, &asked, &why);
             self.collected.impossible.push((operation.index, sentence));
         }
-        let accesses: Vec<Numbered> = accesses
+        let mut accesses: Vec<Numbered> = accesses
             .into_iter()
             .filter_map(|(key, access)| self.number(place, &key, access))
             .collect();
+        let Marks { is_final, is_on_replica } = Marks::of(operation);
+        self.collected.finals.extend(is_final.then_some(place as TxnId));
+        self.collected.has_replica_reads |= is_on_replica;
+        if is_on_replica && self.is_primary {
+            accesses.truncate(1);
+        }
         let mut operations = self.collected.transactions.complete(place as TxnId, outcome);
         for access in accesses {
             match access {
@@ -238,6 +274,7 @@ impl<'a> Collector<'a> {
     }
 
     fn finish(mut self) -> Collected {
+        self.collected.finals.sort_unstable();
         self.written.retain(|written, _| self.initial_reads.contains(written));
         self.collected.rewrites = self.written.into_iter().collect();
         self.collected

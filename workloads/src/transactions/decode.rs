@@ -1,7 +1,7 @@
 //! Converts an operation of a history to a transaction with its accesses.
 //!
 //! A `txn` consists of micro-operations: `["append", key, element]` or `["w", key, value]`, and
-//! `["r", key, null]`. In the `ok` of the transaction, the reads contain what they returned.
+//! `["r", key, null]` or just `["r", key]`. In the `ok` of the transaction, the reads contain what they returned.
 //! Jepsen's long-fork test names its transactions `read` and `write` instead. On registers, a
 //! `read` or `write` without micro-operations is a transaction on its key.
 
@@ -63,6 +63,7 @@ pub(super) fn transaction(
             Ok(answers) => (Some(answers), None),
             Err(why) => {
                 check_spelling(answer, &asked)?;
+                check_results(answer, micros)?;
                 (None, Some(why))
             }
         },
@@ -140,6 +141,15 @@ fn check_spelling(answer: &Value, asked: &[Micro<'_>]) -> Result<(), String> {
     Ok(())
 }
 
+/// Refuses an answer that repeats a short read such as `["r", key]`. The recorder has left out its result.
+fn check_results(answer: &Value, asked: &[Value]) -> Result<(), String> {
+    let is_short = |micro: &&Value| micro.get(2).is_none() && asked.contains(micro);
+    answer.as_array().into_iter().flatten().find(is_short).map_or(Ok(()), |read| {
+        let read = shortened(read);
+        Err(format!("the completion has {read} without a result; record what the read returned"))
+    })
+}
+
 /// Returns whether a string cannot be confused with the text of another value.
 pub(super) fn is_plain_name(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphabetic())
@@ -149,7 +159,9 @@ pub(super) fn is_plain_name(name: &str) -> bool {
 fn micro(data_type: DataType, value: &Value) -> Result<Micro<'_>, String> {
     let write = write_function(data_type);
     match value.as_array().map(Vec::as_slice) {
-        Some([Value::String(f), name, _]) if f == "r" => Ok(Micro::Read(key(name))),
+        Some([Value::String(f), name] | [Value::String(f), name, _]) if f == "r" => {
+            Ok(Micro::Read(key(name)))
+        }
         Some([Value::String(f), name, item]) if f == write => {
             let what = match data_type {
                 DataType::List => "an element of a list",
@@ -178,7 +190,7 @@ fn answers(
     }
     let mut reads = Vec::new();
     for (number, (answered, asked)) in (1..).zip(answers.iter().zip(asked)) {
-        if micro(data_type, answered).ok().as_ref() != Some(asked) {
+        if micro(data_type, answered).ok().as_ref() != Some(asked) || answered.get(2).is_none() {
             let answered = shortened(answered);
             return Err(format!("answers {answered}, which is not its micro-operation {number}"));
         }

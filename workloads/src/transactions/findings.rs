@@ -23,6 +23,26 @@ pub struct IsolationJudgement {
     pub levels: Vec<LevelFinding>,
 }
 
+/// The result of judging transactions, with what a user must be told besides.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TransactionVerdict {
+    /// The verdict on the promised level, and the findings on the others.
+    pub isolation: IsolationJudgement,
+    /// Writes that seem lost, and assumptions on which the verdict rests.
+    pub warnings: Vec<String>,
+    /// How many acknowledged writes the final reads lack. If there are any, they are the first violation.
+    pub lost_writes: usize,
+    /// Whether a list went on without an acknowledged append, and final reads do not settle whether it is lost.
+    pub is_durability_in_doubt: bool,
+}
+
+impl From<IsolationJudgement> for TransactionVerdict {
+    fn from(isolation: IsolationJudgement) -> Self {
+        Self { isolation, warnings: Vec::new(), lost_writes: 0, is_durability_in_doubt: false }
+    }
+}
+
 impl IsolationJudgement {
     /// Returns the strongest level that the history satisfies, if all levels were checked.
     #[must_use]
@@ -49,8 +69,22 @@ impl IsolationJudgement {
     /// Adds the operations with impossible answers, which violate every level.
     pub(super) fn add_impossible(&mut self, impossible: &[(u64, String)]) {
         let Some((_, sentence)) = impossible.first() else { return };
-        let judgement = &mut self.judgement;
+        let violations = impossible.iter().map(|(index, sentence)| {
+            let violation = direct_violation(IMPOSSIBLE, vec![*index], vec![sentence.clone()]);
+            (violation, TransactionProof::default())
+        });
         let message = sentence.trim_end_matches('.');
+        self.violate_every_level(message, "impossible answer", violations.collect());
+    }
+
+    /// Puts violations that no level allows before the others. `reason` names them in the table of levels.
+    pub(super) fn violate_every_level(
+        &mut self,
+        message: &str,
+        reason: &str,
+        violations: Vec<(Violation, TransactionProof)>,
+    ) {
+        let judgement = &mut self.judgement;
         judgement.message = match judgement.ruling {
             Ruling::Invalid => format!("{message}; {}", judgement.message),
             Ruling::Valid | Ruling::Unknown => message.to_owned(),
@@ -58,27 +92,40 @@ impl IsolationJudgement {
         judgement.ruling = Ruling::Invalid;
         judgement.valid = 0;
         judgement.unknown.clear();
-        let impossible: Vec<Violation> = impossible.iter().map(impossible_answer).collect();
-        self.proofs.splice(0..0, vec![TransactionProof::default(); impossible.len()]);
-        judgement.violations.splice(0..0, impossible);
+        let (violations, proofs): (Vec<_>, Vec<_>) = violations.into_iter().unzip();
+        self.proofs.splice(0..0, proofs);
+        judgement.violations.splice(0..0, violations);
         for found in &mut self.levels {
             found.ruling = Ruling::Invalid;
-            found.reason = Some("impossible answer".to_owned());
+            found.reason = Some(reason.to_owned());
         }
+    }
+
+    /// Replaces the verdict with unknown, because it depends on something that the file does not say.
+    pub(super) fn leave_undecided(&mut self, message: String) {
+        self.judgement =
+            Judgement { ruling: Ruling::Unknown, message, partitions: 1, ..Judgement::default() };
+        self.proofs.clear();
+        self.levels.clear();
     }
 }
 
-fn impossible_answer((index, sentence): &(u64, String)) -> Violation {
+/// Returns a violation that needs no order of the transactions.
+pub(super) fn direct_violation(
+    by: &'static str,
+    operations: Vec<u64>,
+    sentences: Vec<String>,
+) -> Violation {
     Violation {
         key: None,
-        operations: vec![*index],
+        operations,
         earlier: None,
-        by: IMPOSSIBLE,
+        by,
         exact: true,
         steps: Vec::new(),
         blocked: Vec::new(),
         others: Vec::new(),
-        sentences: vec![sentence.clone()],
+        sentences,
     }
 }
 

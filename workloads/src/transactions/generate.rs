@@ -18,6 +18,11 @@ const KEYS_PER_FINAL_READ: usize = 16;
 /// How many keys of `long-fork` are read together.
 const GROUP_SIZE: u64 = 4;
 
+/// Returns whether only the recovery phase uses a key.
+pub(super) fn is_recovery_key(key: u64) -> bool {
+    key < FIRST_KEY
+}
+
 fn transaction(steps: Vec<Value>) -> Invocation {
     Invocation { f: "txn", key: None, value: Value::Array(steps) }
 }

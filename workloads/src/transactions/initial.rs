@@ -1,41 +1,182 @@
-//! Finds the initial values that registers may have had, if the history does not state them.
+//! Finds the initial values that keys may have had, if the history does not state them.
 
 use super::decode::{self, Access};
+use super::marks::{is_read, micros};
 use crate::Datum;
-use crate::promise::precedes;
-use checker::transactions::DataType;
-use history::Operation;
-use serde_json::Value;
-use std::collections::{BTreeMap, HashMap};
+use crate::decode::answer;
+use crate::promise::{precedes, shortened};
+use checker::transactions::{self, AnomalyKind, DataType, KeyId, Report, StoredAccess, TxnId};
+use history::{History, Operation, Outcome};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-/// Returns, for each key, the value that was read but never written. Returns `None` if a key has
-/// several such values. Because 0 is the most common initial value, it also counts if it was read
-/// before it was written.
-pub(crate) fn unwritten_values(operations: &[Operation]) -> Option<BTreeMap<String, Value>> {
-    let (mut first_writes, mut reads) = (HashMap::new(), Vec::new());
+/// The most common initial value.
+const ZERO: Datum = Datum::Integer(0);
+
+/// A history with the initial values that its reads suggest.
+pub(super) struct Start {
+    pub(super) history: History,
+    /// A clause such as `every key held 0`.
+    pub(super) assumption: String,
+}
+
+/// Returns the most plausible start of a history that does not state one, unless its keys seem to start empty.
+pub(super) fn start(data_type: DataType, history: &History) -> Option<Start> {
+    match data_type {
+        _ if !history.initial_assumed => None,
+        DataType::List => of_lists(history),
+        DataType::Register => of_registers(history),
+    }
+}
+
+/// Returns whether [`start`] may find something that explains an anomaly. This needs only the checker's arrays.
+pub(super) fn may_start_otherwise(history: &transactions::History, report: &Report) -> bool {
+    let is_unwritten = report.anomalies.iter().any(|one| one.kind == AnomalyKind::UnwrittenValue);
+    match history.data_type() {
+        _ if report.anomalies.is_empty() => false,
+        DataType::Register => is_unwritten || reads_zero_early(history),
+        DataType::List => {
+            let keys = 0..history.key_count() as KeyId;
+            let mut firsts = keys.filter_map(|key| history.longest_list(key).first());
+            is_unwritten && firsts.next().is_some_and(|first| firsts.all(|other| other == first))
+        }
+    }
+}
+
+/// Returns whether a register was read as 0 before the first write of 0 to it began.
+fn reads_zero_early(history: &transactions::History) -> bool {
+    let mut first_after_read = vec![Some(TxnId::MAX); history.key_count()];
+    for txn in 0..history.len() as TxnId {
+        for (key, access) in history.accesses(txn) {
+            let first = &mut first_after_read[key as usize];
+            match access {
+                StoredAccess::ReadRegister(Some(0)) => {
+                    *first = history.first_after(txn).min(*first)
+                }
+                StoredAccess::Write(0) if first.take().is_some_and(|first| first <= txn) => {
+                    return true;
+                }
+                _ => {}
+            }
+        }
+    }
+    false
+}
+
+/// The reads of registers that no write explains.
+struct Unwritten {
+    /// For each key, the values in the order in which they were first read.
+    values: BTreeMap<String, Vec<Datum>>,
+    /// The keys that were read as null.
+    empty: HashSet<String>,
+}
+
+/// Finds the values that were read but never written. Because 0 is the most common initial value, it also counts if it
+/// was read before it was written.
+fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
+    let (mut first_writes, mut reads, mut empty) = (HashMap::new(), Vec::new(), HashSet::new());
     for operation in operations {
         let transaction = decode::transaction(DataType::Register, operation).ok()?;
         for (key, access) in transaction.accesses {
             let key = (operation.key.as_deref(), key);
             match access {
                 Access::Write(value) => _ = first_writes.entry((key, value)).or_insert(operation),
-                Access::Read(value) => {
-                    let value = value.into_iter().flatten().next();
-                    reads.extend(value.map(|value| ((key, value), operation)));
-                }
+                Access::Read(None) => {}
+                Access::Read(Some(mut value)) => match value.pop() {
+                    Some(value) => reads.push(((key, value), operation)),
+                    None => _ = empty.insert(key.1.into_owned()),
+                },
             }
         }
     }
-    reads.retain(|(read, reader)| {
-        let writer = first_writes.get(read);
-        writer.is_none_or(|writer| read.1 == Datum::Integer(0) && precedes(reader, writer))
-    });
-    let mut values = BTreeMap::new();
-    for (((_, key), value), _) in reads {
-        let value: Value = serde_json::from_str(&value.to_string()).ok()?;
-        if *values.entry(key.into_owned()).or_insert_with(|| value.clone()) != value {
-            return None;
+    let (mut values, mut seen) = (BTreeMap::<String, Vec<Datum>>::new(), HashSet::new());
+    for (read, reader) in reads {
+        let writer = first_writes.get(&read);
+        let ((_, key), value) = read;
+        if writer.is_none_or(|writer| value == ZERO && precedes(reader, writer))
+            && seen.insert((key.clone(), value.clone()))
+        {
+            values.entry(key.into_owned()).or_default().push(value);
         }
     }
-    Some(values)
+    Some(Unwritten { values, empty })
+}
+
+/// Returns, for each key, the value that was read but never written. Returns `None` if a key has several such values.
+pub(crate) fn unwritten_values(operations: &[Operation]) -> Option<BTreeMap<String, Value>> {
+    let only = |(key, values): (String, Vec<Datum>)| match &values[..] {
+        [value] => Some((key, to_json(value)?)),
+        _ => None,
+    };
+    unwritten(operations)?.values.into_iter().map(only).collect()
+}
+
+fn to_json(value: &Datum) -> Option<Value> {
+    serde_json::from_str(&value.to_string()).ok()
+}
+
+fn of_registers(history: &History) -> Option<Start> {
+    let Unwritten { values, empty } = unwritten(&history.operations)?;
+    let mut keys_with: HashMap<&Datum, usize> = HashMap::new();
+    values.values().flatten().for_each(|value| *keys_with.entry(value).or_default() += 1);
+    let mut chosen = BTreeMap::new();
+    for (key, values) in &values {
+        let value = values.iter().min_by_key(|one| (Reverse(keys_with[one]), **one != ZERO))?;
+        // Where keys start empty, a value that only one key shows is more likely an invention of the system.
+        let is_plausible = empty.is_empty() || *value == ZERO || keys_with[value] > 1;
+        if is_plausible && !empty.contains(key) && !history.header.initial_values.contains_key(key)
+        {
+            chosen.insert(key.clone(), to_json(value)?);
+        }
+    }
+    let (key, first) = chosen.first_key_value()?;
+    let mut assumption = format!("key {key} held {}", shortened(first));
+    if !chosen.values().all(|value| value == first) {
+        assumption += " and other keys held values of their own";
+    } else if empty.is_empty() {
+        let mut history = history.clone();
+        history.header.initial.clone_from(first);
+        let assumption = format!("every key held {}", shortened(first));
+        return Some(Start { history, assumption });
+    } else if chosen.len() > 1 {
+        assumption = format!("{} keys held {}", chosen.len(), shortened(first));
+    }
+    let mut history = history.clone();
+    history.header.initial_values.extend(chosen);
+    Some(Start { history, assumption })
+}
+
+/// Removes the elements with which every read of the history begins, if nobody appended them. A single list with such
+/// elements is more likely an invention of the system, unless the element is 0.
+fn of_lists(history: &History) -> Option<Start> {
+    let (mut prefix, mut keys) = (None::<&[Value]>, BTreeSet::new());
+    let answers = history.operations.iter().filter_map(answer).flat_map(micros);
+    for read in answers.filter(|micro| is_read(micro)) {
+        let list = micros(&read[2]);
+        let same = prefix.unwrap_or(list).iter().zip(list).take_while(|(one, other)| one == other);
+        prefix = Some(&list[..same.count()]);
+        keys.insert(read[1].to_string());
+    }
+    let requests = history.operations.iter().flat_map(|operation| micros(&operation.input));
+    let appended: HashSet<Datum> =
+        requests.filter(|one| !is_read(one)).filter_map(|one| Datum::from_json(&one[2])).collect();
+    let is_unwritten =
+        |one: &&Value| Datum::from_json(one).is_some_and(|one| !appended.contains(&one));
+    let prefix: Vec<&Value> = prefix?.iter().take_while(is_unwritten).collect();
+    if prefix.is_empty() || keys.len() == 1 && prefix != [&json!(0)] {
+        return None;
+    }
+    let mut stripped = history.clone();
+    for operation in &mut stripped.operations {
+        let Outcome::Ok { value: Value::Array(answer), .. } = &mut operation.outcome else {
+            continue;
+        };
+        let reads = answer.iter_mut().filter(|micro| is_read(micro));
+        for list in reads.filter_map(|read| read.get_mut(2)?.as_array_mut()) {
+            list.drain(..prefix.len());
+        }
+    }
+    let assumption = format!("every list began with {}", shortened(&json!(prefix)));
+    Some(Start { history: stripped, assumption })
 }

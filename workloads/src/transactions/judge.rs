@@ -1,33 +1,88 @@
 //! Judges a history by the isolation level that the system promised.
 
-use super::collect::{Attribution, Rewrites, collect, collect_with};
-use super::findings::Findings;
-pub use super::findings::{IsolationJudgement, LevelFinding};
+use super::collect::{Attribution, Collected, Rewrites, collect_primary, collect_with};
+use super::findings::{Findings, TransactionVerdict};
+use super::initial::may_start_otherwise;
+use super::lost::{LossReport, Losses, Search};
 use super::promise::LevelsToCheck;
 use super::{StreamedTransactions, Transactions};
 use crate::decode::{self, append};
 use crate::{DecodeError, JudgeOptions};
 use checker::specs::list;
-use checker::transactions::{
-    Anomaly, AnomalyKind, DataType, Level, Report, TxnId, Undecided, check,
-};
+use checker::transactions::{DataType, Level, Report, TxnId, Undecided, check};
 use checker::{Judgement, Ruling};
-use history::{History, Order};
+use history::{Header, History, Order};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::Read;
 
-/// Judges a history.
+/// From this many transactions on, a second thread looks for lost writes during the check.
+const MANY_TRANSACTIONS: usize = 10_000;
+
+/// Judges a history as it is written. Also returns whether other initial values might change the verdict.
 ///
 /// # Errors
-/// A [`DecodeError`] that names the first operation that is not a transaction.
-pub(super) fn judge(
+/// A [`DecodeError`] if the lists do not start empty.
+pub(super) fn judge_collected(
     workload: Transactions,
     history: &History,
+    collected: &Collected,
     options: &JudgeOptions<'_>,
-) -> Result<IsolationJudgement, DecodeError> {
+) -> Result<(TransactionVerdict, bool), DecodeError> {
     let data_type = workload.data_type();
-    let header = &history.header;
+    refuse_filled_lists(data_type, &history.header)?;
+    let mut to_check = LevelsToCheck::new(workload.default_promise(), &history.header);
+    let promised = to_check.promise.sufficient;
+    let spares_replicas = collected.has_replica_reads && is_beyond_replicas(&to_check);
+    let promises_durability = to_check.promise.necessary.is_some();
+    let finals = if promises_durability { &collected.finals[..] } else { &[] };
+    let writes_follow_reads = promised.implies(Level::ReadCommitted);
+    let Collected { transactions, clock, rewrites, .. } = collected;
+    let lost = Search { transactions, clock, finals, writes_follow_reads };
+    let on_primary = spares_replicas
+        .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
+    let (mut report, losses) = match rewrites.is_empty() {
+        true => check_with_losses(&lost, &to_check, options),
+        false => {
+            (check_rewritten(history, rewrites, &to_check.levels(), options)?, Losses::default())
+        }
+    };
+    let on_primary =
+        on_primary.filter(|_| rewrites.is_empty() && holds(&report, Level::ReadAtomic));
+    let is_primary_judged = on_primary.is_some();
+    if let Some(on_primary) = on_primary {
+        let primary = collect_primary(data_type, history)?.transactions;
+        report = check(&primary, &on_primary.levels(), options.limits, options.stop);
+        to_check = on_primary;
+    }
+    let findings = Findings {
+        data_type,
+        report: &report,
+        names: &collected.names,
+        limit_bytes: options.limits.bytes,
+        rewritten_initial: rewrites.keys().next().copied(),
+        operation: &|txn| history.operations.get(txn as usize),
+    };
+    let mut judged = findings.judgement(to_check);
+    if is_primary_judged && judged.judgement.ruling == Ruling::Valid {
+        judged.judgement.message += ", and reads on replicas are read-atomic";
+    }
+    let is_ambiguous = is_ambiguous(&report, promised);
+    let needs_search = data_type == DataType::List
+        && promised == Level::StrictSerializable
+        && (options.certify || is_ambiguous);
+    let searched = needs_search.then(|| search(history, options)).transpose()?;
+    match searched.filter(|found| is_ambiguous || found.ruling != Ruling::Unknown) {
+        Some(judgement) => judged.decide_strict(judgement),
+        None => judged.add_impossible(&collected.impossible),
+    }
+    let mut verdict = TransactionVerdict::from(judged);
+    LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
+    verdict.is_durability_in_doubt &= promises_durability;
+    Ok((verdict, may_start_otherwise(transactions, &report)))
+}
+
+fn refuse_filled_lists(data_type: DataType, header: &Header) -> Result<(), DecodeError> {
     let mut stated = std::iter::once(&header.initial).chain(header.initial_values.values());
     let is_empty = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
     if data_type == DataType::List
@@ -36,36 +91,51 @@ pub(super) fn judge(
         let problem = "lists must start empty; record their first elements as appends".to_owned();
         return Err(DecodeError::of_initial(initial, problem));
     }
-    let collected = collect(data_type, history)?;
-    let to_check = LevelsToCheck::new(workload.default_promise(), &history.header);
+    Ok(())
+}
+
+/// Returns whether the promise is a level that a primary offers and its asynchronous replicas do not.
+fn is_beyond_replicas(to_check: &LevelsToCheck) -> bool {
+    to_check.promise.necessary.is_some_and(|level| {
+        level.implies(Level::SnapshotIsolation) && Level::Serializable.implies(level)
+    })
+}
+
+/// Returns the levels to check if the header promised `level`.
+fn stated(level: Level, header: &Header) -> LevelsToCheck {
+    LevelsToCheck::new(
+        level,
+        &Header { consistency: Some(level.name().to_owned()), ..header.clone() },
+    )
+}
+
+/// Returns whether a level that implies `level` is known to hold.
+fn holds(report: &Report, level: Level) -> bool {
+    report.levels.iter().any(|found| found.ruling == Ruling::Valid && found.level.implies(level))
+}
+
+/// Checks the levels, and looks for lost writes.
+fn check_with_losses(
+    lost: &Search<'_>,
+    to_check: &LevelsToCheck,
+    options: &JudgeOptions<'_>,
+) -> (Report, Losses) {
+    // At this level every read shows all that was acknowledged before it.
+    const FRESH: Level = Level::StrongSnapshotIsolation;
     let levels = to_check.levels();
-    let report = match collected.rewrites.is_empty() {
-        true => check(&collected.transactions, &levels, options.limits, options.stop),
-        false => check_rewritten(history, &collected.rewrites, &levels, options)?,
-    };
-    let promised = to_check.promise.sufficient;
-    let is_ambiguous = is_ambiguous(&report, promised);
-    let needs_search = data_type == DataType::List
-        && promised == Level::StrictSerializable
-        && (options.certify || is_ambiguous);
-    let findings = Findings {
-        data_type,
-        report: &report,
-        names: &collected.names,
-        limit_bytes: options.limits.bytes,
-        rewritten_initial: collected.rewrites.keys().next().copied(),
-        operation: &|txn| history.operations.get(txn as usize),
-    };
-    let mut judged = findings.judgement(to_check);
-    if needs_search {
-        let judgement = search(history, options)?;
-        if is_ambiguous || judgement.ruling != Ruling::Unknown {
-            judged.decide_strict(judgement);
-            return Ok(judged);
-        }
+    let check = || check(lost.transactions, &levels, options.limits, options.stop);
+    if options.threads > 1
+        && lost.transactions.len() >= MANY_TRANSACTIONS
+        && !levels.iter().any(|level| level.implies(FRESH))
+    {
+        return std::thread::scope(|scope| {
+            let losses = scope.spawn(|| lost.run());
+            (check(), losses.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        });
     }
-    judged.add_impossible(&collected.impossible);
-    Ok(judged)
+    let report = check();
+    let losses = if holds(&report, FRESH) { Losses::default() } else { lost.run() };
+    (report, losses)
 }
 
 /// Checks registers whose initial value was also written, so that reads of that value are
@@ -121,15 +191,15 @@ pub(super) fn judge_streamed<R: Read + Send>(
     streamed: &StreamedTransactions,
     again: impl FnOnce() -> Option<R>,
     options: &JudgeOptions<'_>,
-) -> Option<(IsolationJudgement, History)> {
+) -> Option<(TransactionVerdict, History)> {
     let to_check = LevelsToCheck::new(streamed.workload().default_promise(), &streamed.header);
-    let levels = to_check.levels();
-    let report = check(&streamed.transactions, &levels, options.limits, options.stop);
+    let StreamedTransactions { transactions, clock, .. } = streamed;
+    // The fast reader declines marked reads, and only these depend on `writes_follow_reads`.
+    let lost = Search { transactions, clock, finals: &[], writes_follow_reads: false };
+    let (report, losses) = check_with_losses(&lost, &to_check, options);
     // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
-    let needs_more = |anomaly: &Anomaly| {
-        anomaly.kind == AnomalyKind::UnwrittenValue && streamed.workload() != Transactions::Append
-    };
-    if is_ambiguous(&report, to_check.promise.sufficient) || report.anomalies.iter().any(needs_more)
+    if is_ambiguous(&report, to_check.promise.sufficient)
+        || may_start_otherwise(transactions, &report)
     {
         return None;
     }
@@ -148,5 +218,7 @@ pub(super) fn judge_streamed<R: Read + Send>(
         rewritten_initial: None,
         operation: &|txn| history.operations.get(*places.get(&txn)?),
     };
-    Some((findings.judgement(to_check), history))
+    let mut verdict = TransactionVerdict::from(findings.judgement(to_check));
+    LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
+    Some((verdict, history))
 }

@@ -10,9 +10,11 @@
 //! | `names` | which numbers stand for the keys and values? |
 //! | `collect` | how does a history become the arrays of the checker? |
 //! | `promise` | which level did the system promise? |
-//! | `initial` | which value may the registers have held at first? |
+//! | `marks` | what is a read entitled to see? |
 //! | `stream` | how is a file read that is too large for `history::History`? |
 //! | `judge`, `findings` | does the history satisfy the promised level, and which levels does it satisfy? |
+//! | `lost` | has the system forgotten an acknowledged write? |
+//! | `guesses`, `order`, `initial` | what if the file leaves the order of micro-operations or the initial values open? |
 //! | `explain` | why is a level violated, in the operations of the history? |
 //! | `excerpt` | which part of the history proves a violation on its own? |
 //!
@@ -25,23 +27,31 @@ mod excerpt;
 mod explain;
 mod findings;
 mod generate;
+mod guesses;
 mod initial;
 mod judge;
+mod lost;
+mod marks;
 mod names;
+mod order;
 mod perform;
 mod promise;
 mod stream;
 
 pub use explain::{Dependency, TransactionProof};
+pub use findings::{IsolationJudgement, LevelFinding, TransactionVerdict};
 pub(crate) use initial::unwritten_values;
-pub use judge::{IsolationJudgement, LevelFinding};
 pub use stream::StreamedTransactions;
 
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
 use checker::transactions::{DataType, Level};
 use checker::{Judgement, Limits, Ruling};
-use history::{History, NodeId, Operation};
+use history::{History, Nanos, NodeId, Operation};
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a run waits before its final reads. Most levels allow a commit to become visible late.
+const QUIET: Duration = Duration::from_secs(1);
 
 /// A workload of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,12 +137,16 @@ impl Workload for Transactions {
         })
     }
 
+    fn quiet(&self) -> Duration {
+        QUIET
+    }
+
     fn judge(
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Result<Judgement, DecodeError> {
-        judge::judge(*self, history, options).map(|judged| judged.judgement)
+        guesses::judge(*self, history, options).map(|verdict| verdict.isolation.judgement)
     }
 
     fn judge_isolation(
@@ -140,16 +154,34 @@ impl Workload for Transactions {
         history: &History,
         options: &JudgeOptions<'_>,
     ) -> Option<Result<IsolationJudgement, DecodeError>> {
-        Some(judge::judge(*self, history, options))
+        Some(guesses::judge(*self, history, options).map(|verdict| verdict.isolation))
+    }
+
+    fn judge_transactions(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Option<Result<TransactionVerdict, DecodeError>> {
+        Some(guesses::judge(*self, history, options))
+    }
+
+    fn mark_final_reads(&self, history: &mut History, from: Nanos, nodes: u16) {
+        marks::mark_final_reads(history, from, nodes);
+    }
+
+    fn mark_replica_reads(&self, history: &mut History, primary: Option<NodeId>) {
+        marks::mark_replica_reads(history, primary);
     }
 
     fn excerpt(&self, history: &History, operations: &BTreeSet<u64>) -> Option<History> {
-        let part = excerpt::excerpt(self.data_type(), history, operations)?;
         let (limits, stop) = (Limits::default(), &|| false);
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
-        // A violation that the general search found may depend on the values of other transactions.
-        let judged = judge::judge(*self, &part, &options).ok()?;
-        (judged.judgement.ruling == Ruling::Invalid).then_some(part)
+        let readings = guesses::readings(self.data_type(), history);
+        readings.iter().chain([history]).find_map(|history| {
+            let part = excerpt::excerpt(self.data_type(), history, operations)?;
+            // A violation that the general search found may depend on the values of other transactions.
+            (self.judge(&part, &options).ok()?.ruling == Ruling::Invalid).then_some(part)
+        })
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -19,8 +19,9 @@ mod recorder;
 mod text;
 
 use super::judge::judge_streamed;
+use super::lost::Clock;
 use super::names::Names;
-use super::{IsolationJudgement, Transactions};
+use super::{IsolationJudgement, TransactionVerdict, Transactions};
 use crate::{JudgeOptions, Workload};
 use blocks::Blocks;
 use checker::transactions::{DataType, TxnId};
@@ -48,6 +49,7 @@ pub struct StreamedTransactions {
     pub end: Nanos,
     pub(super) transactions: checker::transactions::History,
     pub(super) names: Names,
+    pub(super) clock: Clock,
     /// For each transaction, how many events came before its invocation.
     positions: Vec<u32>,
     /// Whether the file numbers its events.
@@ -95,6 +97,16 @@ impl StreamedTransactions {
         again: impl FnOnce() -> Option<R>,
         options: &JudgeOptions<'_>,
     ) -> Option<(IsolationJudgement, History)> {
+        self.verdict(again, options).map(|(verdict, history)| (verdict.isolation, history))
+    }
+
+    /// Like [`Self::judge`], but also returns the warnings.
+    #[must_use]
+    pub fn verdict<R: Read + Send>(
+        &self,
+        again: impl FnOnce() -> Option<R>,
+        options: &JudgeOptions<'_>,
+    ) -> Option<(TransactionVerdict, History)> {
         judge_streamed(self, again, options)
     }
 
@@ -176,7 +188,7 @@ impl Reading {
 
     fn finish(mut self, workload: Transactions, header: Header) -> Option<StreamedTransactions> {
         self.recorder.finish()?;
-        let Recorder { transactions, names, positions, ok, fail, has_observations, .. } =
+        let Recorder { transactions, names, clock, positions, ok, fail, has_observations, .. } =
             self.recorder;
         let info = positions.len() as u64 - ok - fail;
         has_observations.then_some(StreamedTransactions {
@@ -189,6 +201,7 @@ impl Reading {
             end: Nanos(self.last_time),
             transactions,
             names,
+            clock,
             positions,
             has_indexes: self.has_indexes,
         })

@@ -4,9 +4,11 @@ use super::events::EventLine;
 use super::text::{Cursor, Word, flat_list};
 use crate::Datum;
 use crate::transactions::decode::is_plain_name;
+use crate::transactions::lost::Clock;
+use crate::transactions::marks::Marks;
 use crate::transactions::names::Names;
 use checker::transactions::{self, DataType, Operations, Outcome, TxnId, ValueId};
-use history::Kind;
+use history::{Kind, Nanos};
 use std::collections::HashMap;
 
 /// The state of a process.
@@ -23,6 +25,7 @@ pub(super) struct Recorder {
     pub(super) data_type: DataType,
     pub(super) transactions: transactions::History,
     pub(super) names: Names,
+    pub(super) clock: Clock,
     /// For each transaction, how many events came before its invocation.
     pub(super) positions: Vec<u32>,
     pub(super) ok: u64,
@@ -38,6 +41,7 @@ impl Recorder {
             data_type,
             transactions: transactions::History::new(data_type),
             names: Names::default(),
+            clock: Clock::default(),
             positions: Vec::new(),
             ok: 0,
             fail: 0,
@@ -59,6 +63,7 @@ impl Recorder {
         }
         *client = Client::Open(txn, event.value.to_owned());
         self.positions.push(position);
+        self.clock.invoke(txn, Nanos(event.time));
         Some(())
     }
 
@@ -135,9 +140,7 @@ impl Recorder {
                 (None, true) => {
                     operations.write(key, value(asked.word()?, &mut self.names)?);
                 }
-                (None, false) => {
-                    asked.value()?;
-                }
+                (None, false) => skip_argument(&mut asked)?,
                 (Some(answered), is_write) => {
                     if Micro::begin(answered, self.data_type)? != micro {
                         return None;
@@ -149,7 +152,7 @@ impl Recorder {
                         }
                         operations.write(key, value(word, &mut self.names)?);
                     } else {
-                        asked.value()?;
+                        skip_argument(&mut asked)?;
                         let names = &mut self.names;
                         read(self.data_type, &mut operations, key, answered, names)?;
                         self.has_observations = true;
@@ -191,6 +194,12 @@ impl<'a> Micro<'a> {
         let is_plain = if key.is_name { is_plain_name(key.text) } else { is_natural() };
         (function.is_name && is_plain).then_some(Self { is_write, key })
     }
+}
+
+/// Skips the argument of a read, which may be absent. Marked reads are left to the general reader.
+#[inline]
+fn skip_argument(asked: &mut Cursor<'_>) -> Option<()> {
+    (asked.0.starts_with(']') || !Marks::may_be_in(asked.value()?)).then_some(())
 }
 
 /// Adds what a read returned.

@@ -1,0 +1,139 @@
+//! Finds the acknowledged appends that the last read of their list lacks.
+
+use super::{Evidence, Loss, Losses, Search};
+use checker::transactions::{KeyId, StoredAccess, TxnId, ValueId};
+use std::collections::{BTreeMap, HashMap};
+
+/// A read of a list.
+#[derive(Clone, Copy)]
+struct Read<'a> {
+    txn: TxnId,
+    list: &'a [ValueId],
+    /// Whether the list is a prefix of the longest one.
+    is_prefix: bool,
+}
+
+/// What happened to a key whose last read lacks an append.
+#[derive(Default)]
+struct Suspect<'a> {
+    missing: Vec<(TxnId, ValueId)>,
+    reads: Vec<Read<'a>>,
+    appends: Vec<(TxnId, ValueId)>,
+}
+
+pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
+    let mut suspects = suspects(search);
+    if suspects.is_empty() {
+        return;
+    }
+    for_each_read(search, |key, read| {
+        suspects.entry(key).and_modify(|suspect| suspect.reads.push(read));
+    });
+    for_each_append(search, |txn, key, value| {
+        suspects.entry(key).and_modify(|suspect| suspect.appends.push((txn, value)));
+    });
+    for (key, mut suspect) in suspects {
+        suspect.reads.sort_by_key(|read| read.txn);
+        suspect.judge(search, key, losses);
+    }
+}
+
+fn for_each_read<'a>(search: &Search<'a>, mut visit: impl FnMut(KeyId, Read<'a>)) {
+    let history = search.transactions;
+    for txn in search.txns() {
+        for (key, access) in history.accesses(txn) {
+            if let StoredAccess::ReadPrefix(length) = access {
+                let list = &history.longest_list(key)[..length];
+                visit(key, Read { txn, list, is_prefix: true });
+            }
+        }
+    }
+    for (txn, key, list) in history.diverging_reads() {
+        visit(key, Read { txn, list, is_prefix: false });
+    }
+}
+
+fn for_each_append(search: &Search<'_>, mut visit: impl FnMut(TxnId, KeyId, ValueId)) {
+    for txn in search.txns() {
+        for (key, access) in search.transactions.accesses(txn) {
+            if let StoredAccess::Write(value) = access {
+                visit(txn, key, value);
+            }
+        }
+    }
+}
+
+/// Returns the keys whose last read lacks an append that was acknowledged before it.
+fn suspects<'a>(search: &Search<'a>) -> BTreeMap<KeyId, Suspect<'a>> {
+    let mut last: Vec<(TxnId, &[ValueId])> = vec![(0, &[]); search.transactions.key_count()];
+    for_each_read(search, |key, read| {
+        let last = &mut last[key as usize];
+        if read.txn >= last.0 {
+            *last = (read.txn, read.list);
+        }
+    });
+    // The elements of all last reads, sorted within each key.
+    let (mut shown, mut starts) = (Vec::new(), vec![0]);
+    for (_, list) in &last {
+        let start = shown.len();
+        shown.extend_from_slice(list);
+        shown[start..].sort_unstable();
+        starts.push(shown.len());
+    }
+    let mut suspects: BTreeMap<KeyId, Suspect<'_>> = BTreeMap::new();
+    for_each_append(search, |txn, key, value| {
+        let place = key as usize;
+        if search.precedes(txn, last[place].0)
+            && shown[starts[place]..starts[place + 1]].binary_search(&value).is_err()
+        {
+            suspects.entry(key).or_default().missing.push((txn, value));
+        }
+    });
+    suspects
+}
+
+impl Suspect<'_> {
+    /// Returns the last transaction that read each element.
+    fn last_sightings(&self) -> HashMap<ValueId, TxnId> {
+        let (mut sightings, mut covered) = (HashMap::new(), 0);
+        for read in self.reads.iter().rev() {
+            let mut new = read.list;
+            if read.is_prefix {
+                new = read.list.get(covered..).unwrap_or_default();
+                covered += new.len();
+            }
+            for value in new {
+                sightings.entry(*value).or_insert(read.txn);
+            }
+        }
+        sightings
+    }
+
+    fn judge(&self, search: &Search<'_>, key: KeyId, losses: &mut Losses) {
+        let sightings = self.last_sightings();
+        let mut readers: Vec<TxnId> = self.reads.iter().map(|read| read.txn).collect();
+        readers.dedup();
+        let finals: Vec<TxnId> =
+            readers.iter().copied().filter(|txn| search.is_final(*txn)).collect();
+        // A value that was appended again counts from its first append.
+        let first_appends: HashMap<ValueId, TxnId> =
+            self.appends.iter().rev().map(|(txn, value)| (*value, *txn)).collect();
+        let last_list = self.reads.last().into_iter().flat_map(|read| read.list);
+        let newest = last_list.filter_map(|value| Some((*first_appends.get(value)?, *value))).max();
+        for &(writer, value) in &self.missing {
+            let loss = |evidence| Loss { writer, key, value, evidence };
+            let shown_by = sightings.get(&value).copied();
+            match finals.first().filter(|first| search.precedes(writer, **first)) {
+                Some(first) if shown_by.is_some_and(|reader| reader >= *first) => {}
+                Some(_) => losses.add_proven(loss(Evidence::FinalReads), || finals.clone()),
+                None => {
+                    let overtaken = newest.filter(|(later, _)| search.precedes(writer, *later));
+                    let evidence = overtaken
+                        .map(|(_, value)| Evidence::Overtaken(value))
+                        .or_else(|| search.long_absence(writer, shown_by, &readers));
+                    losses.all.extend(evidence.map(loss));
+                }
+            }
+        }
+    }
+}

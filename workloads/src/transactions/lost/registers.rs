@@ -1,0 +1,175 @@
+//! Finds the acknowledged writes of registers that an older version has outlived.
+//!
+//! A write that no read shows may simply have been overwritten. It is missing only if a read after its acknowledgement
+//! returned an *older* version. A version is certainly older if it is the initial one, or if the write was built on it:
+//! the writer read that version, or one that was built on it. A version whose writer had finished earlier is only
+//! probably older, because a store may order writes by its own timestamps. That is enough for a warning.
+
+use super::{Evidence, Loss, Losses, Search};
+use checker::transactions::{KeyId, StoredAccess, TxnId, ValueId};
+
+/// A transaction's accesses to one key.
+#[derive(Clone, Copy)]
+struct Visit {
+    txn: TxnId,
+    /// The result of the first access, if that was a read. `Some(None)` is the initial value.
+    read: Option<Option<ValueId>>,
+    /// The value of the last write.
+    written: Option<ValueId>,
+}
+
+/// A version of a key: the position of its writer's visit, or `None` for the initial version.
+type Version = Option<usize>;
+
+/// The visits to a key, in the order of the transactions.
+struct Register<'a> {
+    search: &'a Search<'a>,
+    key: KeyId,
+    visits: &'a [Visit],
+    /// For each visit, the version that it read, if that is known.
+    reads: Vec<Option<Version>>,
+}
+
+pub(super) fn find(search: &Search<'_>, losses: &mut Losses) {
+    let mut keys: Vec<Vec<Visit>> = vec![Vec::new(); search.transactions.key_count()];
+    for txn in search.txns() {
+        for (key, access) in search.transactions.accesses(txn) {
+            let visits = &mut keys[key as usize];
+            match (access, visits.last_mut().filter(|visit| visit.txn == txn)) {
+                (StoredAccess::Write(value), Some(visit)) => visit.written = Some(value),
+                (StoredAccess::Write(value), None) => {
+                    visits.push(Visit { txn, read: None, written: Some(value) });
+                }
+                (StoredAccess::ReadRegister(value), None) => {
+                    visits.push(Visit { txn, read: Some(value), written: None });
+                }
+                _ => {}
+            }
+        }
+    }
+    for (key, visits) in (0..).zip(&keys) {
+        Register::new(search, key, visits).judge(losses);
+    }
+}
+
+impl<'a> Register<'a> {
+    fn new(search: &'a Search<'a>, key: KeyId, visits: &'a [Visit]) -> Self {
+        let writes = visits.iter().zip(0..).filter_map(|(one, place)| Some((one.written?, place)));
+        let mut writes: Vec<(ValueId, usize)> = writes.collect();
+        writes.sort_unstable();
+        // The version is unknown if no transaction or several wrote the value.
+        let version = |value| match writes[writes.partition_point(|write| write.0 < value)..] {
+            [_, (second, _), ..] if second == value => None,
+            [(first, place), ..] if first == value => Some(Some(place)),
+            _ => None,
+        };
+        let reads = visits.iter().map(|visit| visit.read?.map_or(Some(None), version)).collect();
+        Self { search, key, visits, reads }
+    }
+
+    fn txn(&self, place: usize) -> TxnId {
+        self.visits[place].txn
+    }
+
+    /// Returns the visit at `place`, the writer of the version that it read, and so on.
+    fn lineage(&self, place: usize) -> impl Iterator<Item = usize> {
+        // The limit ends a cycle, which only an invalid history has.
+        std::iter::successors(Some(place), |place| self.reads[*place]?).take(self.visits.len())
+    }
+
+    /// Returns for each visit whether what it wrote is certainly newer than `version`.
+    fn newer_than(&self, version: Version) -> Vec<bool> {
+        let count = self.visits.len();
+        let Some(version) = version.filter(|_| self.search.writes_follow_reads) else {
+            return vec![version.is_none(); count];
+        };
+        let mut known: Vec<Option<bool>> = vec![None; count];
+        known[version] = Some(true);
+        for place in 0..count {
+            let is_built_on = self.lineage(place).find_map(|earlier| known[earlier]) == Some(true);
+            for earlier in self.lineage(place) {
+                if known[earlier].is_some() {
+                    break;
+                }
+                known[earlier] = Some(is_built_on);
+            }
+        }
+        known[version] = Some(false);
+        known.into_iter().map(|is_newer| is_newer == Some(true)).collect()
+    }
+
+    /// Returns whether the reader at `place` began after the acknowledgement of the write at `writer`, and read a
+    /// version that is probably older.
+    fn misses(&self, place: usize, writer: usize) -> bool {
+        let precedes = |earlier, later| self.search.precedes(self.txn(earlier), self.txn(later));
+        let is_older = |version: Version| {
+            version.is_none_or(|version| {
+                self.reads[writer] == Some(Some(version)) || precedes(version, writer)
+            })
+        };
+        precedes(writer, place) && self.reads[place].is_some_and(is_older)
+    }
+
+    fn judge(&self, losses: &mut Losses) {
+        let places = 0..self.visits.len();
+        let reading = places.clone().filter(|place| self.visits[*place].read.is_some());
+        let Some(last) = reading.clone().next_back() else { return };
+        let mut surviving: Vec<usize> = self.lineage(last).collect();
+        surviving.sort_unstable();
+        let readers: Vec<TxnId> = reading.clone().map(|place| self.txn(place)).collect();
+        let finals: Vec<usize> =
+            reading.clone().filter(|place| self.search.is_final(self.txn(*place))).collect();
+        let is_lost = self.newer_than_all(&finals);
+        let other = reading.rev().find(|place| self.reads[*place] != self.reads[last]);
+        for place in places.filter(|place| surviving.binary_search(place).is_err()) {
+            let Visit { txn: writer, written: Some(value), .. } = self.visits[place] else {
+                continue;
+            };
+            let loss = |evidence| Loss { writer, key: self.key, value, evidence };
+            if is_lost[place] && self.search.precedes(writer, self.txn(finals[0])) {
+                losses.add_proven(loss(Evidence::FinalReads), || self.witnesses(place, &finals));
+                continue;
+            }
+            let later = |other: &usize| self.search.precedes(writer, self.txn(*other));
+            let next = surviving.get(surviving.partition_point(|other| !later(other)));
+            let overtaken = next.filter(|next| self.misses(**next, place));
+            let evidence = match overtaken.and_then(|next| self.visits[*next].written) {
+                Some(value) => Some(Evidence::Overtaken(value)),
+                None if self.misses(last, place) => {
+                    self.search.long_absence(writer, other.map(|other| self.txn(other)), &readers)
+                }
+                None => None,
+            };
+            losses.all.extend(evidence.map(loss));
+        }
+    }
+
+    /// Returns for each visit whether what it wrote is certainly newer than all that the final reads, and any reads
+    /// after the first of them, returned.
+    fn newer_than_all(&self, finals: &[usize]) -> Vec<bool> {
+        let count = self.visits.len();
+        let Some(first) = finals.first() else { return vec![false; count] };
+        let reading = (*first..count).filter(|place| self.visits[*place].read.is_some());
+        let mut versions: Vec<Option<Version>> = reading.map(|place| self.reads[place]).collect();
+        versions.sort_unstable();
+        versions.dedup();
+        let mut is_newer = vec![true; count];
+        for version in versions {
+            let Some(version) = version else { return vec![false; count] };
+            is_newer.iter_mut().zip(self.newer_than(version)).for_each(|(all, one)| *all &= one);
+            if !is_newer.contains(&true) {
+                break;
+            }
+        }
+        is_newer
+    }
+
+    /// Returns the final readers, and the writers that lead from the versions that they read to the write at `place`.
+    fn witnesses(&self, place: usize, finals: &[usize]) -> Vec<TxnId> {
+        let read: Vec<usize> = finals.iter().filter_map(|reader| self.reads[*reader]?).collect();
+        let mut lineage: Vec<usize> = self.lineage(place).collect();
+        let oldest = lineage.iter().rposition(|writer| read.contains(writer));
+        lineage.truncate(oldest.map_or(0, |oldest| oldest + 1));
+        lineage.iter().chain(finals).map(|place| self.txn(*place)).collect()
+    }
+}

@@ -1,0 +1,107 @@
+//! Marks that say what a read is entitled to see.
+//!
+//! The invocation of a read has no value, so a mark takes its place: `["r", key, "final"]`. A transaction is marked
+//! if its first read is. A counterexample keeps the marks, so it needs nothing else from its run.
+//!
+//! | mark | meaning |
+//! |---|---|
+//! | `final` | the system has settled: at least one final read of each key must show every acknowledged write |
+//! | `replica` | a read-only transaction on an asynchronous replica, which need only be read atomic |
+//! | `final replica` | both |
+
+use super::generate::is_recovery_key;
+use crate::decode::answer;
+use crate::promise::FINAL;
+use history::{History, Nanos, NodeId, Operation};
+use serde_json::Value;
+use std::collections::{BTreeSet, HashMap};
+
+const REPLICA: &str = "replica";
+
+/// The marks of a transaction.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Marks {
+    pub(super) is_final: bool,
+    pub(super) is_on_replica: bool,
+}
+
+impl Marks {
+    pub(super) fn of(operation: &Operation) -> Self {
+        let first = micros(&operation.input).iter().find(|micro| is_read(micro));
+        let Some(mark) = first.and_then(|read| read[2].as_str()) else { return Self::default() };
+        let has = |word| answer(operation).is_some() && mark.split(' ').any(|one| one == word);
+        Self { is_final: has(FINAL), is_on_replica: has(REPLICA) && only_reads(operation) }
+    }
+
+    /// Returns whether the text of a read's argument may contain a mark.
+    #[inline]
+    pub(super) fn may_be_in(text: &str) -> bool {
+        text.len() >= FINAL.len() && (text.contains(FINAL) || text.contains(REPLICA))
+    }
+}
+
+/// Marks the read-only transactions that began at or after `from` as final, if they are entitled to see everything.
+///
+/// All `nodes` nodes must have answered a read, because a write may survive on any one of them. Some node must also
+/// have shown a write of the recovery phase at once, because otherwise the system may show all writes late.
+pub(super) fn mark_final_reads(history: &mut History, from: Nanos, nodes: u16) {
+    if !history.operations.iter().any(shows_recovery) {
+        return;
+    }
+    let start = history.operations.partition_point(|operation| operation.invoked < from);
+    let mut reads: HashMap<String, Vec<&mut Operation>> = HashMap::new();
+    for read in history.operations[start..].iter_mut().filter(|one| is_answered_read(one)) {
+        reads.entry(read.input.to_string()).or_default().push(read);
+    }
+    for same in reads.into_values() {
+        let asked =
+            |read: &&mut Operation| read.unusual.as_ref().map_or(read.node, |one| one.asked);
+        let answered: BTreeSet<NodeId> = same.iter().filter_map(asked).collect();
+        if answered.len() >= usize::from(nodes) {
+            same.into_iter().for_each(|read| add(read, FINAL));
+        }
+    }
+}
+
+/// Marks the read-only transactions that did not run on `primary` as reads on replicas.
+pub(super) fn mark_replica_reads(history: &mut History, primary: Option<NodeId>) {
+    for read in history.operations.iter_mut().filter(|one| is_answered_read(one)) {
+        if primary.is_none() || read.node != primary {
+            add(read, REPLICA);
+        }
+    }
+}
+
+fn add(operation: &mut Operation, mark: &str) {
+    let micros = operation.input.as_array_mut().into_iter().flatten();
+    for value in micros.filter_map(|read| read.get_mut(2)) {
+        *value = value.as_str().map_or(mark.to_owned(), |old| format!("{old} {mark}")).into();
+    }
+}
+
+/// Returns whether a transaction read a value that the recovery phase wrote.
+fn shows_recovery(operation: &Operation) -> bool {
+    let shows = |read: &Value| {
+        let is_empty = read[2].is_null() || read[2].as_array().is_some_and(Vec::is_empty);
+        read[1].as_u64().is_some_and(is_recovery_key) && !is_empty
+    };
+    only_reads(operation)
+        && answer(operation).is_some_and(|answer| micros(answer).iter().any(shows))
+}
+
+fn is_answered_read(operation: &Operation) -> bool {
+    operation.f == "txn" && answer(operation).is_some() && only_reads(operation)
+}
+
+fn only_reads(operation: &Operation) -> bool {
+    micros(&operation.input).iter().all(is_read)
+}
+
+/// Returns the micro-operations of a request or an answer.
+pub(super) fn micros(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(super) fn is_read(micro: &Value) -> bool {
+    micro[0] == "r"
+}

@@ -1,0 +1,143 @@
+//! Matches answers to requests if a recorder lists the micro-operations of the two differently.
+//!
+//! The order of accesses to different keys means nothing, so any answer may change it. The order of accesses to one key
+//! decides what a read must return. An answer may change that order only as a habit that no answer of the file
+//! contradicts. The file then does not say which order the system executed, and both are judged.
+//!
+//! The harness records answers as the system gave them, so in its own runs every difference is a wrong answer.
+
+use super::marks::{is_read, micros};
+use crate::decode::answer;
+use history::{History, Operation, Outcome};
+use serde_json::Value;
+use std::collections::{HashMap, VecDeque};
+
+/// The same history, with answers that repeat their requests.
+pub(super) struct Reordered {
+    /// The history in the order of the answers, if that differs from the order of the requests for some key.
+    pub(super) as_answered: Option<History>,
+    /// The history in the order of the requests.
+    pub(super) as_asked: History,
+}
+
+/// How a recorder arranges all its answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Habit {
+    Reversed,
+    WritesFirst,
+    ReadsFirst,
+    OnlyReads,
+}
+
+/// For each micro-operation of an answer, its position in the request.
+type Places = Vec<usize>;
+
+impl Habit {
+    /// Returns the habit that explains most of the answers that differ from their requests.
+    fn of(history: &History) -> Option<Self> {
+        let support = |habit: Self| {
+            let mut count = 0;
+            for (asked, answered) in history.operations.iter().filter_map(exchange) {
+                match (repeats(asked, answered), habit.places(asked, answered).is_some()) {
+                    (true, false) => return None,
+                    (false, true) => count += 1,
+                    // An answer that fits neither is wrong in any notation.
+                    _ => {}
+                }
+            }
+            // One answer that is too short is no habit.
+            (count > usize::from(habit == Self::OnlyReads)).then_some((count, habit))
+        };
+        let habits = [Self::Reversed, Self::WritesFirst, Self::ReadsFirst, Self::OnlyReads];
+        let best = habits.into_iter().filter_map(support).max_by_key(|(count, _)| *count);
+        best.map(|(_, habit)| habit)
+    }
+
+    fn places(self, asked: &[Value], answered: &[Value]) -> Option<Places> {
+        let mut places: Places = (0..asked.len()).collect();
+        match self {
+            Self::Reversed => places.reverse(),
+            Self::WritesFirst => places.sort_by_key(|place| is_read(&asked[*place])),
+            Self::ReadsFirst => places.sort_by_key(|place| !is_read(&asked[*place])),
+            Self::OnlyReads => places.retain(|place| is_read(&asked[*place])),
+        }
+        fits(asked, answered, &places).then_some(places)
+    }
+}
+
+/// Returns the history with its answers matched to their requests, or `None` if no answer can be matched anew.
+pub(super) fn reordered(history: &History) -> Option<Reordered> {
+    if history.header.seed.is_some() {
+        return None;
+    }
+    let habit = Habit::of(history);
+    let (mut changes, mut is_ambiguous) = (Vec::new(), false);
+    for (position, operation) in history.operations.iter().enumerate() {
+        let Some((asked, answered)) = exchange(operation) else { continue };
+        let by_key = places_by_key(asked, answered);
+        let Some(places) = habit.and_then(|habit| habit.places(asked, answered)).or(by_key.clone())
+        else {
+            continue;
+        };
+        if !places.iter().copied().eq(0..asked.len()) {
+            is_ambiguous |= places.len() == asked.len() && by_key.as_ref() != Some(&places);
+            changes.push((position, places));
+        }
+    }
+    let changed = |change: fn(&mut Operation, &[usize])| {
+        let mut history = history.clone();
+        changes.iter().for_each(|(at, places)| change(&mut history.operations[*at], places));
+        history
+    };
+    (!changes.is_empty()).then(|| Reordered {
+        as_answered: is_ambiguous.then(|| changed(reorder_request)),
+        as_asked: changed(reorder_answer),
+    })
+}
+
+fn reorder_request(operation: &mut Operation, places: &[usize]) {
+    operation.input = places.iter().map(|place| operation.input[*place].clone()).collect();
+}
+
+fn reorder_answer(operation: &mut Operation, places: &[usize]) {
+    let Outcome::Ok { value, .. } = &mut operation.outcome else { return };
+    let mut answer = micros(&operation.input).to_vec();
+    for (place, answered) in places.iter().zip(micros(value)) {
+        answer[*place] = answered.clone();
+    }
+    *value = answer.into();
+}
+
+/// Returns the micro-operations of a transaction's request and of its answer.
+fn exchange(operation: &Operation) -> Option<(&[Value], &[Value])> {
+    let (asked, answered) = (operation.input.as_array()?, answer(operation)?.as_array()?);
+    asked.iter().all(Value::is_array).then_some((asked, answered))
+}
+
+/// Matches an answer that keeps the order of the accesses to each key.
+fn places_by_key(asked: &[Value], answered: &[Value]) -> Option<Places> {
+    let mut open: HashMap<String, VecDeque<usize>> = HashMap::new();
+    for (place, micro) in asked.iter().enumerate() {
+        open.entry(micro[1].to_string()).or_default().push_back(place);
+    }
+    let places = answered.iter().map(|micro| open.get_mut(&micro[1].to_string())?.pop_front());
+    let places = places.collect::<Option<Places>>()?;
+    (places.len() == asked.len() && fits(asked, answered, &places)).then_some(places)
+}
+
+fn repeats(asked: &[Value], answered: &[Value]) -> bool {
+    asked.len() == answered.len()
+        && asked.iter().zip(answered).all(|(one, other)| is_same(one, other))
+}
+
+fn fits(asked: &[Value], answered: &[Value], places: &[usize]) -> bool {
+    places.len() == answered.len()
+        && places.iter().zip(answered).all(|(place, micro)| is_same(&asked[*place], micro))
+}
+
+/// Returns whether two micro-operations are equal, except for the result of a read.
+fn is_same(asked: &Value, answered: &Value) -> bool {
+    asked[0] == answered[0]
+        && asked[1] == answered[1]
+        && (is_read(asked) || asked[2] == answered[2])
+}
