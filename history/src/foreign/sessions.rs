@@ -4,21 +4,27 @@
 //! separates two transactions, and a line of equals signs separates two sessions. IsoVista and PolySI write
 //! `r(KEY,VALUE,SESSION,TRANSACTION)`.
 //!
-//! These formats have no times, and all transactions committed. Each session becomes a process. The
+//! In IsoVista's format the transaction -1 stands for all aborted transactions, and keys start at 0 or at what a setup
+//! transaction writes (see [`state_initial_value`]). All other transactions committed.
+//!
+//! These formats have no times. Each session becomes a process. The
 //! order of transactions in different sessions is unknown, so all events get the same time, which
 //! makes the sessions concurrent.
 
 use super::raw::{RawEvent, RecordedEvents, RecordedProcess};
 use super::text::{Line, SyntaxError, Text};
-use crate::{HistoryError, Kind, Nanos};
+use crate::{History, HistoryError, Kind, Nanos, Operation, Outcome, Process};
 use serde_json::{Value, json};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+
+/// The transaction number with which IsoVista and Plume mark the accesses of aborted transactions.
+const ABORTED: i64 = -1;
 
 /// A read or write, with its session and transaction.
 struct Access {
     value: Value,
     session: u64,
-    transaction: u64,
+    transaction: i64,
 }
 
 /// Returns the operations of a history in AWDIT's format.
@@ -49,6 +55,65 @@ pub(super) fn read_isovista(text: &Text<'_>) -> Result<RecordedEvents, HistoryEr
     })
 }
 
+/// States the initial value of a history in IsoVista's format, unless the caller has stated another one.
+///
+/// A setup transaction ran before all sessions began, which no order of events can say at every isolation level. So it
+/// is removed, and its value becomes the initial one. Without it keys start at 0, unless other transactions write 0.
+#[allow(dead_code)]
+pub(super) fn state_initial_value(history: &mut History) {
+    let setup = setup(&history.operations);
+    let writes_zero = |operation| accesses(operation).any(|one| one[0] == "w" && one[2] == 0);
+    let initial = match &setup {
+        Some((_, value)) => value.clone(),
+        None if history.operations.iter().any(writes_zero) => return,
+        None => json!(0),
+    };
+    if !history.initial_assumed && history.header.initial != initial {
+        return;
+    }
+    if let Some((place, value)) = setup {
+        history.operations.remove(place);
+        if value != 0 {
+            history.warnings.push(format!(
+                "the first transaction writes {value} to every key, so it counts as the setup before all sessions"
+            ));
+        }
+    }
+    history.header.initial = initial;
+    history.initial_assumed = false;
+}
+
+/// Returns the position of the setup transaction and its value. It is the first transaction, belongs to session 0, and
+/// only writes one value. Ordinary transactions write values other than 0 too, so then it must be alone in its session
+/// and write all keys, of which none is read as 0.
+fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
+    let place = operations.iter().position(|operation| accesses(operation).next().is_some())?;
+    let (first, rest) = operations[place..].split_first()?;
+    let value = &accesses(first).next()?[2];
+    let is_uniform = accesses(first).all(|access| access[0] == "w" && access[2] == *value);
+    let keys: HashSet<Option<i64>> = accesses(first).map(|access| access[1].as_i64()).collect();
+    let follows_setup = |operation: &Operation| {
+        accesses(operation).all(|access| {
+            operation.process != first.process
+                && keys.contains(&access[1].as_i64())
+                && access[2] != 0
+        })
+    };
+    let is_setup = is_uniform
+        && first.process == Process::Client(0)
+        && (*value == 0 || keys.len() > 1 && rest.iter().all(follows_setup));
+    is_setup.then(|| (place, value.clone()))
+}
+
+/// Returns the accesses of a transaction if it committed.
+fn accesses(operation: &Operation) -> impl Iterator<Item = &Value> {
+    let answer = match &operation.outcome {
+        Outcome::Ok { value, .. } => value.as_array(),
+        Outcome::Fail { .. } | Outcome::Info { .. } => None,
+    };
+    answer.into_iter().flatten()
+}
+
 /// Returns whether a line is an access in AWDIT's format.
 pub(super) fn looks_like_awdit(line: &str) -> bool {
     awdit_access(line.trim()).is_some()
@@ -76,7 +141,10 @@ fn isovista_access(line: &str) -> Option<Access> {
     let (key, value) = (numbers.next()??, numbers.next()??);
     let (session, transaction) = (numbers.next()??, numbers.next()??);
     let is_access = matches!(function, "r" | "w") && numbers.next().is_none();
-    let (session, transaction) = (u64::try_from(session).ok()?, u64::try_from(transaction).ok()?);
+    let is_access = is_access && transaction >= ABORTED;
+    // An aborted transaction has no place in the order of its session, so it may have no session.
+    let session =
+        u64::try_from(if transaction == ABORTED { session.max(0) } else { session }).ok()?;
     is_access.then(|| Access { value: json!([function, key, value]), session, transaction })
 }
 
@@ -88,6 +156,7 @@ fn number(text: &str) -> Option<i64> {
 struct Transaction {
     line: u64,
     session: u64,
+    is_aborted: bool,
     accesses: Vec<Value>,
 }
 
@@ -102,9 +171,19 @@ fn collect(
         let access = parse(&line);
         let access = access.map_err(|why| text.refuse(SyntaxError::new(line.at, why)))?;
         let Some(Access { value, session, transaction }) = access else { continue };
-        let place = *places.entry((session, transaction)).or_insert(transactions.len());
+        let is_aborted = transaction == ABORTED;
+        // The file does not say which aborted accesses belong together, so each is a transaction.
+        let place = match is_aborted {
+            true => transactions.len(),
+            false => *places.entry((session, transaction)).or_insert(transactions.len()),
+        };
         if place == transactions.len() {
-            transactions.push(Transaction { line: line.number, session, accesses: Vec::new() });
+            transactions.push(Transaction {
+                line: line.number,
+                session,
+                is_aborted,
+                accesses: Vec::new(),
+            });
         }
         transactions[place].accesses.push(value);
     }
@@ -114,8 +193,9 @@ fn collect(
             _ => access.clone(),
         });
         let asked = Value::Array(asked.collect());
-        [(Kind::Invoke, asked), (Kind::Ok, Value::Array(transaction.accesses))].map(
-            |(kind, value)| RawEvent {
+        let end = if transaction.is_aborted { Kind::Fail } else { Kind::Ok };
+        [(Kind::Invoke, asked), (end, Value::Array(transaction.accesses))].map(|(kind, value)| {
+            RawEvent {
                 line: transaction.line,
                 index: None,
                 time: Some(Nanos(0)),
@@ -124,11 +204,11 @@ fn collect(
                 f: Some("txn".to_owned()),
                 key: None,
                 value,
-                error: None,
+                error: (kind == Kind::Fail).then(|| "aborted".to_owned()),
                 other_time: None,
                 is_final: false,
-            },
-        )
+            }
+        })
     });
     Ok(RecordedEvents { events: events.collect(), left_out: false })
 }
