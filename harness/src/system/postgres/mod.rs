@@ -26,9 +26,11 @@ use super::{
 };
 use crate::exit::Failure;
 use crate::guardian::READY_FD;
+use crate::plan::Plan;
 use connection::StatusProbe;
 use faults::disk::Promises;
 use faults::{Budget, Power};
+use history::NodeId;
 use installation::Installation;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -41,6 +43,12 @@ use workloads::{KvClient, Workload};
 const DEFAULT_CONNECTIONS: usize = 100;
 /// How many connections a server needs per node, for status requests, recovery checks and final reads.
 const CONNECTIONS_PER_NODE: usize = 5;
+
+/// The node that creates the database.
+const FIRST_PRIMARY: NodeId = NodeId(1);
+/// The level of a history with reads on replicas. A replica shows transactions atomically, but possibly in a different
+/// order than the primary, and it does not support the serializable level.
+const REPLICA_LEVEL: &str = "read-atomic";
 
 /// The system `postgres` with its defaults.
 pub(super) static FIXED_PRIMARY: Postgres = Postgres::new(false);
@@ -71,6 +79,35 @@ pub(super) fn select(selection: &Selection) -> Option<&'static dyn System> {
     };
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     Some(*known.entry(selection.clone()).or_insert_with(create))
+}
+
+/// What a primary promises beyond its replicas.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Primary {
+    /// The level of all transactions that write, and of those that read on `node`.
+    pub(crate) level: &'static str,
+    /// The node that is the primary for the whole run, or `None` if another may take over.
+    pub(crate) node: Option<NodeId>,
+}
+
+/// Returns the promise of the primary, if the plan is that of PostgreSQL with replicas that promise less.
+#[allow(dead_code)]
+pub(crate) fn primary(plan: &Plan) -> Option<Primary> {
+    let system = [&FIXED_PRIMARY, &FAILOVER].into_iter().find(|one| one.name() == plan.system)?;
+    let isolation = plan.isolation.filter(|isolation| *isolation > Isolation::ReadCommitted)?;
+    (plan.nodes > 1 && plan.consistency.as_deref() == Some(REPLICA_LEVEL)).then(|| Primary {
+        level: primary_level(isolation),
+        node: (!system.has_failover).then_some(FIRST_PRIMARY),
+    })
+}
+
+/// Returns the level that one server promises. PostgreSQL's repeatable read is snapshot isolation.
+fn primary_level(isolation: Isolation) -> &'static str {
+    match isolation {
+        Isolation::ReadCommitted => "read-committed",
+        Isolation::RepeatableRead => "snapshot-isolation",
+        Isolation::Serializable => "serializable",
+    }
 }
 
 impl Postgres {
@@ -194,15 +231,11 @@ impl ClientFactory for Postgres {
         Some(self.isolation)
     }
 
-    /// PostgreSQL's repeatable read is snapshot isolation. A replica shows transactions atomically, but possibly in a
-    /// different order than the primary. Replicas do not support the serializable level.
+    /// This is the level of the whole history. With replicas, [`primary`] adds that of the writers.
     fn consistency(&self, workload: &dyn Workload, nodes: u16) -> Option<&'static str> {
-        (workload.name() != "bank").then_some(match self.isolation {
-            Isolation::ReadCommitted => "read-committed",
-            _ if nodes > 1 => "read-atomic",
-            Isolation::RepeatableRead => "snapshot-isolation",
-            Isolation::Serializable => "serializable",
-        })
+        let is_weakened = nodes > 1 && self.isolation > Isolation::ReadCommitted;
+        let level = if is_weakened { REPLICA_LEVEL } else { primary_level(self.isolation) };
+        (workload.name() != "bank").then_some(level)
     }
 
     fn check_clients(&self, clients: usize, nodes: u16) -> Result<(), Failure> {

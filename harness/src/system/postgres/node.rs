@@ -8,7 +8,7 @@ mod folder;
 
 use super::connection::{Connection, StatusProbe, USER, within};
 use super::sandbox::{PASSWORD_VARIABLE, Sandbox};
-use super::statements;
+use super::{FIRST_PRIMARY, statements};
 use crate::exit::{Exit, Failure};
 use crate::system::Probe;
 use failover::RoleChange;
@@ -26,7 +26,6 @@ use tokio::process::Child;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
-const FIRST_PRIMARY: NodeId = NodeId(1);
 /// The pause between two status requests to a server.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// A server that does not answer within this time counts as unreachable.

@@ -5,6 +5,9 @@ use crate::verdict::document::Check;
 /// Returns the promise that an invalid verdict of this check shows to be broken.
 pub(crate) fn promise(check: &Check, workload: &str) -> String {
     let sentence = match (check.name.as_str(), workload) {
+        ("isolation", _) if check.facts.contains_key("lost_writes") => {
+            "A commit that was acknowledged is never lost, whatever the isolation level."
+        }
         ("isolation", _) => {
             let level = check.facts.get("promise").and_then(|level| level.as_str());
             return isolation(level.unwrap_or("strict-serializable"));
