@@ -10,6 +10,9 @@ use faults::{Budget, Entry, Load, Schedule, UNCOUNTED_END, registry};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+/// The maximum number of entries that may be in effect together. Each entry is compared with all of them.
+const MAX_ACTIVE: usize = 64;
+
 /// Checks that the schedule stays within `budget` at every moment. The error names the offending entries.
 pub(super) fn check(schedule: &Schedule, nodes: usize, budget: &Budget) -> Result<(), String> {
     check_overlaps(schedule, nodes, budget, false)
@@ -34,13 +37,26 @@ fn check_overlaps(
     // Budget usage only grows when a fault starts, so checking the start times is enough.
     let mut entries: Vec<&Entry> = schedule.entries.iter().collect();
     entries.sort_by_key(|entry| entry.trigger.earliest());
-    let mut active: Vec<&Entry> = Vec::new();
+    let roots = roots(schedule);
+    // Each active entry with its load, the root of its group, and the time until which it counts.
+    let mut active: Vec<(&Entry, Load, u64, Duration)> = Vec::new();
     for entry in entries {
         let start = entry.trigger.earliest();
-        active.retain(|other| counted_until(other) > start);
-        active.push(entry);
+        active.retain(|(.., until)| *until > start);
+        active.push((entry, load(entry, nodes, budget), roots[&entry.id], counted_until(entry)));
+        if active.len() > MAX_ACTIVE {
+            return Err(format!(
+                "entry {}: more entries may be in effect at once than the limit of {MAX_ACTIVE}",
+                entry.id
+            ));
+        }
         let alone = |name: &str| registry::by_name(name).is_some_and(|f| !f.several_at_once());
-        let twin = active.iter().rev().skip(1).find(|other| other.fault == entry.fault);
+        let twin = active
+            .iter()
+            .rev()
+            .skip(1)
+            .map(|(other, ..)| other)
+            .find(|other| other.fault == entry.fault);
         if let Some(twin) = twin.filter(|twin| alone(&twin.fault)) {
             let (class, first, second) = (&entry.fault, twin.id, entry.id);
             return Err(format!(
@@ -50,24 +66,25 @@ fn check_overlaps(
         if allows_outage {
             continue;
         }
-        let loads: Vec<Load> = active.iter().map(|entry| load(entry, nodes, budget)).collect();
-        let ids: Vec<String> = active.iter().map(|entry| entry.id.to_string()).collect();
-        let ids = ids.join(", ");
-        if loads.len() > 1 && loads.contains(&Load::Outage) {
+        let ids =
+            || Vec::from_iter(active.iter().map(|(entry, ..)| entry.id.to_string())).join(", ");
+        if active.len() > 1 && active.iter().any(|(_, load, ..)| *load == Load::Outage) {
             return Err(format!(
-                "an outage of the whole cluster allows no other fault beside it (entries {ids})"
+                "an outage of the whole cluster allows no other fault beside it (entries {})",
+                ids()
             ));
         }
         // Entries that target the same nodes form a group, which counts with its largest node count.
         let mut groups: BTreeMap<u64, usize> = BTreeMap::new();
-        for (entry, load) in active.iter().zip(&loads) {
-            let group = groups.entry(first_with_nodes_of(entry, schedule)).or_default();
+        for (_, load, root, _) in &active {
+            let group = groups.entry(*root).or_default();
             *group = load.nodes().max(*group);
         }
         let (load, most) = (groups.values().sum::<usize>(), budget.down);
         if load > most {
             return Err(format!(
-                "{load} of {nodes} nodes may be lost at once, at most {most} can be (entries {ids})"
+                "{load} of {nodes} nodes may be lost at once, at most {most} can be (entries {})",
+                ids()
             ));
         }
     }
@@ -80,16 +97,22 @@ fn load(entry: &Entry, nodes: usize, budget: &Budget) -> Load {
     fault.map_or(Load::Nodes(0), |fault| fault.load(entry, nodes, budget))
 }
 
-/// Follows the `same_as` chain of `entry` and returns the id of its root, the entry that chose the nodes.
-fn first_with_nodes_of(entry: &Entry, schedule: &Schedule) -> u64 {
-    let mut id = entry.id;
-    // Each reference leads to an earlier entry, so a chain is no longer than the schedule.
-    for _ in &schedule.entries {
-        let entry = schedule.entries.iter().find(|other| other.id == id);
-        let Some(earlier) = entry.and_then(|entry| entry.same_as) else { break };
-        id = earlier;
+/// Returns the root of each entry's `same_as` chain: the id of the entry that chose the nodes.
+fn roots(schedule: &Schedule) -> BTreeMap<u64, u64> {
+    let mut links: BTreeMap<u64, u64> =
+        schedule.entries.iter().filter_map(|entry| Some((entry.id, entry.same_as?))).collect();
+    let mut roots = BTreeMap::new();
+    for entry in &schedule.entries {
+        // Each link is followed once, so a long chain costs little, and a circle ends.
+        let (mut chain, mut id) = (vec![entry.id], entry.id);
+        while let Some(earlier) = links.remove(&id) {
+            id = earlier;
+            chain.push(id);
+        }
+        let root = roots.get(&id).copied().unwrap_or(id);
+        roots.extend(chain.into_iter().map(|id| (id, root)));
     }
-    id
+    roots
 }
 
 fn counted_until(entry: &Entry) -> Duration {

@@ -166,15 +166,8 @@ impl Plan {
             Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
                 .hint("`harness help faults` shows how one is written; a run's plan holds one under `schedule`")
         };
-        let text = super::read_settings(path).map_err(refuse)?;
-        // A hand-written schedule is TOML, which never starts with a brace.
-        let is_json = text.trim_start().starts_with('{');
-        let WrittenSchedule { schedule, repeats } = if is_json {
-            let schedule = serde_json::from_str(&text).map_err(|e| refuse(e.to_string()))?;
-            WrittenSchedule { schedule, repeats: false }
-        } else {
-            schedule_file::parse(&text).map_err(refuse)?
-        };
+        let WrittenSchedule { schedule, repeats, .. } =
+            schedule_file::read(path).map_err(refuse)?;
         self.faults = schedule.classes().into_iter().map(str::to_owned).collect();
         self.faults.sort_unstable();
         self.omitted.clear();

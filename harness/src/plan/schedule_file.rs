@@ -12,28 +12,39 @@
 //!
 //! With `on = "healthy"` in place of `at`, the whole file is played again whenever the cluster has recovered.
 //!
-//! A file without entries is a schedule without faults. `how.NAME = …` sets the options that some classes define.
+//! A file without entries must say `faults = "none"`, because an empty file is usually a mistake, and its run would
+//! pass without testing what was meant. `how.NAME = …` sets the options that some classes define.
 //! `id` and `seed` default to values that follow from the position in the file, so the same file always gives the
 //! same schedule.
 //!
 //! Every error names its line and says what to do. This module does not check that the schedule
 //! fits the system, its budget and the length of the run. The plan checks that for every schedule.
 
-use super::settings_file::line_of;
+use super::settings_file::{line_of, read_settings};
 use crate::duration;
 use faults::{Entry, Heal, PartitionShape, Schedule, Target, Trigger, registry};
 use serde::Deserialize;
+use std::path::Path;
 use std::time::Duration;
 use toml::Spanned;
 
 /// The default for `until`: how long after `from` an `on` entry waits for its event.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
+/// The maximum number of entries: one every two seconds for the longest run, and some more.
+const MAX_ENTRIES: usize = 50_000;
+/// The maximum number of entries of a schedule that repeats. A plan holds many copies of it.
+const MAX_ROUND_ENTRIES: usize = 1_000;
+const FIXED_TIME_IN_ROUND: &str =
+    "a schedule with on = \"healthy\" has no fixed times; replace `at` by `on` and `after`";
+/// The line that asks for a run without faults.
+pub(super) const NO_FAULTS: &str = "faults = \"none\"";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ScheduleFile {
     #[serde(default)]
     entry: Vec<Spanned<toml::Table>>,
+    faults: Option<Spanned<String>>,
 }
 
 /// An entry as it is written in the file.
@@ -63,9 +74,43 @@ pub(super) struct WrittenSchedule {
     pub(super) schedule: Schedule,
     /// Whether the schedule repeats. Its times are then relative to each recovery of the cluster, not to the start.
     pub(super) repeats: bool,
+    /// Whether the file says that it has no faults on purpose.
+    pub(super) wants_no_faults: bool,
 }
 
-/// Parses a schedule.
+/// Reads a schedule in TOML or JSON. Refuses it if it has too many entries, or none without saying so.
+pub(super) fn read(path: &Path) -> Result<WrittenSchedule, String> {
+    let text = read_settings(path)?;
+    // A hand-written schedule is TOML, which never starts with a brace.
+    let written = if text.trim_start().starts_with('{') {
+        let schedule = serde_json::from_str(&text).map_err(|e| e.to_string())?;
+        WrittenSchedule { schedule, repeats: false, wants_no_faults: false }
+    } else {
+        parse(&text)?
+    };
+    let (most, kind) = match written.repeats {
+        true => (MAX_ROUND_ENTRIES, "a schedule that repeats"),
+        false => (MAX_ENTRIES, "a schedule"),
+    };
+    match written.schedule.entries.len() {
+        0 if !written.wants_no_faults && !is_shrunk(path) => Err(format!(
+            "it has no entry, so nothing would be injected; if that is meant, use `--faults none` or a file with the line `{NO_FAULTS}`"
+        )),
+        count if count > most => {
+            Err(format!("it has {count} entries, and the limit for {kind} is {most}"))
+        }
+        _ => Ok(written),
+    }
+}
+
+/// Returns whether `shrink` wrote this file. Its earlier versions marked a schedule without faults only in a comment.
+fn is_shrunk(path: &Path) -> bool {
+    let is_shrunk =
+        |text: String| text.starts_with("# Failed in ") && text.contains(" with 0 faults");
+    path.is_file() && std::fs::read_to_string(path).is_ok_and(is_shrunk)
+}
+
+/// Parses a schedule in TOML.
 ///
 /// # Errors
 /// The error names the line, and the number of the entry if there is one.
@@ -74,23 +119,37 @@ pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
         let line = error.span().map_or(1, |span| line_of(text, span.start));
         format!("line {line}: {}", error.message())
     })?;
+    if let Some(faults) = &file.faults
+        && (faults.get_ref() != "none" || !file.entry.is_empty())
+    {
+        let line = line_of(text, faults.span().start);
+        return Err(format!(
+            "line {line}: only a file without entries has `faults`, as `{NO_FAULTS}`"
+        ));
+    }
     let repeats = file
         .entry
         .iter()
         .any(|table| table.get_ref().get("on").and_then(toml::Value::as_str) == Some("healthy"));
     let mut entries = Vec::new();
     for (table, number) in file.entry.into_iter().zip(1..) {
-        let line = line_of(text, table.span().start);
+        let start = table.span().start;
         let entry = FileEntry::deserialize(table.into_inner())
             .map_err(|error| error.message().to_owned())
             .and_then(|written| match written.at {
- Some(_) if repeats => Err("a schedule with on = \"healthy\" has no fixed times; replace `at` by `on` and `after`".to_owned()),
- _ => entry(written, number),
-});
-        entries.push(entry.map_err(|why| format!("line {line}, entry {number}: {why}"))?);
+                Some(_) if repeats => Err(FIXED_TIME_IN_ROUND.to_owned()),
+                _ => entry(written, number),
+            });
+        // Lines are counted only for an error, because that takes a pass over the text.
+        let place = |why| format!("line {}, entry {number}: {why}", line_of(text, start));
+        entries.push(entry.map_err(place)?);
     }
     entries.sort_by_key(|entry| entry.trigger.earliest());
-    Ok(WrittenSchedule { schedule: Schedule { entries }, repeats })
+    Ok(WrittenSchedule {
+        schedule: Schedule { entries },
+        repeats,
+        wants_no_faults: file.faults.is_some(),
+    })
 }
 
 fn entry(written: FileEntry, number: u64) -> Result<Entry, String> {

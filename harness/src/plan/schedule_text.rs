@@ -1,11 +1,15 @@
 //! Serializes faults as a schedule file, one line per fault. The schedule repeats whenever the cluster is healthy.
 
+use super::schedule_file::NO_FAULTS;
 use crate::duration::text;
 use faults::{Entry, Trigger};
 use serde_json::{Value, json};
 
 /// Returns the contents of the file. Entry ids must be numbered from 1.
 pub(crate) fn schedule_text(entries: &[Entry]) -> String {
+    if entries.is_empty() {
+        return format!("{NO_FAULTS}\n");
+    }
     let lines: String = entries.iter().map(|entry| format!("  {},\n", line(entry))).collect();
     format!("entry = [\n{lines}]\n")
 }
@@ -51,6 +55,11 @@ mod tests {
     use super::*;
     use crate::batch::RunCommand;
     use crate::plan::schedule_file::parse;
+
+    #[test]
+    fn a_schedule_without_faults_says_so() {
+        assert!(parse(&schedule_text(&[])).unwrap().wants_no_faults);
+    }
 
     #[test]
     fn every_drawn_round_is_read_back() {

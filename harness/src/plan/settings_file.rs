@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-const LIMIT_BYTES: u64 = 64 << 20;
+const LIMIT_BYTES: u64 = 16 << 20;
 
 /// Reads a UTF-8 or UTF-16 text file.
 pub(crate) fn read_settings(path: &Path) -> Result<String, String> {
@@ -13,7 +13,7 @@ pub(crate) fn read_settings(path: &Path) -> Result<String, String> {
         .and_then(|file| file.take(LIMIT_BYTES + 1).read_to_end(&mut bytes))
         .map_err(|e| e.to_string())?;
     if bytes.len() as u64 > LIMIT_BYTES {
-        return Err(format!("it is larger than {} MiB", LIMIT_BYTES >> 20));
+        return Err(format!("it is larger than the limit of {} MiB", LIMIT_BYTES >> 20));
     }
     let plain = history::to_plain(&bytes).map_err(|e| e.to_string())?;
     let text = str::from_utf8(&plain).map_err(|_| "it is not UTF-8; save it in that encoding")?;

@@ -325,6 +325,49 @@ fn what_is_wrong_with_a_written_schedule_is_said_with_its_place() {
     assert!(nobody.contains("needs one node that does not lead"), "{nobody}");
 }
 
+fn resolve_schedule(text: &str, words: &str) -> Result<Plan, String> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), text).unwrap();
+    resolve(&format!("{words} --schedule {}", file.path().display()))
+}
+
+#[test]
+fn a_schedule_without_entries_must_say_so() {
+    let resolve = |text: &str| resolve_schedule(text, "--time 2s");
+    for text in ["", " \n", "# to do\n", "entry = []", "{\"entries\": []}"] {
+        assert!(resolve(text).unwrap_err().contains("it has no entry"), "{text}");
+    }
+    let released =
+        "# Failed in 10 of 10 runs with 0 faults, 2 clients:\n# harness run\nentry = [\n]\n";
+    for text in ["faults = 'none'", released] {
+        assert!(resolve(text).unwrap().faults.is_empty(), "{text}");
+    }
+    let late = "[[entry]]\nat = '9s'\nfault = 'kill'\nfor = '1s'";
+    assert!(resolve(late).unwrap_err().contains("ends after the work"));
+    for text in ["faults = 'kill'", &format!("faults = 'none'\n{late}")] {
+        assert!(resolve(text).unwrap_err().contains("line 1: only a file without entries"));
+    }
+}
+
+#[test]
+fn a_schedule_is_played_up_to_its_limits() {
+    // Every entry hits the nodes of the one before it.
+    let chain = |count: usize, trigger: &str, gap_ms: usize| {
+        let entry = |n| {
+            let same = if n > 0 { format!("same_as={n}") } else { String::new() };
+            format!("[[entry]]\n{trigger}='{}ms'\nfault='pause'\nfor='1s'\n{same}\n", n * gap_ms)
+        };
+        resolve_schedule(&(0..count).map(entry).collect::<String>(), "--time 24h").map(drop)
+    };
+    for (most, trigger, gap_ms) in
+        [(50_000, "at", 1_500), (1_000, "on='healthy'\nafter", 1_500), (64, "at", 1)]
+    {
+        assert_eq!(chain(most, trigger, gap_ms), Ok(()));
+        let refused = chain(most + 1, trigger, gap_ms).unwrap_err();
+        assert!(refused.contains("limit") && refused.contains(&format!(" {most} ")), "{refused}");
+    }
+}
+
 #[test]
 fn a_swarm_is_some_of_all_by_the_seed() {
     let all = resolve("--faults all --time 60s --election 300ms").unwrap();
