@@ -12,6 +12,7 @@ mod input;
 mod limited;
 mod load;
 mod memory;
+mod open;
 mod streamed;
 pub mod verb;
 
@@ -20,7 +21,7 @@ pub use load::{CheckInput, original_directory, read_plan};
 pub(crate) use load::{locate, read_cluster_events};
 
 use crate::duration;
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 use crate::results::{RunFolder, write_json};
 use crate::system::{self, NodeSettings, written};
 use crate::verdict::{
@@ -29,7 +30,8 @@ use crate::verdict::{
 };
 use crate::{event::Phase, results::Observed};
 use checker::{Halt, Limits, Order};
-use history::{Format, History, Nanos, Outcome};
+use history::{Format, Header, History, Nanos, Outcome};
+use limited::ReadLimits;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -66,7 +68,7 @@ pub struct CheckOptions {
     pub certify: bool,
     /// Whether to plant violations into copies of a valid history. This step gets a separate time limit of `budget`.
     pub prove: bool,
-    /// The time limit of the search. The verdict is unknown for keys that are undecided by then.
+    /// The time limit of reading a file and of the search. The verdict is unknown for keys that are undecided by then.
     pub budget: Duration,
     /// The memory limit of the whole process, including the history, in bytes.
     pub memory_bytes: u64,
@@ -92,6 +94,12 @@ impl Default for CheckOptions {
     }
 }
 
+impl CheckOptions {
+    fn unlimited() -> Self {
+        Self { budget: Duration::MAX, memory_bytes: u64::MAX, ..Self::default() }
+    }
+}
+
 /// The contents of a run or history, and its verdict.
 #[derive(Debug)]
 pub struct CheckOutput {
@@ -108,27 +116,60 @@ pub struct CheckOutput {
 /// # Errors
 /// When the file cannot be read, or is not a history of a known workload.
 pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Failure> {
-    match streamed::judge(path, options) {
-        Some(output) => Ok(output),
-        None => read_and_judge(path, options, &|_| ()),
-    }
+    read_and_judge(path, options, &|_| ())
 }
 
-/// Judges a file with the general reader. Calls `on_read` between reading and judging.
+/// Judges a file. If the general reader is needed, calls `on_read` between reading and judging.
 fn read_and_judge(
     path: &Path,
     options: &CheckOptions,
     on_read: &dyn Fn(&CheckInput),
 ) -> Result<CheckOutput, Failure> {
-    let recorded = match CheckInput::from_file(path, options) {
-        Err(failure) if failure.exit == Exit::Unknown => {
-            return streamed::unread(path, "history", options, Halt::Bytes).ok_or(failure);
-        }
-        read => read?,
-    };
+    let limits = ReadLimits::new(options);
+    if let Some(output) = streamed::judge(path, &limits) {
+        return Ok(output);
+    }
+    let history = input::read(path, &limits);
+    if let Some(output) = unread(path, "history", &limits) {
+        return Ok(output);
+    }
+    let recorded = CheckInput::of_history(input::name(path), history?);
     on_read(&recorded);
-    let (document, orders) = judge(&recorded, options)?;
+    let (document, orders) = judge_since(&recorded, options, limits.started)?;
     Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an unknown verdict if reading was cut short by the time or memory limit.
+fn unread(path: &Path, check: &str, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
+    let (message, hint) = why_unread(limits.options, limits.halt()?);
+    let mut check = Check::new(check, Ruling::Unknown, message);
+    check.hints.push(hint.to_owned());
+    let name = input::name(path);
+    let document = VerdictDocument {
+        provisional: false,
+        verdict: Ruling::Unknown,
+        checks: vec![check],
+        ..VerdictDocument::provisional(&name)
+    };
+    let history =
+        History::from_events(Header::new("unread"), Vec::new(), history::Order::Time).ok()?;
+    Some(CheckOutput {
+        recorded: CheckInput::of_history(name, history),
+        document,
+        orders: Vec::new(),
+    })
+}
+
+/// Returns the message and the hint for a file whose reading was cut short.
+fn why_unread(options: &CheckOptions, halt: Halt) -> (String, &'static str) {
+    let (reason, hint) = match halt {
+        Halt::Bytes => (
+            format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
+            "allow more memory: `harness check … --memory 8GiB`",
+        ),
+        _ => (stop_reason(options), "allow more time: `harness check … --budget 10m`"),
+    };
+    (format!("{reason} before the whole file was read"), hint)
 }
 
 /// Judges a run folder with all checks. If the folder says that the run failed, its files may be incomplete. The
@@ -137,20 +178,21 @@ fn read_and_judge(
 /// # Errors
 /// When the folder does not contain a run, or when an operation does not belong to the workload.
 pub fn judge_folder(folder: &RunFolder, options: &CheckOptions) -> Result<CheckOutput, Failure> {
-    judge_run(folder, CheckInput::from_folder(folder)?, options)
+    judge_run(folder, CheckInput::from_folder(folder)?, options, Instant::now())
 }
 
-/// Judges a run whose files have been read.
+/// Judges a run whose files have been read. The time limit counts from `since`.
 fn judge_run(
     folder: &RunFolder,
     mut recorded: CheckInput,
     options: &CheckOptions,
+    since: Instant,
 ) -> Result<CheckOutput, Failure> {
     if let Some(document) = unjudgeable(&recorded) {
         return Ok(CheckOutput { recorded, document, orders: Vec::new() });
     }
     input::override_with(&mut recorded.history, options);
-    let (mut document, orders) = judge(&recorded, options)?;
+    let (mut document, orders) = judge_since(&recorded, options, since)?;
     let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
     document.checks.extend(earlier.filter(|c| c.name == RUN && c.verdict == Ruling::Error));
     document.verdict = VerdictDocument::worst(&document.checks);
@@ -232,6 +274,15 @@ pub fn judge(
     recorded: &CheckInput,
     options: &CheckOptions,
 ) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    judge_since(recorded, options, Instant::now())
+}
+
+/// Like [`judge`], but the time limit counts from `since`.
+fn judge_since(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
     let workload = find_workload(recorded, options)?;
     let injections = verdict::injections(&recorded.receipts, &recorded.history.nemesis);
     let nothing = Vec::new();
@@ -251,7 +302,7 @@ pub fn judge(
         observations: &recorded.observations,
     };
     let started = Instant::now();
-    let judged = || check_workload(workload, &facts, options, &recorded.name);
+    let judged = || check_workload(workload, &facts, options, since, &recorded.name);
     let counted = || (counts(&facts), seconds(&facts));
     let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
         (judged(), counted())
@@ -278,7 +329,7 @@ pub fn judge(
     };
     checks.extend(recorded.revisions.as_deref().map(verdict::revisions));
     if options.prove && checks[0].verdict == Ruling::Valid {
-        let stop = stop(options);
+        let stop = stop(options, Instant::now());
         checks.push(verdict::planted(workload, facts.history, &judge_options(options, &stop)));
     }
     name_known_bugs(&mut checks, recorded, &facts);
@@ -313,15 +364,16 @@ fn check_workload(
     workload: &dyn Workload,
     facts: &Facts<'_>,
     options: &CheckOptions,
+    since: Instant,
     name: &str,
 ) -> Result<(Check, Vec<Order>), Failure> {
-    let stop = stop(options);
+    let stop = stop(options, since);
     let judged = verdict::workload(workload, facts, &judge_options(options, &stop), &|| {
         stop_reason(options)
     });
     judged.map_err(|error| match &error {
         DecodeError::Operation { operation, .. } => {
-            let line = input::line_of_event(Path::new(name), options.format, *operation);
+            let line = input::line_of_event(Path::new(name), &ReadLimits::new(options), *operation);
             let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
             Failure::usage(format!("{name}: {error}{line}")).hint(format!(
                 "it was read as workload `{}`; name another with `--workload`",
@@ -333,8 +385,8 @@ fn check_workload(
 }
 
 /// Returns a function that says whether the time limit has passed or the check was cancelled.
-fn stop(options: &CheckOptions) -> impl Fn() -> bool + Sync + '_ {
-    let deadline = Instant::now().checked_add(options.budget);
+fn stop(options: &CheckOptions, since: Instant) -> impl Fn() -> bool + Sync + '_ {
+    let deadline = since.checked_add(options.budget);
     move || {
         options.cancelled.load(Ordering::Relaxed)
             || deadline.is_some_and(|deadline| Instant::now() >= deadline)

@@ -12,7 +12,7 @@ mod streams;
 pub use args::ClientArgs;
 
 use crate::exit::{Exit, Failure};
-use crate::terminal::{to_stderr, to_stdout};
+use crate::terminal::{print_value, to_stderr, to_stdout};
 use args::ClientCommand;
 use endpoints::{Endpoints, ShellClient, entry_line};
 use workloads::{Guard, StoreStep};
@@ -76,7 +76,7 @@ async fn get(client: &mut ShellClient<'_>, key: String) -> Result<Exit, Failure>
         to_stderr(&format!("{} does not exist\n", key.escape_debug()));
         return Ok(Exit::Invalid);
     };
-    to_stdout(&format!("{}\n", entry.value)).map(|()| Exit::Valid)
+    print_value(&format!("{}\n", entry.value)).map(|()| Exit::Valid)
 }
 
 async fn transact(

@@ -20,6 +20,7 @@ pub mod generate;
 pub mod guardian;
 mod histogram;
 pub mod hunt;
+mod junit;
 pub mod list;
 pub mod manual;
 pub mod night;

@@ -9,6 +9,7 @@ use harness::{check, list, manual, series};
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    terminal::protect_colours();
     terminal::install_panic_hook();
     let outcome = std::panic::catch_unwind(|| match cli::parse(std::env::args_os())? {
         Ok(cli) => dispatch(cli),

@@ -25,6 +25,7 @@ use crate::plan::{Plan, schedule_text};
 use crate::report::markdown::escape;
 use crate::results::{RunFolder, write_text};
 use crate::terminal::style::Style;
+use crate::terminal::summary::shell_path;
 use crate::terminal::{self, announce};
 use crate::text::printable;
 use crate::verdict::{Ruling, VerdictDocument, explanation};
@@ -62,8 +63,10 @@ pub fn execute(args: &ShrinkArgs) -> Result<Exit, Failure> {
 
 fn read_run(folder: &RunFolder) -> Result<(Plan, VerdictDocument), Failure> {
     let document = check::read_verdict(folder).filter(|document| !document.provisional);
-    let document = document
-        .ok_or_else(|| Failure::usage("it has no verdict").hint("`harness check RUN` judges it"))?;
+    let document = document.ok_or_else(|| {
+        let run = shell_path(&folder.root().to_string_lossy());
+        Failure::usage("it has no verdict").hint(format!("`harness check {run}` judges it"))
+    })?;
     if document.verdict != Ruling::Invalid {
         return Err(Failure::usage(format!(
             "its verdict is {}, so there is no violation to repeat",
@@ -90,13 +93,12 @@ fn publish(
     let command = candidate.command(shown).to_string();
     let result = format!("Failed in {failures} of {CONFIRMATIONS} runs with {}", candidate.size());
     let schedule = schedule_text(&candidate.faults);
-    write_text(&path, &format!("# {result}:\n# {}\n{schedule}", printable(&command)))?;
+    write_text(&path, &format!("# {result}:\n# {command}\n{schedule}"))?;
     let steps = steps::steps(candidate, plan, example);
     let numbered = || (1..).zip(&steps);
     let list: String =
         numbered().map(|(number, step)| format!("{number}. {}\n", escape(step))).collect();
-    let page =
-        format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {}\n", printable(&command));
+    let page = format!("# Steps to reproduce\n\n{list}\n{result}:\n\n    {command}\n");
     write_text(&folder.shrunk_steps(), &page)?;
     let text = if args.output.json {
         let document = serde_json::json!({

@@ -4,12 +4,13 @@
 //! the live line is redrawn in place at most ten times a second. Elsewhere, each phase and fault gets one line, and
 //! there is a progress line every ten seconds. The output can be understood without colour. Pure functions ([`status`],
 //! [`summary`]) create the text, so tests can check it as a value. A closed pipe is not an error, but any other failure
-//! to write the result is.
+//! to write the result is. All text leaves through `output`, which escapes what a terminal or a CI runner would execute.
 
 mod counterexample;
 pub mod files;
 mod levels;
 pub mod listing;
+mod output;
 pub mod progress;
 pub mod simulated;
 pub mod status;
@@ -23,10 +24,14 @@ mod tests;
 
 use crate::event::{Event, Sink};
 use crate::exit::{Exit, Failure};
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::backtrace::Backtrace;
+use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use style::Style;
+
+pub(crate) use output::print_value;
+pub use output::{annotate, protect_colours, to_stderr, to_stdout};
 
 /// The minimum interval between redraws of the live line.
 const REDRAW: Duration = Duration::from_millis(100);
@@ -79,12 +84,12 @@ impl Terminal {
                 // The window may have been resized.
                 let style = Style { columns: style::columns(&std::io::stderr()), ..self.style };
                 state.drawn = true;
-                format!("\r\x1b[2K{}", style.live(&text))
+                style.live(&text)
             })
             .or_else(|| {
                 let line = status::line(event, at)?;
-                let clear = if std::mem::take(&mut state.drawn) { "\r\x1b[2K" } else { "" };
-                Some(format!("{clear}{}\n", self.style.status(&line)))
+                state.drawn = false;
+                Some(self.style.status(&line) + "\n")
             })
     }
 
@@ -92,7 +97,7 @@ impl Terminal {
     pub fn finish(&self) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if std::mem::take(&mut state.drawn) {
-            to_stderr("\r\x1b[2K");
+            output::overwrite_line("");
         }
     }
 }
@@ -103,23 +108,12 @@ impl Sink for Terminal {
             return;
         }
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(text) = self.show(&mut state, at, &event) {
-            to_stderr(&text);
+        let was_drawn = state.drawn;
+        match self.show(&mut state, at, &event) {
+            Some(text) if was_drawn || state.drawn => output::overwrite_line(&text),
+            Some(text) => to_stderr(&text),
+            None => {}
         }
-    }
-}
-
-/// Prints to stdout. A closed pipe is not an error.
-///
-/// # Errors
-/// When the text cannot be written, for example because the disk is full.
-pub fn to_stdout(text: &str) -> Result<(), Failure> {
-    let mut out = std::io::stdout().lock();
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Err(e) if e.kind() != ErrorKind::BrokenPipe => {
-            Err(Failure::environment(format!("cannot write to standard output: {e}")))
-        }
-        _ => Ok(()),
     }
 }
 
@@ -133,11 +127,6 @@ pub fn print(text: &str, exit: Exit) -> Exit {
             exit.worse(failure.exit)
         }
     }
-}
-
-/// Prints to stderr and ignores errors.
-pub fn to_stderr(text: &str) {
-    let _ = std::io::stderr().lock().write_all(text.as_bytes());
 }
 
 /// Prints a status line on stderr, unless `quiet` is set.
@@ -155,14 +144,10 @@ pub fn failure(failure: &Failure) {
 
 fn render_failure(failure: &Failure, style: &Style) -> String {
     let style = style.unbroken_in_pipes();
-    let paragraph = |prefix: &str, text: &str| {
-        let lines = text.split('\n').enumerate();
-        let lines = lines.map(|(at, line)| style.hanging(if at == 0 { prefix } else { "" }, line));
-        lines.collect::<Vec<_>>().join("\n") + "\n"
-    };
+    let paragraph = |prefix: &str, text: &str| style.hanging(prefix, text) + "\n";
     let mut text = paragraph(&format!("{} ", style.bad("error:")), &failure.message);
-    for line in &failure.details {
-        text.push_str(&paragraph("  ", &style.dim(line)));
+    for line in detail_lines(failure) {
+        text.push_str(&paragraph("  ", &style.dim(&line)));
     }
     if !failure.hints.is_empty() {
         text.push('\n');
@@ -173,10 +158,15 @@ fn render_failure(failure: &Failure, style: &Style) -> String {
     text
 }
 
-/// Makes panics print one sentence. With `RUST_BACKTRACE` set, the standard report is printed too.
+/// Returns the details of an error line by line. Stack traces in logs are often indented with tabs.
+fn detail_lines(failure: &Failure) -> impl Iterator<Item = String> {
+    let lines = failure.details.iter().flat_map(|detail| detail.split('\n'));
+    lines.map(|line| line.trim_end_matches('\r').replace('\t', "    "))
+}
+
+/// Makes panics print one sentence. With `RUST_BACKTRACE` set, a backtrace is printed too.
 pub fn install_panic_hook() {
-    let usual = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
+    std::panic::set_hook(Box::new(|panic| {
         let payload = panic.payload();
         let said = payload
             .downcast_ref::<&str>()
@@ -186,7 +176,7 @@ pub fn install_panic_hook() {
         let place = panic.location().map_or(String::new(), |at| format!(" at {at}"));
         to_stderr(&format!("error: internal error{place}: {said}; please report it\n"));
         if std::env::var_os("RUST_BACKTRACE").is_some_and(|value| value != "0") {
-            usual(panic);
+            to_stderr(&format!("stack backtrace:\n{}", Backtrace::force_capture()));
         }
     }));
 }

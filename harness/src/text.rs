@@ -47,8 +47,23 @@ fn shorten(text: &str, limit: usize) -> String {
 /// Returns whether a character moves the cursor, changes the direction of text, or is illegal in XML.
 fn is_control(c: char) -> bool {
     c.is_control()
+        || c == '\u{61c}'
         || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
         || matches!(c, '\u{fffe}' | '\u{ffff}')
+}
+
+/// Finds the control characters of a text that may already be [`printable`] in parts.
+#[derive(Default)]
+pub(crate) struct Controls {
+    has_right_to_left: bool,
+}
+
+impl Controls {
+    /// Returns whether the next character of the text must be escaped. The marks that [`label`] adds may stay.
+    pub(crate) fn is_unsafe(&mut self, c: char) -> bool {
+        self.has_right_to_left |= is_right_to_left(c);
+        is_control(c) && !(c == LEFT_TO_RIGHT_MARK && self.has_right_to_left)
+    }
 }
 
 fn is_right_to_left(c: char) -> bool {
@@ -57,8 +72,29 @@ fn is_right_to_left(c: char) -> bool {
 
 /// Returns [`printable`] text, escaped for an HTML or XML element or attribute.
 pub(crate) fn escape(text: &str) -> String {
-    let text = printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    text.replace('"', "&quot;").replace('\'', "&#39;")
+    escape_whole(&printable(text))
+}
+
+/// Like [`escape`], but for a name or a command, which must be neither shortened nor given direction marks.
+pub(crate) fn escape_whole(text: &str) -> String {
+    let (mut escaped, mut controls) = (String::new(), Controls::default());
+    for (at, c) in text.char_indices() {
+        match c {
+            '&' => escaped.push_str("&amp;"),
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '"' => escaped.push_str("&quot;"),
+            '\'' => escaped.push_str("&#39;"),
+            // If the document is printed, these would start workflow commands of GitHub.
+            '[' if escaped.ends_with("##") => escaped.push_str("&#91;"),
+            ':' if text[at..].starts_with("::") && escaped.trim().is_empty() => {
+                escaped.push_str("&#58;")
+            }
+            _ if controls.is_unsafe(c) => escaped.extend(c.escape_default()),
+            _ => escaped.push(c),
+        }
+    }
+    escaped
 }
 
 /// Starts a message with a capital letter, unless its first word is a name such as `n2`.

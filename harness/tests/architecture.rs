@@ -129,8 +129,17 @@ fn the_shipped_cluster_does_not_link_the_checker() {
 fn only_terminal_prints() {
     forbid(
         "harness/src",
-        &["println!", "eprintln!", " print!(", " eprint!("],
-        &["harness/src/terminal"],
+        &[
+            "println!",
+            "eprintln!",
+            " print!(",
+            " eprint!(",
+            "stdout().lock(",
+            "stderr().lock(",
+            "stdout().write",
+            "stderr().write",
+        ],
+        &["harness/src/terminal/output.rs"],
         "only terminal prints; send an event or return an error",
     );
 }

@@ -4,7 +4,7 @@ use crate::cli::{self, Cli, RunArgs, Verb};
 use crate::exit::Failure;
 use crate::plan::Plan;
 use crate::seed::Seed;
-use crate::terminal::summary::shell_word;
+use history::shell_word;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

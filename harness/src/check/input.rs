@@ -1,25 +1,24 @@
-//! Opens a history: a file, a compressed file or standard input, in any supported format.
+//! Reads a history in any supported format.
 //!
-//! Compression is detected from the first bytes. So is the format, unless the caller names it. The harness's own format
-//! is parsed as it streams in, on all processors. The other formats are read into memory first, up to a limit.
+//! The format is detected from the first bytes, unless the caller names it. The harness's own format is parsed as it
+//! streams in, on all processors. The other formats are read into memory first, up to a limit.
 
 use super::CheckOptions;
-use super::limited::LimitedReader;
-use crate::exit::{Exit, Failure};
-use flate2::read::MultiGzDecoder;
+use super::limited::{LimitedReader, ReadLimits};
+use super::open::Input;
+use crate::exit::Failure;
 use history::{
-    ForeignOptions, Format, History, HistoryError, Name, Outcome, Unrecognised, read_foreign,
+    ForeignOptions, Format, History, HistoryError, LONGEST_LINE_BYTES, Name, Outcome, Unrecognised,
 };
-use std::fs::File;
-use std::io::{Cursor, Error, ErrorKind, Read};
+use std::io::{Error, ErrorKind, Read};
 use std::path::Path;
 
-/// How many leading bytes are used to detect the format.
-const BEGINNING_BYTES: u64 = 1 << 20;
 /// The largest foreign history that is read, in bytes after decompression.
 const FOREIGN_LIMIT_BYTES: u64 = 4 << 30;
-/// The first bytes of a gzip file.
-const GZIP: [u8; 2] = [0x1f, 0x8b];
+/// How much of a foreign history is read at a time, in bytes.
+const CHUNK_BYTES: u64 = 1 << 20;
+/// How much of a converted text is searched for its format, in bytes.
+const SEARCHED_BYTES: usize = 16 << 20;
 
 /// The path that means standard input.
 pub const STDIN: &str = "-";
@@ -32,138 +31,104 @@ pub(super) fn name(path: &Path) -> String {
     }
 }
 
-/// Reads the history at `path`, in the format and with the settings of `options`.
+/// Reads the history at `path`, in the format and with the settings of the limits' options.
 ///
 /// # Errors
-/// When the file cannot be read or is not a history. The exit code is unknown if the history does not fit into the
-/// memory limit.
-pub(super) fn read(path: &Path, options: &CheckOptions) -> Result<History, Failure> {
-    let refused = |e: Error| {
-        let failure = Failure::usage(format!("cannot read {}: {e}", name(path)));
-        if e.kind() == ErrorKind::NotFound {
-            failure.hint("`harness list runs` lists the existing runs")
-        } else {
-            failure
-        }
-    };
-    // The size of the file, or 0 for standard input. A file that is too large is refused before it is read.
-    let mut size = 0;
-    let input: Box<dyn Read + Send> = match path.to_str() {
-        Some(STDIN) => Box::new(std::io::stdin()),
-        _ => {
-            let file = File::open(path).map_err(refused)?;
-            size = file.metadata().map_err(refused)?.len();
-            Box::new(file)
-        }
-    };
-    let (mut beginning, mut input) = decompressed(input).map_err(refused)?;
-    if beginning.is_empty() {
+/// When the file cannot be read or is not a history, or when a limit is reached. [`ReadLimits::halt`] says which.
+pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Failure> {
+    let (options, stop) = (limits.options, || limits.is_reached());
+    let mut input = Input::open(path, limits).map_err(|e| unreadable(path, &e))?;
+    if input.beginning.is_empty() {
         return Err(malformed(path, &HistoryError::Empty));
     }
-    if !history::is_plain(&beginning) {
-        let bytes = read_rest(path, beginning, &mut input, size)?;
-        beginning = history::to_plain(&bytes).map_err(|e| malformed(path, &e))?.into_owned();
+    if !history::is_plain(&input.beginning) {
+        let bytes = read_rest(path, &mut input, None)?;
+        let plain = history::to_plain_until(bytes.into(), &stop);
+        input.beginning = plain.map_err(|e| malformed(path, &e))?.into_owned();
     }
+    let beginning = &input.beginning[..input.beginning.len().min(SEARCHED_BYTES)];
     let format = match options.format {
         Some(format) => format,
-        None => Format::detect(&beginning).ok_or_else(|| unknown_format(path, &beginning))?,
+        None => Format::detect(beginning).ok_or_else(|| unknown_format(path, beginning))?,
     };
     if format == Format::Jsonl && options.independent {
         let problem = format!("{} has its keys in `key` fields", name(path));
         return Err(Failure::usage(format!("{problem}; `--independent` is for other formats")));
     }
-    let mut input = LimitedReader::new(input, options.memory_bytes, &|| false);
     let read = if format == Format::Jsonl {
-        let whole = Cursor::new(beginning).chain(&mut input);
-        let threads = crate::check::threads();
-        Ok(history::read_jsonl_parallel(whole, threads))
+        history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
     } else {
-        read_rest(path, beginning, &mut input, size)
-            .map(|bytes| read_foreign(&bytes, &foreign_options(format, options)))
+        let bytes = read_rest(path, &mut input, Some(format))?;
+        foreign_options(format, options).read_until(&bytes, &stop)
     };
-    if input.halt.is_some() {
-        let failure = Failure::usage(format!("{} does not fit into `--memory`", name(path)));
-        return Err(Failure { exit: Exit::Unknown, ..failure });
-    }
-    let mut history = read?.map_err(|error| malformed(path, &error))?;
+    let mut history = read.map_err(|error| malformed(path, &error))?;
     override_with(&mut history, options);
     Ok(history)
 }
 
-/// An open file whose text needs no conversion after decompression.
-pub(super) struct PlainInput {
-    pub(super) format: Format,
-    pub(super) input: Box<dyn Read + Send>,
+pub(super) fn unreadable(path: &Path, error: &Error) -> Failure {
+    let failure = Failure::usage(format!("cannot read {}: {error}", name(path)));
+    if error.kind() == ErrorKind::NotFound {
+        failure.hint("`harness list runs` lists the existing runs")
+    } else {
+        failure
+    }
 }
 
-/// Opens a file for streaming, and detects its format if `format` is `None`. Returns `None` if the caller must fall
-/// back to [`read`].
-pub(super) fn open_plain(path: &Path, format: Option<Format>) -> Option<PlainInput> {
-    let file = File::open(path).ok()?;
-    let (beginning, rest) = decompressed(Box::new(file)).ok()?;
-    if !history::is_plain(&beginning) {
+/// Opens a file for streaming, and returns its format. Returns `None` if the caller must fall back to [`read`].
+pub(super) fn open_plain<'a>(
+    path: &Path,
+    limits: &'a ReadLimits<'a>,
+) -> Option<(Format, Input<'a>)> {
+    // Only a regular file can be read again.
+    if path == Path::new(STDIN) || !path.is_file() {
         return None;
     }
-    let format = format.or_else(|| Format::detect(&beginning))?;
-    Some(PlainInput { format, input: Box::new(Cursor::new(beginning).chain(rest)) })
+    let input =
+        Input::open(path, limits).ok().filter(|input| history::is_plain(&input.beginning))?;
+    Some((limits.options.format.or_else(|| Format::detect(&input.beginning))?, input))
 }
 
-/// Returns the line number of the event at `index`, or `None` if `path` is not a regular file that can be reread.
-pub(super) fn line_of_event(path: &Path, format: Option<Format>, index: u64) -> Option<u64> {
-    let size = path.metadata().ok().filter(|file| file.is_file())?.len();
-    let PlainInput { format, mut input } = open_plain(path, format)?;
-    history::line_of_event(&read_rest(path, Vec::new(), &mut input, size).ok()?, format, index)
+/// Returns the line number of the event at `index`, or `None` if the file cannot be read again within the limits.
+pub(super) fn line_of_event(path: &Path, limits: &ReadLimits<'_>, index: u64) -> Option<u64> {
+    let (format, mut input) = open_plain(path, limits)?;
+    history::line_of_event(&read_rest(path, &mut input, Some(format)).ok()?, format, index)
 }
 
-/// Reads the rest of the input into memory, up to a limit. Used when the input cannot be streamed.
+/// Takes the whole input into memory. Refuses it as soon as it, or one of its lines, is too long.
 fn read_rest(
     path: &Path,
-    beginning: Vec<u8>,
-    input: &mut dyn Read,
-    size: u64,
+    input: &mut Input<'_>,
+    format: Option<Format>,
 ) -> Result<Vec<u8>, Failure> {
-    let mut bytes = beginning;
-    let room = FOREIGN_LIMIT_BYTES.saturating_sub(bytes.len() as u64);
-    if size <= FOREIGN_LIMIT_BYTES {
-        input
-            .take(room + 1)
-            .read_to_end(&mut bytes)
-            .map_err(|e| Failure::usage(format!("cannot read {}: {e}", name(path))))?;
-    }
-    if size.max(bytes.len() as u64) > FOREIGN_LIMIT_BYTES {
-        let most = FOREIGN_LIMIT_BYTES >> 30;
-        let problem = format!("{} is larger than {most} GiB", name(path));
-        return Err(Failure::usage(format!("{problem}, the limit for this format")));
-    }
-    Ok(bytes)
-}
-
-/// A decompressing reader whose errors say what is wrong with the compressed data.
-struct GzipReader<R>(MultiGzDecoder<R>);
-
-impl<R: Read> Read for GzipReader<R> {
-    fn read(&mut self, bytes: &mut [u8]) -> std::io::Result<usize> {
-        self.0.read(bytes).map_err(|e| match e.kind() {
-            ErrorKind::Interrupted => e,
-            ErrorKind::UnexpectedEof => Error::other("its compressed data ends too early"),
-            _ => Error::other(format!("its compressed data is damaged ({e})")),
-        })
+    // The other formats may hold a whole history in one line.
+    let has_lines =
+        matches!(format, Some(Format::Txt | Format::Log | Format::Awdit | Format::IsoVista));
+    let mut bytes = std::mem::take(&mut input.beginning);
+    let mut line_start = 0;
+    loop {
+        if input.size.max(bytes.len() as u64) > FOREIGN_LIMIT_BYTES {
+            let problem =
+                format!("{} is larger than {} GiB", name(path), FOREIGN_LIMIT_BYTES >> 30);
+            return Err(Failure::usage(format!("{problem}, the limit for this format")));
+        }
+        while has_lines && let Some(window) = bytes[line_start..].get(..LONGEST_LINE_BYTES as usize)
+        {
+            let newline = window.iter().rposition(|byte| *byte == b'\n');
+            line_start += 1 + newline.ok_or_else(|| long_line(path, &bytes[..line_start]))?;
+        }
+        let read = input.rest.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes);
+        if read.map_err(|e| unreadable(path, &e))? == 0 {
+            return Ok(bytes);
+        }
     }
 }
 
-/// Returns the beginning of the input and a reader for the rest, both decompressed if the input is gzip.
-fn decompressed(
-    mut input: Box<dyn Read + Send>,
-) -> std::io::Result<(Vec<u8>, Box<dyn Read + Send>)> {
-    let mut beginning = Vec::new();
-    input.by_ref().take(BEGINNING_BYTES).read_to_end(&mut beginning)?;
-    if !beginning.starts_with(&GZIP) {
-        return Ok((beginning, input));
-    }
-    let mut plain = GzipReader(MultiGzDecoder::new(Cursor::new(beginning).chain(input)));
-    let mut beginning = Vec::new();
-    plain.by_ref().take(BEGINNING_BYTES).read_to_end(&mut beginning)?;
-    Ok((beginning, Box::new(plain)))
+/// Returns the error for a line that is too long. `before` holds the lines before it.
+fn long_line(path: &Path, before: &[u8]) -> Failure {
+    let line = 1 + before.iter().filter(|byte| **byte == b'\n').count() as u64;
+    let problem = format!("the line is longer than {LONGEST_LINE_BYTES} bytes");
+    malformed(path, &HistoryError::Event { line, column: LONGEST_LINE_BYTES, problem })
 }
 
 fn unknown_format(path: &Path, beginning: &[u8]) -> Failure {
@@ -215,6 +180,10 @@ pub(super) fn malformed(path: &Path, error: &HistoryError) -> Failure {
         HistoryError::Workload { .. } => failure.hint(
             "name the workload with `--workload`; `harness list workloads` shows all workloads",
         ),
+        HistoryError::Event { column: LONGEST_LINE_BYTES, .. } => failure.hint(format!(
+            "a line may have {} MiB; `harness help guide` lists all limits",
+            LONGEST_LINE_BYTES >> 20
+        )),
         _ => failure,
     }
 }

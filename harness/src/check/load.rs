@@ -2,9 +2,10 @@
 
 use super::CheckOptions;
 use super::input::{self, malformed};
+use super::limited::{LimitedReader, ReadLimits};
 use crate::deploy::DeploymentRecord;
 use crate::event::Phase;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::plan::Plan;
 use crate::results::{
     Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, read_lines,
@@ -40,9 +41,19 @@ impl CheckInput {
     /// Loads a history without a run folder.
     ///
     /// # Errors
-    /// When the file cannot be read or is not a history.
+    /// When the file cannot be read or is not a history. The exit code is unknown if reading reaches the time or memory
+    /// limit.
     pub fn from_file(path: &Path, options: &CheckOptions) -> Result<Self, Failure> {
-        Ok(Self::of_history(input::name(path), input::read(path, options)?))
+        let limits = ReadLimits::new(options);
+        let history = input::read(path, &limits);
+        if let Some(halt) = limits.halt() {
+            let (message, hint) = super::why_unread(options, halt);
+            // Other commands than `check` take the same flags.
+            let hint = hint.replace("harness check … ", "");
+            let failure = Failure::usage(message).within(&input::name(path)).hint(hint);
+            return Err(Failure { exit: Exit::Unknown, ..failure });
+        }
+        Ok(Self::of_history(input::name(path), history?))
     }
 
     /// Returns a history without a run folder.
@@ -63,13 +74,21 @@ impl CheckInput {
     /// # Errors
     /// When a file exists and cannot be parsed.
     pub fn from_folder(folder: &RunFolder) -> Result<Self, Failure> {
+        Self::from_folder_within(folder, &ReadLimits::new(&CheckOptions::unlimited()))
+    }
+
+    /// Like [`Self::from_folder`], but also fails when reading the history reaches a limit.
+    pub(super) fn from_folder_within(
+        folder: &RunFolder,
+        limits: &ReadLimits<'_>,
+    ) -> Result<Self, Failure> {
         let plan: Plan = read_plan_to_judge(folder)?;
         let nothing = || {
             History::from_events(Header::new(&plan.workload), Vec::new(), Order::Time)
                 .map_err(|error| malformed(&folder.history(), &error))
         };
         let history = if folder.history().exists() {
-            match open_history(&folder.history())? {
+            match open_history(&folder.history(), limits)? {
                 Err(HistoryError::Empty) => nothing()?,
                 other => other.map_err(|error| malformed(&folder.history(), &error))?,
             }
@@ -203,17 +222,12 @@ fn plan_value(folder: &RunFolder) -> Result<(u64, serde_json::Value), Failure> {
     Ok((version, value))
 }
 
-fn open_history(path: &Path) -> Result<Result<History, HistoryError>, Failure> {
-    let refused = |e: std::io::Error| {
-        let failure = Failure::usage(format!("cannot read {}: {e}", path.display()));
-        if e.kind() == ErrorKind::NotFound {
-            failure.hint("`harness list runs` lists the existing runs")
-        } else {
-            failure
-        }
-    };
-    let file = File::open(path).map_err(refused)?;
-    Ok(read_jsonl_parallel(file, crate::check::threads()))
+fn open_history(
+    path: &Path,
+    limits: &ReadLimits<'_>,
+) -> Result<Result<History, HistoryError>, Failure> {
+    let file = File::open(path).map_err(|e| input::unreadable(path, &e))?;
+    Ok(read_jsonl_parallel(LimitedReader::new(file, limits), crate::check::threads()))
 }
 
 /// Reads the lines of a file that may be missing because the run ended early. If the file is malformed, adds a

@@ -16,8 +16,20 @@ fn remaining_after(limit: u64, used: u64) -> u64 {
     limit.saturating_sub(used).max(limit.min(MIN_SEARCH_BYTES))
 }
 
+/// Returns whether this process needs more than `limit` bytes.
+pub(super) fn exceeds(limit: u64) -> bool {
+    let is_above = || resident().is_some_and(|used| used > limit);
+    // The allocator may hold on to the memory of a history that was checked earlier.
+    #[cfg(target_env = "gnu")]
+    if is_above() {
+        // SAFETY: `malloc_trim` has no preconditions, and only releases memory that is free.
+        unsafe { libc::malloc_trim(0) };
+    }
+    is_above()
+}
+
 /// Returns the resident size of this process in bytes, or `None` if the operating system does not report it.
-pub(super) fn resident() -> Option<u64> {
+fn resident() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;

@@ -3,14 +3,12 @@
 //! A second pass reads only the operations that prove a violation. Files that the fast reader does not support are left
 //! to the general reader, which gives the same verdict.
 
-use super::input::{self, PlainInput};
-use super::limited::LimitedReader;
-use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason};
+use super::input;
+use super::limited::ReadLimits;
+use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
 use crate::verdict::{
-    self, Check, Coverage, Facts, HarnessFacts, OutcomeCounts, Ruling, Seconds, VerdictDocument,
+    self, Coverage, Facts, HarnessFacts, OutcomeCounts, Seconds, VerdictDocument,
 };
-use checker::Halt;
-use history::{Header, History, Order};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -21,22 +19,25 @@ use workloads::{StreamedTransactions, Workload};
 const SMALLEST_BYTES: u64 = 1 << 20;
 
 /// Judges the history at `path`. Returns `None` if the general reader must read the file.
-pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> {
+pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
+    let options = limits.options;
     let is_supported =
         !options.independent && options.initial.is_none() && !options.certify && !options.prove;
     if !is_supported || path.metadata().ok()?.len() < SMALLEST_BYTES {
         return None;
     }
-    let PlainInput { format, input } = input::open_plain(path, options.format)?;
+    let (format, input) = input::open_plain(path, limits)?;
     let (workload, consistency) = (options.workload.as_deref(), options.consistency.as_deref());
-    let stop = super::stop(options);
-    let mut input = LimitedReader::new(input, options.memory_bytes, &stop);
-    let Some(transactions) = StreamedTransactions::read(&mut input, format, workload, consistency)
+    let Some(transactions) =
+        StreamedTransactions::read(input.whole(), format, workload, consistency)
     else {
-        return unread(path, "isolation", options, input.halt?);
+        return unread(path, "isolation", limits);
     };
-    let started = Instant::now();
-    let again = || input::open_plain(path, options.format).map(|opened| opened.input);
+    let (started, stop) = (Instant::now(), super::stop(options, limits.started));
+    // A violation that was found gets its proof, however late. This pass keeps only a few lines.
+    let unlimited = CheckOptions { format: Some(format), ..CheckOptions::unlimited() };
+    let unlimited = ReadLimits::new(&unlimited);
+    let again = || input::open_plain(path, &unlimited).map(|(_, input)| input.whole());
     let judge_options = judge_options(options, &stop);
     // If the checker panics, fall back to the general reader, which reports the panic.
     let judged = catch_unwind(AssertUnwindSafe(|| transactions.judge(again, &judge_options)));
@@ -77,37 +78,5 @@ pub(super) fn judge(path: &Path, options: &CheckOptions) -> Option<CheckOutput> 
         recorded: CheckInput::of_history(input::name(path), history),
         document,
         orders,
-    })
-}
-
-/// Returns the verdict for a file whose reading was cut short by a time or memory limit.
-pub(super) fn unread(
-    path: &Path,
-    check: &str,
-    options: &CheckOptions,
-    halt: Halt,
-) -> Option<CheckOutput> {
-    let (reason, hint) = match halt {
-        Halt::Bytes => (
-            format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
-            "allow more memory: `harness check … --memory 8GiB`",
-        ),
-        _ => (stop_reason(options), "allow more time: `harness check … --budget 10m`"),
-    };
-    let message = format!("{reason} before the whole file was read");
-    let mut check = Check::new(check, Ruling::Unknown, message);
-    check.hints.push(hint.to_owned());
-    let name = input::name(path);
-    let document = VerdictDocument {
-        provisional: false,
-        verdict: Ruling::Unknown,
-        checks: vec![check],
-        ..VerdictDocument::provisional(&name)
-    };
-    let history = History::from_events(Header::new("unread"), Vec::new(), Order::Time).ok()?;
-    Some(CheckOutput {
-        recorded: CheckInput::of_history(name, history),
-        document,
-        orders: Vec::new(),
     })
 }

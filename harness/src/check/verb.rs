@@ -6,6 +6,7 @@
 //! written: the certificate if one was requested, and the verdict of a run that ended without a
 //! verdict.
 
+use super::limited::ReadLimits;
 use super::{
     CheckInput, CheckOptions, CheckOutput, certificate, error_document, is_finished, save,
 };
@@ -119,8 +120,6 @@ fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context
     let progress = Progress::start(args.output.quiet, busy("Reading", super::input::name(&path)));
     let (judged, mut context) = if path.is_dir() {
         judge_and_save(&resolve_link(&path), &options, &progress)?
-    } else if let Some(output) = super::streamed::judge(&path, &options) {
-        (output, summary::Context::default())
     } else {
         (
             super::read_and_judge(&path, &options, &|recorded| show_size(recorded, &progress))?,
@@ -136,7 +135,6 @@ fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context
 /// Returns the arguments that make `harness report` read the history with the same options.
 fn report_arguments(path: &Path, args: &CheckArgs) -> String {
     let words = [
-        Some(path.display().to_string()),
         args.workload.as_ref().map(|name| format!("--workload={name}")),
         args.format.0.map(|format| format!("--format={}", format.name())),
         args.initial.as_ref().map(|value| format!("--initial={}", history::value_text(value))),
@@ -144,7 +142,8 @@ fn report_arguments(path: &Path, args: &CheckArgs) -> String {
         args.independent.then(|| "--independent".to_owned()),
         args.cas_fail_observes.then(|| "--cas-fail-observes".to_owned()),
     ];
-    words.iter().flatten().map(|word| summary::shell_word(word)).collect::<Vec<_>>().join(" ")
+    let flags = words.iter().flatten().map(|word| format!(" {}", history::shell_word(word)));
+    summary::shell_path(&path.to_string_lossy()) + &flags.collect::<String>()
 }
 
 /// Shows how many operations are being checked.
@@ -193,9 +192,14 @@ fn judge_and_save(
     progress: &Progress,
 ) -> Result<(CheckOutput, summary::Context), Failure> {
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
-    let recorded = CheckInput::from_folder(&folder)?;
+    let limits = ReadLimits::new(options);
+    let recorded = CheckInput::from_folder_within(&folder, &limits);
+    if let Some(output) = super::unread(path, "history", &limits) {
+        return Ok((output, summary::Context::default()));
+    }
+    let recorded = recorded?;
     show_size(&recorded, progress);
-    let mut judged = super::judge_run(&folder, recorded, options)?;
+    let mut judged = super::judge_run(&folder, recorded, options, limits.started)?;
     let document = &mut judged.document;
     if !is_finished(&folder)
         && let Err(failure) = save(&folder, &judged.recorded, document)

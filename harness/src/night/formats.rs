@@ -3,10 +3,11 @@
 use super::causes::CauseRow;
 use super::journal::RUNS;
 use super::summary::{NightSummary, TREND_COLUMNS};
+use crate::junit::{self, TestCase};
 use crate::report::markdown::{escape as escape_markdown, table};
 use crate::terminal::status::count;
 use crate::terminal::style::Style;
-use crate::text::{escape, printable};
+use crate::text::printable;
 use crate::verdict::Ruling;
 use std::path::Path;
 
@@ -92,37 +93,35 @@ fn name(CauseRow { cause, .. }: &CauseRow<'_>) -> String {
 /// Renders a JUnit test suite. Each cause of invalid runs is a failure, and every other cause and each gap is an error.
 /// Each command whose runs were all valid is a passed test.
 pub(super) fn junit(summary: &NightSummary<'_>) -> String {
-    let case = |name: &str, result: &str| {
-        format!(
-            "<testcase classname=\"harness.nightly\" name=\"{}\">{result}</testcase>\n",
-            escape(name)
-        )
+    let case = |name: &str, verdict, message: &str| TestCase {
+        name: name.to_owned(),
+        verdict,
+        message: message.to_owned(),
+        lines: Vec::new(),
     };
     let mut cases = Vec::new();
     for row in &summary.causes {
-        let tag = if row.cause.verdict == Ruling::Invalid { "failure" } else { "error" };
-        let runs: String =
-            row.runs.iter().map(|run| format!("\n{RUNS}/{}", escape(&run.folder))).collect();
-        let (message, promise) =
-            (escape(&row.runs[0].headline), escape(&row.cause.symptom.promise));
-        cases.push(case(
-            &name(row),
-            &format!("<{tag} message=\"{message}\">{promise}{runs}</{tag}>"),
-        ));
+        let promise = Some(&row.cause.symptom.promise).filter(|promise| !promise.is_empty());
+        let promise = promise.map(|promise| format!("Broken promise: {promise}"));
+        let runs = row.runs.iter().map(|run| format!("{RUNS}/{}", run.folder));
+        let lines = promise.into_iter().chain(runs).collect();
+        cases
+            .push(TestCase { lines, ..case(&name(row), row.cause.verdict, &row.runs[0].headline) });
     }
-    cases.extend(summary.gaps.iter().map(|gap| case(gap, "<error message=\"not tested\"/>")));
-    let failures = summary.split_causes().0.len();
-    let errors = cases.len() - failures;
-    let passed = summary
-        .combinations
-        .iter()
-        .filter(|one| one.runs.iter().all(|run| run.verdict == Ruling::Valid));
-    cases.extend(passed.map(|one| case(&one.command, "")));
-    format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n<testsuite name=\"{}\" tests=\"{}\" \
-         failures=\"{failures}\" errors=\"{errors}\">\n{}</testsuite>\n</testsuites>\n",
-        escape(&summary.name),
-        cases.len(),
-        cases.concat()
-    )
+    cases.extend(
+        summary.gaps.iter().map(|gap| case(gap, Ruling::Unknown, &format!("not tested: {gap}"))),
+    );
+    if cases.is_empty() && summary.verdict != Ruling::Valid {
+        cases.push(case("night", summary.verdict, &summary.headline()));
+    }
+    for one in &summary.combinations {
+        if one.runs.iter().all(|run| run.verdict == Ruling::Valid) {
+            cases.push(case(
+                &one.command,
+                Ruling::Valid,
+                &count(one.runs.len() as u64, "valid run"),
+            ));
+        }
+    }
+    junit::suite("nightly", &summary.name, &cases)
 }

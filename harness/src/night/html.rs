@@ -6,7 +6,7 @@ use super::record::RunRecord;
 use super::summary::{NightSummary, TREND_COLUMNS};
 use crate::report::markup::{badge, document, paragraphs, table};
 use crate::terminal::status::count;
-use crate::text::{capitalized, escape};
+use crate::text::{capitalized, escape, escape_whole};
 use crate::verdict::Ruling;
 
 pub(super) fn page(summary: &NightSummary<'_>) -> String {
@@ -118,7 +118,7 @@ fn all_runs(summary: &NightSummary<'_>) -> String {
         let valid = one.runs.iter().filter(|run| run.verdict == Ruling::Valid).count();
         [
             badge(worst),
-            format!("<code>{}</code>", escape(&one.command)),
+            format!("<code>{}</code>", escape_whole(&one.command)),
             valid.to_string(),
             seeds(&one.runs),
         ]

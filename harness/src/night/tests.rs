@@ -173,6 +173,18 @@ fn the_text_of_a_system_stays_text() {
 }
 
 #[test]
+fn junit_keeps_causes_with_equal_names_apart() {
+    let journal =
+        night(1, vec![record(Ruling::Unknown, "slow", &[]), record(Ruling::Error, "slow", &[])]);
+    let xml = formats::junit(&NightSummary::new(&journal, &[]));
+    for part in
+        ["name=\"reference: slow\"><error", "name=\"reference: slow (2)\"><error", "\">unknown: "]
+    {
+        assert!(xml.contains(part), "{part}: {xml}");
+    }
+}
+
+#[test]
 fn a_journal_has_one_writer_and_survives_a_torn_line() {
     let results = tempfile::tempdir().unwrap();
     let run = || JournalLine::Run(Box::new(failed("lost", &[])));

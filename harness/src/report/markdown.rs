@@ -29,12 +29,14 @@ pub(crate) fn markdown(page: &Page) -> String {
 
 fn proof(violation: &ViolationPanel) -> [String; 2] {
     let explanation = &violation.explanation;
-    // No line can close the fence: each starts with a label, or is indented by more than three columns.
     let drawing = timeline::draw(&violation.drawing, explanation, &Style::default()).join("\n");
     let sentences = explanation.reasons.iter().chain(&explanation.circumstances);
     let sentences: Vec<String> =
         sentences.map(|sentence| format!("- {}", escape(sentence))).collect();
-    [format!("```text\n{drawing}\n```"), sentences.join("\n")]
+    // The fence is longer than any run of backticks in the drawing, so no recorded value can close it.
+    let longest = drawing.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    [format!("{fence}text\n{drawing}\n{fence}"), sentences.join("\n")]
 }
 
 /// Returns a table of plain texts, or nothing if there are no rows.

@@ -48,8 +48,8 @@ pub fn refused(name: &str, failure: &Failure, style: &Style) -> String {
     let style = style.unbroken_in_pipes();
     let mut lines =
         vec![style.labelled(&word, &style.path(name)), style.hanging(INDENT, &failure.message)];
-    for line in &failure.details {
-        lines.push(style.hanging(&format!("{INDENT}  "), &style.dim(line)));
+    for line in super::detail_lines(failure) {
+        lines.push(style.hanging(&format!("{INDENT}  "), &style.dim(&line)));
     }
     for hint in &failure.hints {
         lines.push(style.hanging(&format!("{INDENT}{} ", style.path("hint:")), hint));

@@ -1,7 +1,9 @@
 //! Colours: green for valid, red for invalid, yellow for unknown, cyan for paths, and dim for
 //! context. On a dumb terminal, ASCII characters also replace the drawing characters.
 
+use super::output::{colour_code, split_colour};
 use super::wrap;
+use crate::text::Controls;
 use crate::verdict::Ruling;
 use std::io::IsTerminal;
 use std::os::fd::AsRawFd;
@@ -53,9 +55,10 @@ impl Style {
         Self { columns: self.columns.or(Some(usize::MAX)), ..*self }
     }
 
-    /// Returns `prefix` followed by `text`, wrapped with a hanging indent of the prefix's width.
+    /// Returns `prefix` followed by `text`, wrapped with a hanging indent of the prefix's width. Control
+    /// characters are escaped, so a newline in a quoted name does not start a line of its own.
     pub(super) fn hanging(&self, prefix: &str, text: &str) -> String {
-        wrap::hanging(&self.plain(prefix), &self.plain(text), self.width())
+        wrap::hanging(&escaped(&self.plain(prefix)), &escaped(&self.plain(text)), self.width())
     }
 
     /// Formats `text` with a status word as its label.
@@ -66,8 +69,10 @@ impl Style {
     /// Formats a command with a status word as its label. A long command is wrapped with `\` continuations, so that it
     /// can be pasted.
     pub(crate) fn command(&self, word: &str, command: &str) -> String {
-        let text = wrap::hanging(&format!("{word:>12} "), &self.path(command), self.width() - 2);
-        text.replace('\n', " \\\n")
+        let (label, width) = (format!("{word:>12} "), self.width() - 2);
+        let lines = wrap::command_lines(command, width - label.len());
+        let lines: Vec<String> = lines.iter().map(|line| self.path(line)).collect();
+        wrap::indented(&label, &lines, width).replace('\n', " \\\n")
     }
 
     /// Returns the text in green, for good results.
@@ -126,7 +131,7 @@ impl Style {
     /// Returns a status line that is redrawn in place. It is truncated instead of wrapped.
     pub(super) fn live(&self, line: &str) -> String {
         let room = self.columns.unwrap_or(DEFAULT_COLUMNS).saturating_sub(1);
-        let fitted: String = self.plain(line).chars().take(room).collect();
+        let fitted: String = escaped(&self.plain(line)).chars().take(room).collect();
         if line.contains(['━', '╸']) {
             fitted
         } else {
@@ -158,8 +163,21 @@ impl Style {
     }
 
     fn paint(&self, code: &str, text: &str) -> String {
-        if self.colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_owned() }
+        if self.colour { colour_code(code) + text + &colour_code("0") } else { text.to_owned() }
     }
+}
+
+/// Escapes all control characters but the colours of a [`Style`], so that the text has a known width.
+fn escaped(text: &str) -> String {
+    let (mut shown, mut controls) = (String::new(), Controls::default());
+    for (at, c) in text.char_indices() {
+        if controls.is_unsafe(c) && split_colour(&text[at..]).is_none() {
+            shown.extend(c.escape_default());
+        } else {
+            shown.push(c);
+        }
+    }
+    shown
 }
 
 /// Returns the width of a stream, if it is a terminal.

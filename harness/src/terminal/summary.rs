@@ -244,7 +244,7 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     let checks = document.checks.iter().filter(|c| undecided && c.verdict != Ruling::Valid);
     let strongest = document.checks.iter().find_map(levels::strongest);
     for hint in checks.flat_map(|check| &check.hints).chain(&strongest) {
-        lines.push(style.labelled("hint:", &style.path(&printable(hint))));
+        lines.push(style.labelled("hint:", &style.path(&completed(hint, context))));
     }
     if let Some(seed) = &context.seed {
         let note = style.dim("fixes the plan, not the timing");
@@ -258,19 +258,32 @@ fn next(document: &VerdictDocument, context: &Context, style: &Style) -> Vec<Str
     if document.violations().next().is_some()
         && let Some(path) = &context.counterexample
     {
-        lines.push(style.command("Recheck", &format!("harness check {}", shell_word(path))));
+        lines.push(style.command("Recheck", &format!("harness check {}", shell_path(path))));
     }
     if has_failed && let Some(path) = &context.replay {
-        lines.push(style.command("Replay", &format!("harness run --replay {}", shell_word(path))));
+        lines.push(style.command("Replay", &format!("harness run --replay {}", shell_path(path))));
         if document.verdict == Ruling::Invalid {
-            lines.push(style.command("Shrink", &format!("harness shrink {}", shell_word(path))));
+            lines.push(style.command("Shrink", &format!("harness shrink {}", shell_path(path))));
         }
     }
     lines
 }
 
-/// Escapes a text so that a shell reads it as one word.
-pub(crate) fn shell_word(text: &str) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "/.-_+=:,@%".contains(c);
-    text.chars().flat_map(|c| (!is_plain(c)).then_some('\\').into_iter().chain([c])).collect()
+/// Replaces the placeholder in a hint's `harness check` with what was checked, so that the command can be pasted.
+fn completed(hint: &str, context: &Context) -> String {
+    let run = || context.replay.as_deref().map(shell_path);
+    let Some(arguments) = context.report_arguments.clone().or_else(run) else {
+        return hint.to_owned();
+    };
+    let parts = ["`harness check … ", "`harness check RUN "]
+        .iter()
+        .find_map(|start| hint.split_once(start));
+    parts.map_or(hint.to_owned(), |(before, after)| {
+        format!("{before}`harness check {arguments} {after}")
+    })
+}
+
+/// Quotes a path for a shell, so that no command takes it for a flag.
+pub(crate) fn shell_path(path: &str) -> String {
+    history::shell_word(&if path.starts_with('-') { format!("./{path}") } else { path.to_owned() })
 }

@@ -1,0 +1,106 @@
+//! Text from outside stays text on the terminal, and printed commands can be pasted.
+
+use crate::command::{Left, Place};
+use std::fs::File;
+use std::io::Read;
+use std::os::fd::FromRawFd;
+use std::process::Command;
+use std::ptr::null_mut;
+
+/// Colours that the harness uses too, a window title, a change of direction, and both forms of workflow commands.
+const HOSTILE: &str = "\x1b[36m\x1b]0;t\x07\u{9b}\u{202e}\r\n::error::a ##[error]b";
+
+/// Returns a history with a read of `value` that nothing wrote.
+fn invalid_history(value: &str) -> String {
+    let event = |index, kind, value: Option<&str>| serde_json::json!({"index": index, "time": index + 1, "process": 0, "type": kind, "f": "read", "value": value});
+    let header = r#"{"history":1,"workload":"register","initial":null}"#;
+    format!("{header}\n{}\n{}\n", event(0, "invoke", None), event(1, "ok", Some(value)))
+}
+
+fn assert_inert(text: &str) {
+    let is_active = |c: char| (c.is_control() && c != '\n') || c == '\u{202e}';
+    assert!(!text.contains(is_active) && !text.contains("##["), "{text:?}");
+    assert!(!text.lines().any(|line| line.trim_start().starts_with("::")), "{text}");
+}
+
+#[test]
+fn names_and_contents_of_files_stay_text() {
+    let place = Place::new();
+    // Wrapping puts some of these words at the start of a line.
+    let words = format!("{HOSTILE}{}", " ::stop-commands::x".repeat(9));
+    let name = format!("h{HOSTILE}");
+    place.file(&name, invalid_history(&words));
+    place.file("header", serde_json::json!({"history": 1, "workload": words}).to_string() + "\n");
+    place.file(
+        "schedule",
+        format!("[[entry]]\nat='1s'\nfor='1s'\nfault={}", serde_json::json!(words)),
+    );
+    for (verb, path) in [
+        ("check", name.as_str()),
+        ("check --json", &name),
+        ("check header", &name),
+        ("check", "header"),
+        ("check", &words),
+        ("run --schedule", "schedule"),
+        ("report --as junit -o -", &name),
+        ("report --as markdown -o -", &name),
+        ("report --as html -o -", &name),
+    ] {
+        let left = Left::of(place.command(verb).arg(path).env("COLUMNS", "50").output().unwrap());
+        let all = left.stdout + &left.stderr;
+        assert!(all.contains("error"), "{verb}: {all}");
+        assert_inert(&all);
+    }
+    let json = place.command("check --json").arg(&name).output().unwrap().stdout;
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&json).unwrap()["run"], name);
+    let github = Left::of(place.command("report --as github").arg(&name).output().unwrap());
+    assert_inert(github.stdout.strip_prefix("::error title=").unwrap());
+}
+
+/// Returns both ends of a new terminal: the one that shows output, and the one that a program writes to.
+fn open_terminal() -> (File, File) {
+    let (mut screen, mut terminal) = (0, 0);
+    // SAFETY: both pointers are valid, the others may be null, and the new descriptors have no other owner.
+    unsafe {
+        assert_eq!(
+            libc::openpty(&raw mut screen, &raw mut terminal, null_mut(), null_mut(), null_mut()),
+            0
+        );
+        (File::from_raw_fd(screen), File::from_raw_fd(terminal))
+    }
+}
+
+#[test]
+fn a_terminal_gets_only_the_colours_of_the_harness() {
+    let place = Place::new();
+    let (mut screen, terminal) = open_terminal();
+    let mut command = place.command("check a\x1b[36mb");
+    command.env("TERM", "xterm").env_remove("NO_COLOR").stderr(terminal).status().unwrap();
+    // The process has ended, so its whole message is waiting.
+    let mut shown = [0; 4096];
+    let length = screen.read(&mut shown).unwrap();
+    let shown = String::from_utf8_lossy(&shown[..length]);
+    assert!(shown.contains("\x1b[31;1merror:\x1b[0m cannot read a\\u{1b}[36mb"), "{shown:?}");
+}
+
+#[test]
+fn a_printed_command_can_be_pasted() {
+    let long = "a long name with spaces, ".repeat(5);
+    for name in ["-x", "it's \"$HOME\" `id` \\ *!", "[1,2]", "a–b → א", "end\n", HOSTILE, &long]
+    {
+        let place = Place::new();
+        place.file(name, invalid_history("x"));
+        let mut check = place.command("check --initial \"it's\" --");
+        let left =
+            Left::of(check.arg(name).env("COLUMNS", "50").env("TERM", "dumb").output().unwrap());
+        let (_, command) = left.stdout.split_once("Report harness").unwrap();
+        let script = format!("\"$0\"{command}");
+        let mut shell = Command::new("bash");
+        shell
+            .args(["-c", &script, env!("CARGO_BIN_EXE_harness")])
+            .current_dir(place.directory.path());
+        let pasted = Left::of(shell.output().unwrap());
+        assert_eq!(pasted.code, 0, "{command}: {pasted:?}");
+        assert!(place.read(&format!("{name}.report.html")).contains("INVALID"));
+    }
+}
