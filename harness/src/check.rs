@@ -11,6 +11,7 @@ pub mod certificate;
 mod input;
 mod limited;
 mod load;
+mod marks;
 mod memory;
 mod open;
 mod streamed;
@@ -191,6 +192,7 @@ fn judge_run(
     if let Some(document) = unjudgeable(&recorded) {
         return Ok(CheckOutput { recorded, document, orders: Vec::new() });
     }
+    marks::add(&mut recorded, options);
     input::override_with(&mut recorded.history, options);
     let (mut document, orders) = judge_since(&recorded, options, since)?;
     let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);

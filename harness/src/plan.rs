@@ -7,6 +7,7 @@
 
 mod budget;
 mod choice;
+mod lossy;
 mod machine;
 mod resolve;
 mod rounds;

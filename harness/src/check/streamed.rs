@@ -40,7 +40,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     let again = || input::open_plain(path, &unlimited).map(|(_, input)| input.whole());
     let judge_options = judge_options(options, &stop);
     // If the checker panics, fall back to the general reader, which reports the panic.
-    let judged = catch_unwind(AssertUnwindSafe(|| transactions.judge(again, &judge_options)));
+    let judged = catch_unwind(AssertUnwindSafe(|| transactions.verdict(again, &judge_options)));
     let (judged, history) = judged.ok()??;
     let workload: &dyn Workload = workloads::by_name(&history.header.workload)?;
     let facts = Facts {
@@ -54,7 +54,9 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
         injections: &[],
         observations: &[],
     };
-    let (check, orders) = verdict::isolation(workload, &facts, judged, &|| stop_reason(options));
+    let (mut check, orders) =
+        verdict::isolation(workload, &facts, judged.isolation, &|| stop_reason(options));
+    check.warnings.extend(judged.warnings);
     let counts =
         OutcomeCounts { ok: transactions.ok, fail: transactions.fail, info: transactions.info };
     let document = VerdictDocument {

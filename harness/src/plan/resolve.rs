@@ -110,6 +110,7 @@ impl Plan {
             None if in_rounds => plan.draw_rounds(args, system)?,
             None => plan.draw_schedule(is_drawn(args))?,
         }
+        plan.lose_held_messages(system);
         plan.vary_snapshots(args, system);
         plan.size_segments();
         Ok(plan)
