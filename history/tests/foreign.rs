@@ -5,6 +5,8 @@
 
 #[path = "foreign/assembling.rs"]
 mod assembling;
+#[path = "foreign/conventions.rs"]
+mod conventions;
 #[path = "foreign/detecting.rs"]
 mod detecting;
 #[path = "foreign/notation.rs"]

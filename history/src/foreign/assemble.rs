@@ -12,14 +12,15 @@
 //!   indistinguishable from a value that is a pair, so the caller must say whether pairs contain
 //!   keys.
 //! - **Names.** `r` and `get` become `read`. `w` and `put` become `write`. If no event has a
-//!   function and every value is a list of micro-operations, the function is `txn`.
+//!   function and every value is a list of micro-operations, the function is `txn`. Some tests name a transaction
+//!   after what it does, or spell out `read` and `write` in its micro-operations.
 //! - **Final reads.** Jepsen marks the reads at the end of a run with `:final? true`. Some
 //!   workloads make guarantees only about these reads. In histories of such workloads, the argument
 //!   of a marked read becomes `"final"`, as in files of this project.
 //! - **Nemesis.** All events of the nemesis become info, whatever type was recorded.
 
 use super::raw::{self, RawEvent, RecordedEvents, RecordedProcess};
-use super::{ForeignOptions, Format, MISMATCH, times, workload};
+use super::{ForeignOptions, Format, MISMATCH, completions, times, unsupported, workload};
 use crate::{
     Event, Header, History, HistoryError, Kind, Operation, Order, Outcome, Process, key_text,
 };
@@ -27,7 +28,10 @@ use serde_json::Value;
 use std::collections::HashMap;
 
 /// The argument that marks a final read, which must observe every acknowledged change.
-const FINAL: &str = "final";
+pub(super) const FINAL: &str = "final";
+
+/// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
+const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
 
 /// The warning for a process number that is reused after an info.
 const REUSED: &str = "operations were invoked by a process whose last one ended as info";
@@ -38,6 +42,14 @@ pub(super) fn assemble(
     options: &ForeignOptions,
 ) -> Result<History, HistoryError> {
     let RecordedEvents { events: mut raw, left_out } = recorded;
+    if let Some(problem) = options.workload.as_deref().and_then(unsupported::by_name) {
+        return Err(HistoryError::Workload { line: 1, problem });
+    }
+    if completions::lacks_invocations(&raw) && !completions::can_be_judged(&raw) {
+        let problem = "the file lists only completions; without the invocations, it does not say \
+                       which operations were concurrent, and only transactions, transfers and ids can be judged";
+        return Err(HistoryError::Event { line: raw[0].line, column: 1, problem: problem.into() });
+    }
     let mut warnings = Vec::new();
     let order = sort(&mut raw, options.format, &mut warnings);
     let lines: Vec<u64> = raw.iter().map(|event| event.line).collect();
@@ -47,6 +59,7 @@ pub(super) fn assemble(
         warnings
             .push("the last line has no newline: it may have been cut, and is left out".to_owned());
     }
+    spell_micro_operations(&mut events);
     let name = match &options.workload {
         Some(name) => name.clone(),
         None => workload::deduce(&events, !final_reads.is_empty()).map_err(|unclear| {
@@ -68,15 +81,10 @@ pub(super) fn assemble(
     if workload::EVENTUAL.contains(&&*name) {
         mark_final(&mut events, &final_reads);
     }
+    adopt_functions(&mut events, &name);
     let mut header = Header::new(name);
     header.initial = initial_value(options);
-    let mut history = History::from_events(header, events, order).map_err(|error| match error {
-        HistoryError::Contradiction { position, problem, .. } => {
-            let line = lines.get(position as usize - 1).copied();
-            HistoryError::Contradiction { line, position, problem }
-        }
-        other => other,
-    })?;
+    let mut history = super::pair(header, events, order, &lines)?;
     history.warnings = warnings;
     history.left_out = left_out;
     history.workload_assumed = options.workload.is_none();
@@ -86,7 +94,12 @@ pub(super) fn assemble(
 }
 
 /// Sorts the events chronologically. Returns whether they are ordered by time or by position.
-fn sort(raw: &mut [RawEvent], format: Format, warnings: &mut Vec<String>) -> Order {
+fn sort(raw: &mut Vec<RawEvent>, format: Format, warnings: &mut Vec<String>) -> Order {
+    if completions::lacks_invocations(raw) {
+        completions::add_invocations(raw);
+        warnings.push(completions::WARNING.to_owned());
+        return Order::Time;
+    }
     match format {
         Format::Elle => times::order(raw, warnings),
         // All events have the same time.
@@ -104,6 +117,42 @@ pub(super) fn line_of_event(mut raw: Vec<RawEvent>, format: Format, index: u64) 
         false => raw.get(index as usize),
     };
     event.map(|event| event.line)
+}
+
+/// Renames the micro-operations `read` and `write` to `r` and `w`, if the first transaction has such names.
+fn spell_micro_operations(events: &mut [Event]) {
+    let first = events.iter().find(|event| event.process != Process::Nemesis);
+    let is_long = |value: &Value| value[0][0] == "read" || value[0][0] == "write";
+    if !first.is_some_and(|first| raw::is_transaction(&first.value) && is_long(&first.value)) {
+        return;
+    }
+    for event in events.iter_mut().filter(|event| raw::is_transaction(&event.value)) {
+        for step in event.value.as_array_mut().into_iter().flatten() {
+            match step[0].as_str() {
+                Some("read") => step[0] = "r".into(),
+                Some("write") => step[0] = "w".into(),
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Renames functions that the workload knows under another name.
+fn adopt_functions(events: &mut [Event], workload: &str) {
+    let (others, own): (&[&str], _) = match workload {
+        "append" => (&["read", "write", "append"], "txn"),
+        "set" => (&["write"], "add"),
+        _ => return,
+    };
+    let is_other = |event: &Event| event.process != Process::Nemesis && others.contains(&&*event.f);
+    // Without micro-operations, these are not transactions, and the workload must refuse them under their own names.
+    let is_plain = |event: &Event| event.kind == Kind::Invoke && !raw::is_transaction(&event.value);
+    if own == "txn" && events.iter().any(|event| is_other(event) && is_plain(event)) {
+        return;
+    }
+    for event in events.iter_mut().filter(|event| is_other(event)) {
+        own.clone_into(&mut event.f);
+    }
 }
 
 /// Changes the argument of the reads at these positions to [`FINAL`].
@@ -293,10 +342,10 @@ impl<'a> ClientProcesses<'a> {
             None if self.has_no_functions && is_transaction(kind, &value) => "txn".to_owned(),
             None => return Err("an operation needs :f".to_owned()),
         };
-        if kind == Kind::Invoke && f == "read" && asks_for_key(&value) {
-            return Err("this read is invoked with a pair: if that is [key value], pass \
-                        --independent"
-                .to_owned());
+        if kind == Kind::Invoke && asks_for_key(&value) && WITHOUT_ARGUMENT.contains(&&*f) {
+            return Err(format!(
+                "this {f} is invoked with a pair: if that is [key value], pass --independent"
+            ));
         }
         let error = error.map(|error| error_code(error, self.options.format));
         let process = Process::Client(client.number);
@@ -376,8 +425,7 @@ fn normalized_function(f: String) -> String {
     }
 }
 
-/// Returns whether the argument of a read is `[x nil]`, which is how independent tests print a read
-/// of key x.
+/// Returns whether an argument is `[x nil]`, which is how independent tests print a read of key x.
 fn asks_for_key(value: &Value) -> bool {
     matches!(value.as_array().map(Vec::as_slice), Some([key, Value::Null]) if !key.is_null())
 }

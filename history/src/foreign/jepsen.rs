@@ -7,14 +7,23 @@ use super::edn::Reader;
 use super::raw::{RawEvent, RecordedEvents};
 use super::text::{SyntaxError, Text};
 use crate::HistoryError;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 /// Returns all operations in the order in which they were written.
 pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
+    let mut events = Vec::new();
+    for_each_map(text, |map, line| RawEvent::from_map(map, line).map(|event| events.push(event)))?;
+    Ok(RecordedEvents { events, left_out: false })
+}
+
+/// Calls `handle` with the map and the line of each operation. An error of `handle` refuses that line.
+pub(super) fn for_each_map(
+    text: &Text<'_>,
+    mut handle: impl FnMut(Map<String, Value>, u64) -> Result<(), String>,
+) -> Result<(), HistoryError> {
     let mut reader = Reader::new(text.as_str(), 0);
     let refuse = |syntax_error| text.refuse(syntax_error);
-    let mut events = Vec::new();
-    let mut enclosed = false;
+    let (mut enclosed, mut has_begun) = (false, false);
     while let Some(byte) = reader.skip_to_next().map_err(refuse)? {
         let close = match byte {
             b'[' => b']',
@@ -24,11 +33,12 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
                 return Err(refuse(SyntaxError::new(reader.at(), problem)));
             }
             _ => {
-                events.push(operation(&mut reader, text)?);
+                operation(&mut reader, text, &mut handle)?;
+                has_begun = true;
                 continue;
             }
         };
-        if enclosed || !events.is_empty() {
+        if enclosed || has_begun {
             let problem = "expected one operation after another, or one vector or list of them";
             return Err(refuse(SyntaxError::new(reader.at(), problem)));
         }
@@ -38,7 +48,7 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
         loop {
             match reader.skip_to_next().map_err(refuse)? {
                 Some(byte) if byte == close => break reader.advance(),
-                Some(_) => events.push(operation(&mut reader, text)?),
+                Some(_) => operation(&mut reader, text, &mut handle)?,
                 None => {
                     let problem = format!("this is never closed: expected `{}`", close as char);
                     return Err(refuse(SyntaxError::new(open, problem)));
@@ -46,15 +56,19 @@ pub(super) fn read(text: &Text<'_>) -> Result<RecordedEvents, HistoryError> {
             }
         }
     }
-    Ok(RecordedEvents { events, left_out: false })
+    Ok(())
 }
 
-/// Reads the next operation.
-fn operation(reader: &mut Reader<'_>, text: &Text<'_>) -> Result<RawEvent, HistoryError> {
+/// Reads the next operation, and passes it to `handle`.
+fn operation(
+    reader: &mut Reader<'_>,
+    text: &Text<'_>,
+    handle: &mut impl FnMut(Map<String, Value>, u64) -> Result<(), String>,
+) -> Result<(), HistoryError> {
     let at = reader.at();
-    let event = match reader.value().map_err(|syntax_error| text.refuse(syntax_error))? {
-        Value::Object(map) => RawEvent::from_map(map, text.line(at)),
+    let handled = match reader.value().map_err(|syntax_error| text.refuse(syntax_error))? {
+        Value::Object(map) => handle(map, text.line(at)),
         _ => Err("expected an operation, a map such as {:process 0, :type :invoke, …}".to_owned()),
     };
-    event.map_err(|problem| text.refuse(SyntaxError::new(at, problem)))
+    handled.map_err(|problem| text.refuse(SyntaxError::new(at, problem)))
 }

@@ -4,7 +4,8 @@
 //! format has a reader (`jepsen`, `txt`, `log`, `porcupine`, `elle`, `sessions`) that turns bytes
 //! into recorded events. `assemble` turns these events into a history, with the same rules for all formats. `edn`
 //! and `scalar` read the notation that most formats share. `format` recognises a format, and
-//! `unrecognised` explains why no format was recognised.
+//! `unrecognised` explains why no format was recognised. `completions` adds missing invocations, `workload` infers the
+//! workload, and `unsupported` names the tests that have none. `exported` reads the EDN that this project writes.
 //!
 //! All readers follow these rules:
 //!
@@ -19,8 +20,10 @@
 //! [`Order::Position`]: crate::Order::Position
 
 mod assemble;
+mod completions;
 mod edn;
 mod elle;
+mod exported;
 mod format;
 mod jepsen;
 mod log;
@@ -32,9 +35,10 @@ mod text;
 mod times;
 mod txt;
 mod unrecognised;
+mod unsupported;
 mod workload;
 
-use crate::{Event, History, HistoryError, encoding, read_jsonl, to_plain};
+use crate::{Event, Header, History, HistoryError, Order, encoding, read_jsonl, to_plain};
 use serde_json::Value;
 use text::{SyntaxError, Text};
 
@@ -80,6 +84,11 @@ pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, H
     };
     let bytes = to_plain(bytes)?;
     let text = Text::new(&bytes)?;
+    if matches!(options.format, Format::Edn | Format::Porcupine)
+        && let Some(settings) = exported::settings(&text)
+    {
+        return exported::read(&text, settings, options);
+    }
     let recorded = reader(&text)?;
     if recorded.events.is_empty() {
         let problem = format!("there is no operation in this history of format {}", options.format);
@@ -123,6 +132,12 @@ fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, Hi
         return Err(HistoryError::Header { column: 1, problem: problem.to_owned() });
     }
     let mut history = read_jsonl(encoding::without_mark(bytes))?;
+    override_header(&mut history, options);
+    Ok(history)
+}
+
+/// Replaces the workload and the initial value that a file states with those in the options.
+fn override_header(history: &mut History, options: &ForeignOptions) {
     if let Some(workload) = &options.workload {
         history.header.workload.clone_from(workload);
         history.workload_assumed = false;
@@ -131,5 +146,20 @@ fn read_own_format(bytes: &[u8], options: &ForeignOptions) -> Result<History, Hi
         history.header.initial.clone_from(initial);
         history.initial_assumed = false;
     }
-    Ok(history)
+}
+
+/// Pairs the events into a history. `lines` holds the line of each event, for the error.
+fn pair(
+    header: Header,
+    events: Vec<Event>,
+    order: Order,
+    lines: &[u64],
+) -> Result<History, HistoryError> {
+    History::from_events(header, events, order).map_err(|error| match error {
+        HistoryError::Contradiction { position, problem, .. } => {
+            let line = lines.get(position as usize - 1).copied();
+            HistoryError::Contradiction { line, position, problem }
+        }
+        other => other,
+    })
 }

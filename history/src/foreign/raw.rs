@@ -6,7 +6,7 @@
 
 use super::scalar::shortened;
 use crate::{Kind, Nanos, value_text};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 /// The process of a recorded event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(super) enum RecordedProcess {
 }
 
 /// One event as it was recorded.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct RawEvent {
     /// The line of the event, counted from 1.
     pub(super) line: u64,
@@ -76,7 +76,11 @@ impl RawEvent {
                 return Err(format!(":f is {}, expected a name", shortened(&other.to_string())));
             }
         };
-        let value = map.remove("value");
+        let mut value = map.remove("value");
+        // In Jepsen's kafka test, this field says where the next poll starts.
+        if f.as_deref() == Some("assign") && map.get("seek-to-beginning?") == Some(&json!(true)) {
+            value = Some(json!({"from-beginning": value}));
+        }
         let reads = matches!(f.as_deref(), Some("read" | "r" | "get"));
         if value.is_none() && kind == Kind::Ok && reads && process != RecordedProcess::Nemesis {
             return Err(
@@ -101,13 +105,19 @@ impl RawEvent {
     }
 }
 
-/// Returns whether a value is a list of micro-operations such as `[:append k v]`.
+/// Returns whether a value is a list of micro-operations such as `[:append k v]`. A read may lack its result.
 pub(super) fn is_transaction(value: &Value) -> bool {
-    let is_micro = |operation: &Value| {
-        matches!(operation.as_array().map(Vec::as_slice),
-            Some([Value::String(f), _, _]) if matches!(f.as_str(), "append" | "r" | "w"))
+    let is_micro = |operation: &Value| match operation.as_array().map(Vec::as_slice) {
+        Some([Value::String(f), _, _]) => matches!(&**f, "append" | "r" | "w" | "read" | "write"),
+        Some([Value::String(f), _]) => matches!(&**f, "r" | "read"),
+        _ => false,
     };
     value.as_array().is_some_and(|operations| operations.iter().all(is_micro))
+}
+
+/// Returns whether a value is a transaction that is not empty.
+pub(super) fn has_micro_operations(value: &Value) -> bool {
+    value.get(0).is_some() && is_transaction(value)
 }
 
 const KINDS: &str = "expected :invoke, :ok, :fail or :info";

@@ -3,10 +3,11 @@
 //! With the wrong workload, the verdict would be meaningless. So if no workload fits, or more than
 //! one, the caller must name the workload.
 
+use super::{raw, unsupported};
 use crate::exact::is_exact_number;
-use crate::{Event, Kind, Process};
+use crate::{Event, Kind, Process, value_text};
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 
 /// The reason why the workload cannot be determined.
 pub(super) struct UnclearWorkload {
@@ -19,7 +20,7 @@ pub(super) struct UnclearWorkload {
 pub(super) const EVENTUAL: [&str; 4] = ["broadcast", "g-set", "g-counter", "pn-counter"];
 
 /// The workloads that can be deduced, with their functions.
-const WORKLOADS: [(&str, &[&str]); 17] = [
+const WORKLOADS: [(&str, &[&str]); 19] = [
     ("register", &["read", "write", "cas"]),
     ("kv", &["read", "write", "cas", "delete"]),
     ("set", &["add", "remove", "contains", "read"]),
@@ -37,6 +38,8 @@ const WORKLOADS: [(&str, &[&str]); 17] = [
     ("broadcast", &["broadcast", "read"]),
     ("echo", &["echo"]),
     ("kafka", &["send", "poll", "commit_offsets", "list_committed_offsets"]),
+    ("kafka", &["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"]),
+    ("watch", &["write", "watch"]),
 ];
 
 /// Infers the workload from the functions and the answers. `has_final_reads` says whether any reads
@@ -45,6 +48,13 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
     let clients = || events.iter().filter(|event| event.process != Process::Nemesis);
     let invoked: BTreeSet<&str> =
         clients().filter(|event| event.kind == Kind::Invoke).map(|event| &*event.f).collect();
+    if let Some(workload) = of_named_transactions(events, &invoked) {
+        return Ok(workload.to_owned());
+    }
+    if let Some(problem) = unsupported::by_operations(events, |f| invoked.contains(f)) {
+        let position = events.iter().position(|event| event.process != Process::Nemesis);
+        return Err(UnclearWorkload { position, problem });
+    }
     let reads = || clients().filter(|event| event.f == "read");
     let answers = || reads().filter(|event| event.kind == Kind::Ok).map(|event| &event.value);
     // Go by the most common answer type. An answer of another type is a violation, and must reach
@@ -78,7 +88,8 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         "bank" => has("transfer"),
         "porcupine-kv" => has("append") && arguments("append", Value::is_string),
         "broadcast" => has("broadcast"),
-        "kafka" => has("send") && has("poll"),
+        "kafka" => has("send") && has("poll") || writes("send") || writes("poll"),
+        "watch" => has("watch") && arguments("watch", |value| value["from"].is_u64()),
         _ => true,
     };
     let mut possible = WORKLOADS
@@ -87,6 +98,29 @@ pub(super) fn deduce(events: &[Event], has_final_reads: bool) -> Result<String, 
         .map(|(workload, _)| *workload);
     let found = possible.clone().find(|workload| !invoked.is_empty() && fits(workload));
     found.map(str::to_owned).ok_or_else(|| unclear(events, &invoked, &mut possible))
+}
+
+/// Returns the workload of transactions that are named after what they do, as in Jepsen's long-fork test. Returns
+/// `None` unless every argument is a list of micro-operations.
+fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&'static str> {
+    let is_invocation = |event: &&Event| event.kind == Kind::Invoke;
+    let arguments = || events.iter().filter(is_invocation).map(|event| &event.value);
+    let is_named = invoked.iter().any(|f| *f != "txn")
+        && invoked.iter().all(|f| matches!(*f, "txn" | "read" | "write" | "append"));
+    if !is_named || !arguments().all(raw::is_transaction) {
+        return None;
+    }
+    let steps = || arguments().filter_map(Value::as_array).flatten();
+    let writes = || steps().filter(|step| step[0] == "w");
+    let mut keys = HashSet::new();
+    match (writes().next(), steps().any(|step| step[0] == "append")) {
+        (None, true) => Some("append"),
+        (Some(_), true) => None,
+        (None, false) => steps().next().map(|_| "long-fork"),
+        // The long-fork test writes each key once, and does not promise real-time order.
+        _ if writes().all(|write| keys.insert(value_text(&write[1]))) => Some("long-fork"),
+        _ => Some("rw-register"),
+    }
 }
 
 fn has_only_reads(transaction: &Value) -> bool {
@@ -117,7 +151,8 @@ fn unclear(
     if invoked.len() > names.len() {
         names.push("…".to_owned());
     }
-    let possible: Vec<&str> = possible.collect();
+    let mut possible: Vec<&str> = possible.collect();
+    possible.dedup();
     let those =
         if possible.is_empty() { String::new() } else { format!(" ({})", possible.join(", ")) };
     let names = names.join(", ");

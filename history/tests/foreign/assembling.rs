@@ -269,7 +269,7 @@ fn without_functions_only_lists_of_micro_operations_are_transactions() {
         text.replace(":process 0, :type :invoke", ":process 0, :type :invoke, :f :txn");
     assert!(refused(Format::Edn, &named_elsewhere).starts_with("line 2, column 1: an operation"));
     for (from, to) in
-        [("[:r 1 nil]", "[:r 1]"), ("[:r 1 nil]", "[:inc 1 nil]"), (":ok, :value []", ":ok")]
+        [("[:r 1 nil]", "[:w 1]"), ("[:r 1 nil]", "[:inc 1 nil]"), (":ok, :value []", ":ok")]
     {
         let said = refused(Format::Edn, &text.replace(from, to));
         assert!(said.ends_with(", column 1: an operation needs :f"), "{said}");

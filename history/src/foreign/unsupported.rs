@@ -1,0 +1,62 @@
+//! Recognises tests of Jepsen that use the functions of a workload, but promise something else.
+//!
+//! Judged as that workload, a correct history of such a test would be invalid. So it is refused by name.
+
+use crate::{Event, Kind, Process, value_text};
+use serde_json::Value;
+use std::collections::HashSet;
+
+const MONOTONIC: &str = "Jepsen's monotonic test, which no workload judges";
+const CAUSAL_REVERSE: &str = "Jepsen's causal-reverse test, which no workload judges; the workload \
+    `set` takes each write for an add, and also requires that no read is stale";
+
+/// Returns why a history is refused if the caller names this workload.
+pub(super) fn by_name(workload: &str) -> Option<String> {
+    match workload {
+        "monotonic" => Some(format!("`{workload}` is {MONOTONIC}")),
+        "causal-reverse" | "comments" => Some(format!("`{workload}` is {CAUSAL_REVERSE}")),
+        _ => None,
+    }
+}
+
+/// Returns why a history is refused if its operations are those of such a test. `invoked` says whether a function
+/// occurs.
+pub(super) fn by_operations(events: &[Event], invoked: impl Fn(&str) -> bool) -> Option<String> {
+    if invoked("inc") && invoked("read") {
+        return Some(format!("the functions `inc` and `read` are those of {MONOTONIC}"));
+    }
+    if invoked("add") && adds_rows(events) {
+        return Some(format!("each add returns the row that it inserted, as in {MONOTONIC}"));
+    }
+    (invoked("write") && !invoked("cas") && reads_all_writes(events))
+        .then(|| format!("each read returns a list of the values written, as in {CAUSAL_REVERSE}"))
+}
+
+/// Returns the values of the client events with this type and function, except null.
+fn values<'a>(events: &'a [Event], kind: Kind, f: &'a str) -> impl Iterator<Item = &'a Value> {
+    let is_wanted = move |event: &&Event| {
+        event.kind == kind && event.f == f && event.process != Process::Nemesis
+    };
+    events.iter().filter(is_wanted).map(|event| &event.value).filter(|value| !value.is_null())
+}
+
+/// Returns whether adds have at most a number as their argument, and all return a row.
+fn adds_rows(events: &[Event]) -> bool {
+    let is_row = |value: &Value| value.is_array() || value.get("val").is_some();
+    let mut answers = values(events, Kind::Ok, "add");
+    answers.next().is_some_and(is_row)
+        && answers.all(is_row)
+        && values(events, Kind::Invoke, "add").all(Value::is_number)
+}
+
+/// Returns whether single values are written, and every read returns a list of such values.
+fn reads_all_writes(events: &[Event]) -> bool {
+    let (reads, writes) =
+        (|| values(events, Kind::Ok, "read"), || values(events, Kind::Invoke, "write"));
+    if reads().next().is_none() || !reads().all(Value::is_array) || writes().any(Value::is_array) {
+        return false;
+    }
+    let written: HashSet<String> = writes().map(value_text).collect();
+    let mut elements = reads().filter_map(Value::as_array).flatten();
+    elements.all(|element| written.contains(&value_text(element)))
+}
