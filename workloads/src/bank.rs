@@ -4,20 +4,27 @@
 //! same total. In `bank`, no balance may be negative. The history's initial value gives the opening
 //! balances, such as `{"a":10,"b":10}`. Without it, the reads are compared with each other, and
 //! those that disagree with the majority are wrong.
+//!
+//! Some clients keep no row for an account without money. If reads with the right total show different accounts, an
+//! account that is not shown therefore holds 0, provided that the transfers can have emptied it.
 
 mod clients;
+mod reads;
+
+pub(crate) use reads::has_expected_form;
 
 use crate::decode::unknown_function;
 use crate::promise::{
-    ImpossibleAnswers, PromiseViolation, WorkloadVerdict, answer_and_end, pluralized,
+    ImpossibleAnswers, PromiseViolation, WorkloadVerdict, answer_and_end, failed, pluralized,
     process_and_node, shortened, truncated,
 };
 use crate::random::WorkerStreams;
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
 use checker::Judgement;
 use history::{History, NodeId, Operation, value_text};
+use reads::{Balances, account_name, balances};
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
 const FUNCTIONS: &[&str] = &["transfer", "read"];
 
@@ -29,9 +36,6 @@ pub(crate) enum Bank {
     /// Balances may be negative.
     Overdraft,
 }
-
-/// The balance of each account.
-type Balances = BTreeMap<String, i128>;
 
 /// A read with its answer.
 struct Read<'a> {
@@ -100,21 +104,27 @@ impl Workload for Bank {
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
         let initial = match &opening_balances(history) {
             Value::Null => None,
-            value => Some(balances(value).map_err(|why| {
+            value => Some(balances(value, value.is_array()).map_err(|why| {
                 let problem = format!("it {why}; expected balances such as {{\"a\":10,\"b\":10}}");
                 DecodeError::of_initial(value, problem)
             })?),
         };
         let mut impossible = ImpossibleAnswers::default();
-        let mut reads = Vec::new();
+        let are_lists = reads::are_lists(&history.operations);
+        let (mut reads, mut turnover) = (Vec::new(), Balances::new());
         for operation in &history.operations {
             match operation.f.as_str() {
                 "transfer" => {
-                    transfer(operation).map_err(|why| DecodeError::new(operation, why))?;
+                    let (from, to, amount) =
+                        transfer(operation).map_err(|why| DecodeError::new(operation, why))?;
+                    let amount = amount.parse::<i64>().map_or(u64::MAX, i64::unsigned_abs);
+                    for account in [from, to].into_iter().filter(|_| !failed(operation)) {
+                        *turnover.entry(account).or_default() += i128::from(amount);
+                    }
                 }
                 "read" => {
                     let Some((answer, _)) = answer_and_end(operation) else { continue };
-                    match balances(answer) {
+                    match balances(answer, are_lists) {
                         Ok(balances) => reads.push(Read { operation, balances }),
                         Err(why) => impossible.record(operation, &why),
                     }
@@ -125,7 +135,7 @@ impl Workload for Bank {
                 }
             }
         }
-        Ok(impossible.and(self.verdict(&reads, initial.as_ref())).into())
+        Ok(impossible.and(self.verdict(&reads, initial.as_ref(), &turnover)).into())
     }
 
     fn describe(&self, operation: &Operation) -> String {
@@ -155,10 +165,19 @@ fn opening_balances(history: &History) -> Value {
 }
 
 impl Bank {
-    fn verdict(self, reads: &[Read<'_>], initial: Option<&Balances>) -> WorkloadVerdict {
+    /// Judges the reads. `turnover` is the most money that transfers may have moved to and from each account.
+    fn verdict(
+        self,
+        reads: &[Read<'_>],
+        initial: Option<&Balances>,
+        turnover: &Balances,
+    ) -> WorkloadVerdict {
         let mut findings = Vec::new();
-        let names = |balances: &Balances| balances.keys().cloned().collect::<Vec<_>>();
         let all: Vec<&Read<'_>> = reads.iter().collect();
+        let optional = optional_accounts(&all, initial, turnover);
+        let names = |balances: &Balances| {
+            balances.keys().filter(|name| !optional.contains(name)).cloned().collect::<Vec<_>>()
+        };
         let (wrong, right) = different(&all, &|read| names(&read.balances), initial.map(names));
         findings.extend(wrong.map(|(count, read, other)| accounts(count, read, other, initial)));
         // A read that lacks an account also has a different total, so leave those reads out here.
@@ -168,14 +187,53 @@ impl Bank {
         if self == Self::Covered {
             findings.extend(negative(reads));
         }
-        match findings.is_empty() {
-            true => WorkloadVerdict::Valid(format!(
-                "{}, all with the same accounts and the same total",
-                pluralized(reads.len(), "read")
-            )),
-            false => WorkloadVerdict::Invalid(findings),
+        if !findings.is_empty() {
+            return WorkloadVerdict::Invalid(findings);
+        }
+        // With overdrafts, all accounts may start at 0.
+        let shows_money = |read: &Read<'_>| {
+            read.balances.values().any(|balance| *balance != 0 || self == Self::Overdraft)
+        };
+        let count = pluralized(reads.len(), "read");
+        if !reads.is_empty() && !reads.iter().any(shows_money) {
+            WorkloadVerdict::Unknown(
+                "no read shows an account with money: either all of it is lost, or the client reads the wrong place"
+                    .to_owned(),
+            )
+        } else if optional.is_empty() {
+            WorkloadVerdict::Valid(format!(
+                "{count}, all with the same accounts and the same total"
+            ))
+        } else {
+            WorkloadVerdict::Valid(format!(
+                "{count}, all with the same total; an account that is not shown holds 0"
+            ))
         }
     }
+}
+
+/// Returns the accounts that a read may leave out, because they may have been empty.
+fn optional_accounts<'a>(
+    reads: &[&'a Read<'a>],
+    initial: Option<&'a Balances>,
+    turnover: &Balances,
+) -> BTreeSet<&'a String> {
+    let total = initial.map(|initial| initial.values().sum());
+    let (_, right) = different(reads, &|read| read.total(), total);
+    let states = || right.iter().map(|read| &read.balances).chain(initial);
+    let first = states().next();
+    let are_alike = states().all(|state| first.is_some_and(|first| first.keys().eq(state.keys())));
+    // A system that was given every account, and shows empty ones, has no reason to leave one out.
+    let lists_all =
+        initial.is_some_and(|initial| turnover.keys().all(|name| initial.contains_key(name)));
+    let shows_empty = right.iter().flat_map(|read| read.balances.values()).any(|money| *money == 0);
+    if are_alike || lists_all && shows_empty {
+        return BTreeSet::new();
+    }
+    let can_be_empty = |(name, balance): &(&String, &i128)| {
+        balance.abs() <= turnover.get(*name).copied().unwrap_or(0)
+    };
+    states().flatten().filter(can_be_empty).map(|(name, _)| name).collect()
 }
 
 /// How many reads are wrong, the first of them, and a read to compare it with.
@@ -280,28 +338,12 @@ fn in_order<'a>(one: &'a Read<'a>, other: &'a Read<'a>) -> (&'a Read<'a>, &'a Re
     if one.operation.index < other.operation.index { (one, other) } else { (other, one) }
 }
 
-/// Parses the balances of all accounts. The error is a sentence fragment whose subject is the
-/// balances.
-fn balances(value: &Value) -> Result<Balances, String> {
-    let Some(accounts) = value.as_object() else {
-        return Err("does not map accounts to balances".to_owned());
-    };
-    let balance = |(account, balance): (&String, &Value)| {
-        let number = value_text(balance).parse::<i64>().map(i128::from);
-        let number = number.map_err(|_| {
-            format!("has {} in account {account}, which is not a whole number", shortened(balance))
-        });
-        Ok((account.clone(), number?))
-    };
-    accounts.iter().map(balance).collect()
-}
-
 /// Returns the source, the target and the amount of a transfer.
 fn transfer(operation: &Operation) -> Result<(String, String, String), String> {
     let field = |name: &str| operation.input.get(name).filter(|value| !value.is_null());
     match (field("from"), field("to"), field("amount")) {
         (Some(from), Some(to), Some(amount)) if amount.is_number() => {
-            Ok((history::key_text(from), history::key_text(to), value_text(amount)))
+            Ok((account_name(from), account_name(to), value_text(amount)))
         }
         _ => Err(format!(
             "the value of a transfer is {{\"from\":account,\"to\":account,\"amount\":number}}, not {}",
@@ -343,6 +385,43 @@ mod tests {
             judged,
             "invalid: 1 read without some account, or with an unknown one [0, 2] c0 on n1 saw the accounts 1, and \
              c1 on n1 saw 1, 2, but accounts neither appear nor vanish."
+        );
+    }
+
+    #[test]
+    fn reads_may_be_lists_if_most_are() {
+        let list = |answer| Ok("read", "null", answer);
+        for (first, right, wrong) in [
+            ("[10,10]", "[5,15]", "[5,10]"),
+            ("[[1,10],[2,10]]", "[[2,15],[1,5]]", "[[1,5],[2,10]]"),
+        ] {
+            assert!(judge("bank", &[list(first), TRANSFER, list(right)]).starts_with("valid"));
+            let judged = judge("bank", &[list(first), TRANSFER, list(wrong)]);
+            assert!(judged.starts_with("invalid: 1 read with a wrong total"), "{judged}");
+        }
+        let message = |lines: &[Line]| read("bank", lines).unwrap().message;
+        assert_eq!(message(&[FIRST, list("[5,15]"), SECOND]), "1 answer is impossible");
+        assert_eq!(message(&[list("[[1,10],[1,10]]")]), "1 answer is impossible");
+    }
+
+    #[test]
+    fn an_account_that_transfers_may_have_emptied_need_not_be_shown() {
+        let shows = |answer| Ok("read", "null", answer);
+        let lines = [shows(r#"{"1":20}"#), TRANSFER, shows(r#"{"1":15,"2":5}"#)];
+        assert!(judge("bank", &lines).starts_with("valid: 2 reads, all with the same total;"));
+        let message = |last| read("bank", &[&lines[..], &[shows(last)]].concat()).unwrap().message;
+        assert_eq!(message(r#"{"1":15}"#), "1 read with a wrong total");
+        assert!(message(r#"{"1":15,"9":5}"#).contains("or with an unknown one"));
+    }
+
+    #[test]
+    fn reads_without_any_money_do_not_pass() {
+        for answer in ["{}", "[]", r#"{"1":0,"2":0}"#] {
+            let judged = judge("bank", &[TRANSFER, Ok("read", "null", answer)]);
+            assert!(judged.starts_with("unknown: no read shows an account with money"), "{judged}");
+        }
+        assert!(
+            judge("bank-overdraft", &[TRANSFER, Ok("read", "null", "{}")]).starts_with("unknown")
         );
     }
 

@@ -2,11 +2,13 @@
 //!
 //! Clients `send` unique messages to logs and `poll` them from an offset. They record their
 //! progress with `commit_offsets`, and resume from the result of `list_committed_offsets`.
-//! `generate` produces the operations, `decode` reads them from a history, and `rules` judges them.
+//! `generate` produces the operations, `decode` reads them from a history, and `rules` judges them. `steps`
+//! reads the notation of Jepsen.
 
 mod decode;
 mod generate;
 mod rules;
+mod steps;
 
 use crate::promise::{answer_and_end, shortened};
 use crate::store::{self, Store, StoreProgram, StoreStep};
@@ -58,16 +60,41 @@ impl Workload for Kafka {
     }
 
     fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
-        Ok(rules::judge(decode::LogHistory::decode(&history.operations)?).into())
+        let logs = match history.operations.iter().any(steps::has_steps) {
+            true => steps::decode(&history.operations)?,
+            false => decode::LogHistory::decode(&history.operations)?,
+        };
+        Ok(rules::judge(logs).into())
     }
 
     fn describe(&self, operation: &Operation) -> String {
         let asked = format!("{} {}", operation.f, shortened(&operation.input));
         match (operation.f.as_str(), answer_and_end(operation)) {
             ("commit_offsets", _) | (_, None) => asked,
+            (f, Some((answer, _))) if steps::has_steps(operation) => {
+                format!("{f} → {}", shortened(answer))
+            }
             ("send", Some((offset, _))) => format!("{asked} → offset {}", shortened(offset)),
             (_, Some((answer, _))) => format!("{asked} → {}", shortened(answer)),
         }
+    }
+}
+
+/// Returns whether the answer of a send or poll has the form that its function requires. Returns `None` for other
+/// operations.
+pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
+    if steps::has_steps(operation) {
+        return steps::has_expected_form(operation);
+    }
+    let (answer, _) = answer_and_end(operation)?;
+    match (operation.f.as_str(), answer.as_object()) {
+        ("send", _) => Some(answer.is_i64()),
+        ("poll", None) => Some(false),
+        ("poll", Some(logs)) => {
+            let filled = logs.values().filter(|pairs| **pairs != json!([]));
+            filled.map(|pairs| decode::placements(pairs, operation).is_some()).max()
+        }
+        _ => None,
     }
 }
 

@@ -61,8 +61,10 @@ pub fn why_nothing_observed(history: &History) -> Option<String> {
 fn observes(history: &History, operation: &Operation) -> bool {
     match &operation.outcome {
         Outcome::Ok { value, .. } => match operation.f.as_str() {
+            "read" if reads(&operation.input) => !value.is_null(),
             "read" => !(value.is_null() && history.null_reads_are_unknown),
-            "txn" => reads(&operation.input),
+            "txn" => reads(&operation.input) && !value.is_null(),
+            "contains" => !value.is_null(),
             f => !ONLY_CHANGE.contains(&f),
         },
         Outcome::Fail { error, .. } => error.as_deref() == Some(MISMATCH),
@@ -141,6 +143,9 @@ mod tests {
                 "only {f} succeeded, and no operation that observes anything, so nothing was shown"
             );
             assert_eq!(observed(&[Ok(f, "1", "1"), Info("read", "null")]), said);
+        }
+        for (f, input) in [("txn", r#"[["r","x",null]]"#), ("contains", "1")] {
+            assert!(observed(&[Ok(f, input, "null")]).starts_with("only "), "{f} has no result");
         }
         let append = r#"[["append","x",1]]"#;
         assert!(observed(&[Ok("txn", append, append)]).starts_with("only txn succeeded"));

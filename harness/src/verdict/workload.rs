@@ -11,7 +11,7 @@ use super::{
     UnknownKey, Violation,
 };
 use checker::{Halt, Judgement};
-use history::{Operation, Order, Outcome};
+use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use workloads::{Alternatives, DecodeError, IsolationJudgement, JudgeOptions, Workload};
@@ -33,23 +33,7 @@ pub fn workload(
     if facts.history.operations.is_empty() {
         return unknown("the history has no operations");
     }
-    let judge = || -> Result<Judged, DecodeError> {
-        if let Some(judged) = workload.judge_isolation(facts.history, options) {
-            let judged = judged?;
-            let found =
-                workloads::alternatives(workload, facts.history, &judged.judgement, options);
-            return Ok(found.map_or(Judged::Isolation(judged), Judged::Undecided));
-        }
-        let mut judgement = workloads::judge(workload, facts.history, options)?;
-        let found = workloads::alternatives(workload, facts.history, &judgement, options);
-        if found.is_none() {
-            workloads::explain(workload, facts.history, &mut judgement, options);
-        }
-        Ok(match found {
-            Some(found) => Judged::Undecided(found),
-            None => Judged::Decided(judgement),
-        })
-    };
+    let judge = || judge_with_notation(workload, facts, options);
     match catch_unwind(AssertUnwindSafe(judge)) {
         Ok(judged) => {
             let (check, orders) = match judged? {
@@ -62,6 +46,51 @@ pub fn workload(
         }
         Err(_) => unknown("the checker itself failed, please report it with this history"),
     }
+}
+
+/// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
+fn judge_with_notation(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+) -> Result<Judged, DecodeError> {
+    let history = facts.history;
+    let judged = judge(workload, history, options)?;
+    let notation = match judged.ruling() {
+        Some(checker::Ruling::Valid) if !facts.own_clients => {
+            let hidden = workloads::misspelled_mismatches(workload, history, options);
+            return Ok(hidden.map_or(judged, Judged::Undecided));
+        }
+        Some(checker::Ruling::Valid | checker::Ruling::Unknown) => None,
+        Some(checker::Ruling::Invalid) | None => workloads::notation(workload, history),
+    };
+    let Some(notation) = notation else { return Ok(judged) };
+    if let Judged::Undecided(mut found) = judged {
+        found.hints.insert(0, notation.alternatives.message);
+        return Ok(Judged::Undecided(found));
+    }
+    let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
+    let certain = certain.filter(|rest| rest.ruling() == Some(checker::Ruling::Invalid));
+    Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
+}
+
+/// Judges a history. If it is invalid, tries the assumptions that its file leaves open.
+fn judge(
+    workload: &dyn Workload,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Judged, DecodeError> {
+    if let Some(judged) = workload.judge_isolation(history, options) {
+        let judged = judged?;
+        let found = workloads::alternatives(workload, history, &judged.judgement, options);
+        return Ok(found.map_or(Judged::Isolation(judged), Judged::Undecided));
+    }
+    let mut judgement = workloads::judge(workload, history, options)?;
+    if let Some(found) = workloads::alternatives(workload, history, &judgement, options) {
+        return Ok(Judged::Undecided(found));
+    }
+    workloads::explain(workload, history, &mut judgement, options);
+    Ok(Judged::Decided(judgement))
 }
 
 /// Converts the result of the isolation checker to a [`Check`].
@@ -95,6 +124,17 @@ enum Judged {
     Undecided(Alternatives),
     /// The history was judged by isolation levels.
     Isolation(IsolationJudgement),
+}
+
+impl Judged {
+    /// Returns the ruling, or `None` if it depends on an assumption.
+    fn ruling(&self) -> Option<checker::Ruling> {
+        match self {
+            Self::Decided(judgement) => Some(judgement.ruling),
+            Self::Isolation(judged) => Some(judged.judgement.ruling),
+            Self::Undecided(_) => None,
+        }
+    }
 }
 
 /// Replaces the checker's generic reason for a stopped search with the caller's reason.

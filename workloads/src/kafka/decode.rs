@@ -14,15 +14,26 @@ pub(super) struct Placement<'a> {
     pub(super) offset: i64,
     pub(super) message: String,
     pub(super) by: &'a Operation,
+    /// Whether a send reported the offset, and not a poll.
+    pub(super) is_sent: bool,
 }
 
 impl Placement<'_> {
     /// Describes the placement: `c1 on n2 sent 7 at offset 5`.
     pub(super) fn text(&self) -> String {
-        let verb = if self.by.f == "send" { "sent" } else { "polled" };
+        let verb = if self.is_sent { "sent" } else { "polled" };
         let message = truncated(self.message.clone());
         format!("{} {verb} {message} at offset {}", process_and_node(self.by), self.offset)
     }
+}
+
+/// What a poll returned for one log.
+pub(super) struct Poll<'a> {
+    /// The first offset that it asked for.
+    pub(super) from: i64,
+    /// The earlier operation that implies `from`, if the poll does not state it.
+    pub(super) after: Option<&'a Operation>,
+    pub(super) messages: Vec<Placement<'a>>,
 }
 
 /// The operations on one log.
@@ -31,8 +42,9 @@ pub(super) struct LogOperations<'a> {
     /// All sends, by their message.
     pub(super) sends: HashMap<String, &'a Operation>,
     pub(super) acknowledged: Vec<Placement<'a>>,
-    /// For each poll, the first offset that it asked for and what it got.
-    pub(super) polls: Vec<(i64, Vec<Placement<'a>>)>,
+    /// The messages that were acknowledged without an offset.
+    pub(super) without_offset: Vec<String>,
+    pub(super) polls: Vec<Poll<'a>>,
     /// Whether the last answered poll from offset 0 and all later polls returned nothing.
     pub(super) ends_empty: bool,
     /// The commits that may have happened.
@@ -41,10 +53,30 @@ pub(super) struct LogOperations<'a> {
     pub(super) listed: Vec<(i64, &'a Operation)>,
 }
 
+impl<'a> LogOperations<'a> {
+    /// Records that a message was sent, and returns its text.
+    pub(super) fn record_send(
+        &mut self,
+        message: &Value,
+        by: &'a Operation,
+    ) -> Result<String, String> {
+        let message = value_text(message);
+        match self.sends.insert(message.clone(), by) {
+            None => Ok(message),
+            Some(_) => {
+                Err("this message was sent to the log before; `kafka` needs unique messages"
+                    .to_owned())
+            }
+        }
+    }
+}
+
 /// The operations on all logs.
 #[derive(Default)]
 pub(super) struct LogHistory<'a> {
-    pub(super) logs: BTreeMap<&'a str, LogOperations<'a>>,
+    pub(super) logs: BTreeMap<String, LogOperations<'a>>,
+    /// Whether some operations are transactions. Their isolation is not judged.
+    pub(super) has_transactions: bool,
     pub(super) impossible: ImpossibleAnswers,
 }
 
@@ -58,15 +90,6 @@ impl<'a> LogHistory<'a> {
     }
 
     fn add(&mut self, by: &'a Operation) -> Result<(), String> {
-        if by.f == "poll"
-            && by.input.as_array().is_some_and(|steps| steps.iter().any(Value::is_array))
-        {
-            return Err(
-                "Jepsen's lists of steps, such as `[[:poll]]`, are not supported for `kafka`; \
-                        `harness help histories` shows the operations"
-                    .to_owned(),
-            );
-        }
         let asked =
             || offsets(&by.input).ok_or_else(|| format!("`{}` needs {{log: offset}}", by.f));
         match by.f.as_str() {
@@ -78,7 +101,7 @@ impl<'a> LogHistory<'a> {
             }
             "commit_offsets" => {
                 for (log, offset) in asked()?.into_iter().filter(|_| !failed(by)) {
-                    self.logs.entry(log).or_default().commits.push((offset, by));
+                    self.log(log).commits.push((offset, by));
                 }
             }
             "list_committed_offsets" => {
@@ -87,7 +110,7 @@ impl<'a> LogHistory<'a> {
                     self.impossible.record(by, "is not of the form {log: offset}");
                 }
                 for (log, offset) in listed.flatten().unwrap_or_default() {
-                    self.logs.entry(log).or_default().listed.push((offset, by));
+                    self.log(log).listed.push((offset, by));
                 }
             }
             _ => return Err(unknown_function(by, FUNCTIONS)),
@@ -95,16 +118,19 @@ impl<'a> LogHistory<'a> {
         Ok(())
     }
 
+    /// Returns the log with this name.
+    pub(super) fn log(&mut self, name: &str) -> &mut LogOperations<'a> {
+        // With `--independent`, the key `"1"` keeps its quotes. In the map of a poll it has none.
+        self.logs.entry(name.trim_matches('"').to_owned()).or_default()
+    }
+
     fn add_send(&mut self, by: &'a Operation) -> Result<(), String> {
-        let log = self.logs.entry(by.key.as_deref().unwrap_or_default()).or_default();
-        let message = value_text(&by.input);
-        if log.sends.insert(message.clone(), by).is_some() {
-            return Err(
-                "this message was sent to the log before; `kafka` needs unique messages".to_owned()
-            );
-        }
+        let log = self.log(by.key.as_deref().unwrap_or_default());
+        let message = log.record_send(&by.input, by)?;
         match answer(by).map(Value::as_i64) {
-            Some(Some(offset)) => log.acknowledged.push(Placement { offset, message, by }),
+            Some(Some(offset)) => {
+                log.acknowledged.push(Placement { offset, message, by, is_sent: true });
+            }
             Some(None) => self.impossible.record(by, "is not an offset"),
             None => {}
         }
@@ -113,22 +139,28 @@ impl<'a> LogHistory<'a> {
 
     /// Returns `None` if the answer has the wrong form.
     fn add_poll(&mut self, by: &'a Operation, asked: Vec<(&'a str, i64)>) -> Option<()> {
-        let placement = |pair: &Value| {
-            Some(Placement { offset: pair[0].as_i64()?, message: value_text(pair.get(1)?), by })
-        };
         for (log, from) in asked {
-            let messages = match answer(by).map(|answer| &answer[log]) {
-                None | Some(Value::Null) => Vec::new(),
-                Some(pairs) => pairs.as_array()?.iter().map(placement).collect::<Option<_>>()?,
-            };
-            let log = self.logs.entry(log).or_default();
+            let messages = placements(answer(by).map_or(&Value::Null, |answer| &answer[log]), by)?;
+            let log = self.log(log);
             if from == 0 && answer(by).is_some() {
                 log.ends_empty = messages.is_empty();
             }
             log.ends_empty &= messages.is_empty();
-            log.polls.push((from, messages));
+            log.polls.push(Poll { from, after: None, messages });
         }
         answer(by).is_none_or(Value::is_object).then_some(())
+    }
+}
+
+/// Parses the pairs `[offset, message]` that a poll returned for one log. Returns `None` if they have the wrong form.
+pub(super) fn placements<'a>(pairs: &Value, by: &'a Operation) -> Option<Vec<Placement<'a>>> {
+    let placement = |pair: &Value| {
+        let (offset, message) = (pair[0].as_i64()?, value_text(pair.get(1)?));
+        Some(Placement { offset, message, by, is_sent: false })
+    };
+    match pairs {
+        Value::Null => Some(Vec::new()),
+        pairs => pairs.as_array()?.iter().map(placement).collect(),
     }
 }
 

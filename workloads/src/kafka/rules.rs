@@ -11,7 +11,7 @@
 //! would also be reported for rule 5. A message that no poll returns may be lost or merely late, so
 //! it makes the verdict unknown.
 
-use super::decode::{LogHistory, LogOperations, Placement};
+use super::decode::{LogHistory, LogOperations, Placement, Poll};
 use crate::promise::{
     PromiseViolation, WorkloadVerdict, explain_failure, failed, pluralized, precedes,
     process_and_node, truncated,
@@ -24,11 +24,13 @@ type Checked<T = ()> = Result<T, PromiseViolation>;
 type Contents<'a> = BTreeMap<i64, &'a Placement<'a>>;
 
 /// Judges a history by the rules of this module.
-pub(super) fn judge(LogHistory { logs, impossible }: LogHistory<'_>) -> WorkloadVerdict {
+pub(super) fn judge(
+    LogHistory { logs, has_transactions, impossible }: LogHistory<'_>,
+) -> WorkloadVerdict {
     let each = |check: fn(&LogOperations<'_>) -> Checked| {
         logs.iter().find_map(|(name, log)| {
             let mut found = check(log).err()?;
-            found.message += &format!(" in log {}", truncated((*name).to_owned()));
+            found.message += &format!(" in log {}", truncated(name.clone()));
             Some(found)
         })
     };
@@ -37,6 +39,10 @@ pub(super) fn judge(LogHistory { logs, impossible }: LogHistory<'_>) -> Workload
         let offsets: HashSet<i64> = polled(log).map(|one| one.offset).collect();
         seen += offsets.len();
         unseen += log.acknowledged.iter().filter(|one| !offsets.contains(&one.offset)).count();
+        if !log.without_offset.is_empty() {
+            let messages: HashSet<&String> = polled(log).map(|one| &one.message).collect();
+            unseen += log.without_offset.iter().filter(|one| !messages.contains(one)).count();
+        }
     }
     impossible.and(match each(check_offsets).or_else(|| each(check_sources)) {
         Some(found) => WorkloadVerdict::Invalid(vec![found]),
@@ -51,14 +57,15 @@ pub(super) fn judge(LogHistory { logs, impossible }: LogHistory<'_>) -> Workload
             WorkloadVerdict::Unknown("a log that had messages was empty in the end".to_owned())
         }
         None => WorkloadVerdict::Valid(format!(
-            "{} polled in order, none skipped",
-            pluralized(seen, "message")
+            "{} polled in order, none skipped{}",
+            pluralized(seen, "message"),
+            if has_transactions { "; the isolation of transactions is not judged" } else { "" }
         )),
     })
 }
 
 fn polled<'a>(log: &'a LogOperations<'a>) -> impl Iterator<Item = &'a Placement<'a>> {
-    log.polls.iter().flat_map(|(_, messages)| messages)
+    log.polls.iter().flat_map(|poll| &poll.messages)
 }
 
 /// Checks rules 1 to 4.
@@ -71,13 +78,13 @@ fn check_offsets(log: &LogOperations<'_>) -> Checked {
 
 /// Checks rule 1.
 fn check_order(log: &LogOperations<'_>) -> Checked {
-    for (from, messages) in &log.polls {
+    for Poll { from, after, messages } in &log.polls {
         let mut least = *from;
         for one in messages {
             if one.offset < least {
                 let sentence =
                     format!("{}, where {least} or a later offset was expected.", one.text());
-                return violation("a poll went back", &[one.by], sentence);
+                return violation("a poll went back", &[one.by, after.unwrap_or(one.by)], sentence);
             }
             least = one.offset.saturating_add(1);
         }
@@ -113,7 +120,7 @@ fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
 
 /// Checks rule 3.
 fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
-    for (from, messages) in &log.polls {
+    for Poll { from, after, messages } in &log.polls {
         let mut pairs = contents.range(from..).zip(messages);
         if let Some(((_, due), got)) = pairs.find(|((offset, _), got)| **offset != got.offset) {
             let sentence = format!(
@@ -121,7 +128,8 @@ fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
                 due.text(),
                 got.text()
             );
-            return violation("a poll skipped a message", &[due.by, got.by], sentence);
+            let proof = [due.by, got.by, after.unwrap_or(got.by)];
+            return violation("a poll skipped a message", &proof, sentence);
         }
     }
     Ok(())
@@ -150,7 +158,7 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
 
 /// Checks rule 5.
 fn check_sources(log: &LogOperations<'_>) -> Checked {
-    for (_, messages) in &log.polls {
+    for Poll { messages, .. } in &log.polls {
         let mut proof = Vec::new();
         for one in messages {
             let send = log.sends.get(&one.message).copied();

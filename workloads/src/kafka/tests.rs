@@ -59,3 +59,68 @@ fn a_log_that_vanishes_does_not_pass() {
     assert_verdict(&[none, all], "valid");
     assert_verdict(&[all, none], "unknown: a log that had messages");
 }
+
+/// Judges steps in Jepsen's notation. One client has sent 10, 11 and 12 to a log, and another performs `rest`.
+fn judge_steps(rest: &[(&'static str, &'static str, &'static str)]) -> String {
+    let mut lines = vec![
+        (0, "send", r#"[["send",7,10]]"#, r#"[["send",7,[0,10]]]"#, 0, 1),
+        (
+            0,
+            "send",
+            r#"[["send",7,11],["send",7,12]]"#,
+            r#"[["send",7,[1,11]],["send",7,[3,12]]]"#,
+            2,
+            3,
+        ),
+    ];
+    lines.extend(
+        (2..)
+            .zip(rest)
+            .map(|(at, (f, input, answer))| (1, *f, *input, *answer, 2 * at, 2 * at + 1)),
+    );
+    judge_at("kafka", &lines)
+}
+
+#[test]
+fn the_start_of_a_poll_is_inferred_in_jepsens_notation() {
+    let poll = |answer| ("poll", r#"[["poll"]]"#, answer);
+    let all = poll(r#"[["poll",{"7":[[0,10],[1,11],[3,12]]}]]"#);
+    let (first, last) =
+        (poll(r#"[["poll",{"7":[[0,10]]}]]"#), poll(r#"[["poll",{"7":[[3,12]]}]]"#));
+    let (assign, subscribe) = (("assign", "[7]", "[7]"), ("subscribe", "[7]", "[7]"));
+    let rewind = ("assign", r#"{"from-beginning":[7]}"#, "[7]");
+    for (rest, expected) in [
+        (&[assign, all, poll(r#"[["poll",{}]]"#)][..], "valid: 3 messages"),
+        (&[all, assign, last], "valid"),
+        (&[subscribe, all, first, last], "valid"),
+        (&[first], "unknown: no poll returned 2 acknowledged"),
+        (&[all, last], "invalid: a poll went back"),
+        (&[all, assign, first, last], "invalid: a poll skipped"),
+        (&[all, rewind, last], "invalid: a poll skipped"),
+        (&[first, assign, last], "invalid: a poll skipped"),
+        (&[poll(r#"[["poll",{"7":[[0,11]]}]]"#)], "invalid: an offset has two messages"),
+        (
+            &[all, ("send", r#"[["send",8,1]]"#, r#"[["send",8,[0,1]]]"#)],
+            "unknown: no poll returned 1",
+        ),
+        (
+            &[all, ("txn", r#"[["send",7,1]]"#, r#"[["send",7,[null,1]]]"#)],
+            "unknown: no poll returned 1",
+        ),
+        (&[all, poll("[7]")], "invalid: 1 answer is impossible"),
+    ] {
+        let verdict = judge_steps(rest);
+        assert!(verdict.starts_with(expected), "{rest:?}: {verdict}");
+    }
+}
+
+#[test]
+fn a_poll_without_an_answer_may_have_taken_a_message() {
+    let lines = [
+        Ok("send", r#"[["send",7,10],["send",7,11]]"#, r#"[["send",7,[0,10]],["send",7,[1,11]]]"#),
+        Info("poll", r#"[["poll"]]"#),
+        Info("crash", "null"),
+        Ok("poll", r#"[["poll"]]"#, r#"[["poll",{"7":[[1,11]]}]]"#),
+    ];
+    assert!(judge("kafka", &lines).starts_with("unknown: no poll returned 1"));
+}

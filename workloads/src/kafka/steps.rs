@@ -1,0 +1,186 @@
+//! Reads logs in the notation of Jepsen and Maelstrom, where an operation is a list of steps.
+//!
+//! `[:send log message]` completes as `[:send log [offset message]]`, and `[:poll]` as
+//! `[:poll {log [[offset message] …]}]`. A poll does not say at which offset it starts, so that is inferred:
+//!
+//! - A consumer continues after its last poll. That position is unknown after an `assign` or a poll without an answer,
+//!   and for a consumer that subscribes, because the system may move its logs at any time.
+//! - After an `assign` that seeks to the beginning, the position is 0.
+//! - Otherwise the consumer starts at a committed offset, and only polled messages are committed. So it skips no message
+//!   that was never polled, unless a poll without an answer may have taken that message.
+
+use super::decode::{LogHistory, Placement, Poll, placements};
+use crate::DecodeError;
+use crate::decode::{answer, unknown_function};
+use crate::promise::shortened;
+use history::{Operation, Process, value_text};
+use serde_json::Value;
+use std::collections::{BTreeMap, HashMap};
+
+const FUNCTIONS: &[&str] =
+    &["send", "poll", "txn", "assign", "subscribe", "crash", "debug-topic-partitions"];
+
+/// The start of a poll that is not inferred yet.
+const UNKNOWN: i64 = i64::MIN;
+
+/// Returns whether an operation is written in this notation. The message of a native send may be any value, but such a
+/// send has a key.
+pub(super) fn has_steps(operation: &Operation) -> bool {
+    operation.key.is_none() && matches!(operation.input[0][0].as_str(), Some("send" | "poll"))
+}
+
+/// Returns whether the answer has a step with a result for each step of the invocation.
+pub(super) fn has_expected_form(operation: &Operation) -> Option<bool> {
+    let answer = answer(operation)?;
+    let fits = |(at, step): (usize, &Value)| match step[0] == "poll" {
+        true => polled(&answer[at], operation).is_some(),
+        false => answer[at][0] == "send",
+    };
+    Some(operation.input.as_array()?.iter().enumerate().all(fits))
+}
+
+/// Where a consumer continues.
+#[derive(Default)]
+struct Consumer<'a> {
+    /// For each log, the next offset and the operation that implies it.
+    positions: HashMap<&'a str, (i64, &'a Operation)>,
+    /// The last `assign`, if it seeks to the beginning.
+    rewind: Option<&'a Operation>,
+    is_subscribed: bool,
+}
+
+/// The logs and the consumers after some operations.
+#[derive(Default)]
+struct StepReader<'a> {
+    history: LogHistory<'a>,
+    consumers: HashMap<Process, Consumer<'a>>,
+    /// The start of the first poll without an answer.
+    first_unanswered: Option<u64>,
+}
+
+/// Groups the steps of all operations by log.
+pub(super) fn decode(operations: &[Operation]) -> Result<LogHistory<'_>, DecodeError> {
+    let mut reader = StepReader::default();
+    for operation in operations {
+        reader.add(operation).map_err(|problem| DecodeError::new(operation, problem))?;
+    }
+    Ok(reader.finish())
+}
+
+impl<'a> StepReader<'a> {
+    fn add(&mut self, by: &'a Operation) -> Result<(), String> {
+        match by.f.as_str() {
+            "send" | "poll" | "txn" => {}
+            f @ ("assign" | "subscribe") => {
+                let seeks = by.input.get("from-beginning").and(answer(by));
+                let (rewind, is_subscribed) = (seeks.map(|_| by), f == "subscribe");
+                let consumer = Consumer { rewind, is_subscribed, ..Consumer::default() };
+                self.consumers.insert(by.process, consumer);
+                return Ok(());
+            }
+            "crash" => {
+                self.forget_position(by);
+                return Ok(());
+            }
+            "debug-topic-partitions" => return Ok(()),
+            _ => return Err(unknown_function(by, FUNCTIONS)),
+        }
+        let malformed = || {
+            let found = shortened(&by.input);
+            format!("the steps of `{}` are [:send log message] and [:poll], not {found}", by.f)
+        };
+        let steps = by.input.as_array().ok_or_else(malformed)?;
+        self.history.has_transactions |= by.f == "txn";
+        for (at, step) in steps.iter().enumerate() {
+            let result = answer(by).map(|answer| &answer[at]);
+            match step.as_array().map(Vec::as_slice) {
+                Some([f, log, message]) if f == "send" => self.send(by, log, message, result)?,
+                Some([f] | [f, _]) if f == "poll" => self.poll(by, result),
+                _ => return Err(malformed()),
+            }
+        }
+        Ok(())
+    }
+
+    fn send(
+        &mut self,
+        by: &'a Operation,
+        name: &Value,
+        sent: &Value,
+        result: Option<&Value>,
+    ) -> Result<(), String> {
+        let log = self.history.log(&name.as_str().map_or_else(|| value_text(name), str::to_owned));
+        let message = log.record_send(sent, by)?;
+        let Some(result) = result else { return Ok(()) };
+        let (offset, repeated) = match &result[2] {
+            same if same == sent => (&Value::Null, sent),
+            pair => (&pair[0], &pair[1]),
+        };
+        match offset.as_i64() {
+            Some(offset) if repeated == sent => {
+                log.acknowledged.push(Placement { offset, message, by, is_sent: true });
+            }
+            None if repeated == sent && offset.is_null() => log.without_offset.push(message),
+            _ => self.history.impossible.record(by, "lacks a step [:send log [offset message]]"),
+        }
+        Ok(())
+    }
+
+    fn poll(&mut self, by: &'a Operation, result: Option<&'a Value>) {
+        let Some(logs) = result.and_then(|result| polled(result, by)) else {
+            if result.is_some() {
+                self.history.impossible.record(by, "lacks a step [:poll {log [[offset message]]}]");
+            }
+            self.first_unanswered.get_or_insert(by.start);
+            return self.forget_position(by);
+        };
+        let consumer = self.consumers.entry(by.process).or_default();
+        for (name, messages) in logs {
+            let Some(last) = messages.last() else { continue };
+            let known = consumer.positions.insert(name, (last.offset.saturating_add(1), by));
+            // A subscriber keeps its position within one operation.
+            let known = known.filter(|(_, last)| !consumer.is_subscribed || last.index == by.index);
+            let known = known.or(consumer.rewind.map(|assign| (0, assign)));
+            let (from, after) = known.map_or((UNKNOWN, None), |(from, after)| (from, Some(after)));
+            self.history.log(name).polls.push(Poll { from, after, messages });
+        }
+    }
+
+    fn forget_position(&mut self, by: &Operation) {
+        let consumer = self.consumers.entry(by.process).or_default();
+        consumer.positions.clear();
+        consumer.rewind = None;
+    }
+
+    /// Infers the start of the polls that did not continue from a known position.
+    fn finish(mut self) -> LogHistory<'a> {
+        for log in self.history.logs.values_mut() {
+            let messages = log.polls.iter().flat_map(|poll| &poll.messages);
+            let polled: BTreeMap<_, _> = messages.map(|one| (one.offset, one.by)).collect();
+            for poll in log.polls.iter_mut().filter(|poll| poll.from == UNKNOWN) {
+                let Placement { offset, by, .. } = poll.messages[0];
+                let may_be_taken = self.first_unanswered.is_some_and(|at| Some(at) <= by.end);
+                (poll.from, poll.after) = match polled.range(..offset).next_back() {
+                    _ if may_be_taken => (offset, None),
+                    Some((earlier, by)) => (earlier + 1, Some(*by)),
+                    None => (offset.min(0), None),
+                };
+            }
+            // A poll names only the logs in which it found messages, so every log counts as polled.
+            log.polls.push(Poll { from: 0, after: None, messages: Vec::new() });
+        }
+        self.history
+    }
+}
+
+/// Returns the messages of each log in a completed poll step, or `None` if the step has the wrong form.
+fn polled<'a>(step: &'a Value, by: &'a Operation) -> Option<Vec<(&'a str, Vec<Placement<'a>>)>> {
+    match &step[1] {
+        _ if step[0] != "poll" => None,
+        Value::Null => Some(Vec::new()),
+        logs => {
+            let logs = logs.as_object()?.iter();
+            logs.map(|(name, pairs)| Some((name.as_str(), placements(pairs, by)?))).collect()
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Tells the notation of a recorder from the violations of a system.
+//!
+//! A file of another tool does not name its workload, so the workload is guessed from the functions. If one answer has
+//! the wrong form, such as a string among numbers, the system gave a wrong answer. If *every* answer of a function has
+//! the wrong form, the recorder more likely writes answers in its own way, or the guess is wrong. Such answers prove
+//! nothing until the caller names the workload.
+//!
+//! `forms` says which form each workload expects. `mismatch` handles the opposite risk, a spelling that hides a
+//! violation.
+
+mod forms;
+mod mismatch;
+
+pub use mismatch::misspelled_mismatches;
+
+use crate::decode::answer;
+use crate::judge::select;
+use crate::promise::shortened;
+use crate::{Alternatives, Datum, Workload};
+use forms::ExpectedForms;
+use history::{History, Operation, Outcome};
+use serde_json::Value;
+use std::collections::{BTreeMap, HashSet};
+
+/// Words that recorders write instead of null.
+const WORDS_FOR_NOTHING: [&str; 7] =
+    ["empty", "exhausted", "none", "nil", "null", "not-found", "not_found"];
+
+/// A way of recording operations that the guessed workload does not expect.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Notation {
+    /// What was found, and the flag that settles it.
+    pub alternatives: Alternatives,
+    /// The history without what the notation makes doubtful. A violation in it is certain. `None` if the other
+    /// operations cannot be judged alone.
+    pub remainder: Option<History>,
+}
+
+/// Looks for a notation that would make a correct history invalid. Returns `None` if there is none, or if the file or
+/// the caller stated the workload.
+#[must_use]
+pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> {
+    if !history.workload_assumed {
+        return None;
+    }
+    let expected = ExpectedForms::new(workload, history);
+    let Finding { what, example, remainder } = in_arguments(history, &expected)
+        .or_else(|| for_nothing(history))
+        .or_else(|| in_answers(history, &expected))?;
+    let name = workload.name();
+    let is_pair = |one: &Operation| one.input.as_array().is_some_and(|pair| pair.len() == 2);
+    let mut hints = Vec::new();
+    if history.operations.iter().all(|one| one.key.is_none() && is_pair(one)) {
+        hints.push("`--independent` if each value is a pair, [key value]".to_owned());
+    }
+    hints.extend([
+        format!("record the operations as `harness help histories` shows them for `{name}`"),
+        format!("`--workload {name}` if the system really gave these answers (then it is invalid)"),
+    ]);
+    let message = format!(
+        "{what}; that may be the notation of the recorder, and the workload `{name}` is only a guess"
+    );
+    let answered = answer(example).map(|value| format!(" → {}", shortened(value)));
+    let conflict = format!(
+        "for example, operation {} is {} {}{}",
+        example.index,
+        example.f,
+        shortened(&example.input),
+        answered.unwrap_or_default()
+    );
+    Some(Notation { alternatives: Alternatives { message, hints, conflict }, remainder })
+}
+
+struct Finding<'a> {
+    /// What all the operations have in common, as a clause.
+    what: String,
+    example: &'a Operation,
+    remainder: Option<History>,
+}
+
+/// Finds arguments that seem to name a key, which the workload would ignore or take for a value.
+fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
+    let names_key = |one: &Operation| {
+        let (input, answer) = (&one.input, answer(one).unwrap_or(&Value::Null));
+        match one.f.as_str() {
+            "cas" => input[1].is_array() && expected.is_written(&input[0]) == Some(false),
+            _ if input.is_array() || input.is_object() => input != answer,
+            _ => !input.is_null() && (answer.is_null() || answer[0] == *input),
+        }
+    };
+    ["read", "dequeue", "cas"].into_iter().find_map(|f| {
+        let all = || history.operations.iter().filter(|one| one.f == f);
+        let example = all().find(|one| answer(one).is_some_and(|value| !value.is_null()))?;
+        let is_keyed = all().all(names_key) && all().any(|one| one.input != example.input);
+        let what = format!("the argument of every {f} seems to name a key");
+        (is_keyed && !expected.has_transactions()).then_some(Finding {
+            what,
+            example,
+            remainder: None,
+        })
+    })
+}
+
+/// Finds a word such as `:empty` that stands for null. No answer is then null, and no client wrote the word.
+fn for_nothing(history: &History) -> Option<Finding<'_>> {
+    let takes = |one: &Operation| matches!(one.f.as_str(), "read" | "dequeue");
+    let is_word = |value: &Value| {
+        let word = value.as_str().unwrap_or_default();
+        WORDS_FOR_NOTHING.iter().any(|known| known.eq_ignore_ascii_case(word))
+    };
+    let all = || history.operations.iter();
+    let example = all().find(|one| takes(one) && answer(one).is_some_and(is_word))?;
+    let word = answer(example)?;
+    let is_written = |one: &Operation| one.input == *word || one.input[1] == *word;
+    if all().any(|one| is_written(one) || takes(one) && answer(one) == Some(&Value::Null)) {
+        return None;
+    }
+    let remainder = without_answers(history, |one| takes(one) && answer(one) == Some(word));
+    let what = format!("no {} returns null, and some return {word}", example.f);
+    Some(Finding { what, example, remainder: Some(remainder) })
+}
+
+/// Finds the functions of which no answer has the expected form, and at least one has another.
+fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
+    let mut has_usual: BTreeMap<&str, bool> = BTreeMap::new();
+    for operation in &history.operations {
+        if let Some(fits) = expected.fits(operation) {
+            *has_usual.entry(expected.function(operation)).or_default() |= fits;
+        }
+    }
+    let is_odd = |one: &Operation| {
+        has_usual.get(expected.function(one)) == Some(&false) && expected.fits(one).is_some()
+    };
+    let example = history.operations.iter().find(|one| is_odd(one))?;
+    let mut remainder = Some(history.clone());
+    for (f, _) in has_usual.iter().filter(|(_, has_usual)| !**has_usual) {
+        let is_doubtful = |one: &Operation| expected.function(one) == *f && is_odd(one);
+        remainder = remainder.and_then(|rest| match *f {
+            // These change nothing, so they can be left out.
+            "read" | "contains" | "poll" => Some(select(&rest, |one| !is_doubtful(one))),
+            "txn" => Some(without_answers(&rest, is_doubtful)),
+            "write" if reads_arguments(&rest) => Some(without_answers(&rest, is_doubtful)),
+            _ => None,
+        });
+    }
+    let f = expected.function(example);
+    let what = format!("no answer of `{f}` has the expected form, {}", expected.describe(f));
+    Some(Finding { what, example, remainder })
+}
+
+/// Returns whether the reads show only arguments of writes. If they do not, the answer of a write may be the value that
+/// it wrote.
+fn reads_arguments(history: &History) -> bool {
+    let all = || history.operations.iter();
+    let argument =
+        |one: &Operation| Datum::from_json(if one.f == "cas" { &one.input[1] } else { &one.input });
+    let written: HashSet<Datum> = all().filter_map(argument).collect();
+    let mut read =
+        all().filter(|one| one.f == "read").filter_map(answer).filter_map(Datum::from_json);
+    read.all(|value| written.contains(&value))
+}
+
+/// Returns a copy of the history in which the chosen operations answer null.
+fn without_answers(history: &History, is_chosen: impl Fn(&Operation) -> bool) -> History {
+    let mut copy = history.clone();
+    for operation in copy.operations.iter_mut().filter(|one| is_chosen(one)) {
+        if let Outcome::Ok { value, .. } = &mut operation.outcome {
+            *value = Value::Null;
+        }
+    }
+    copy
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,107 @@
+//! For each workload, answers in another notation, and one wrong answer among usual ones.
+
+use super::{Notation, misspelled_mismatches, notation};
+use crate::promise::tests::{Line, Line::*, history};
+use crate::{JudgeOptions, by_name};
+use checker::{Limits, Ruling};
+use history::Outcome;
+
+fn options() -> JudgeOptions<'static> {
+    JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
+}
+
+fn guessed(workload: &str, lines: &[Line]) -> Option<Notation> {
+    let mut history = history(workload, lines);
+    history.workload_assumed = true;
+    notation(by_name(workload).expect("listed"), &history)
+}
+
+#[test]
+fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess() {
+    let (write, add) = (Ok("write", "1", "1"), Ok("add", "1", "1"));
+    let (enqueue, send) = (Ok("enqueue", "1", "1"), Ok("send", "1", "0"));
+    let transfer = Ok("transfer", r#"{"from":1,"to":2,"amount":5}"#, "null");
+    let (append, put) =
+        (Ok("txn", r#"[["append",1,1]]"#, "null"), Ok("txn", r#"[["w",1,1]]"#, "null"));
+    let (read, steps) =
+        (r#"[["r",1,null]]"#, Ok("send", r#"[["send",1,1]]"#, r#"[["send",1,[0,1]]]"#));
+    for (workload, first, f, input, odd, usual) in [
+        ("register", write, "read", "null", r#"{"value":1}"#, "7"),
+        ("register", write, "read", "null", r#""1""#, "1"),
+        ("kv", write, "read", "null", "1.0", "1"),
+        ("register", Ok("read", "null", "null"), "write", "1", "17", "1"),
+        ("porcupine-kv", Ok("append", r#""a""#, "null"), "read", "null", r#"["a"]"#, r#""b""#),
+        ("set", add, "read", "null", r#"[{"id":1}]"#, "[2]"),
+        ("set", add, "contains", "1", r#""yes""#, "false"),
+        ("g-set", add, "read", "null", r#"["1"]"#, "[1]"),
+        ("broadcast", Ok("broadcast", "1", "1"), "read", "null", r#"{"seen":[1]}"#, "[1]"),
+        ("queue", enqueue, "dequeue", "null", r#"{"body":1}"#, "1"),
+        ("queue", enqueue, "drain", "null", "1", "[1]"),
+        ("lock", Ok("release", "null", "null"), "acquire", "null", r#""3""#, "3"),
+        ("bank", transfer, "read", "null", r#"{"1":"5"}"#, r#"{"1":5}"#),
+        ("bank", transfer, "read", "null", r#"[{"id":1,"balance":5}]"#, "[5]"),
+        ("kafka", send, "poll", r#"{"":0}"#, r#"{"":[1]}"#, r#"{"":[[0,1]]}"#),
+        ("kafka", steps, "poll", r#"[["poll"]]"#, r#"[["poll",[1]]]"#, r#"[["poll",{}]]"#),
+        ("append", append, "txn", read, r#"[["r",1,"1"]]"#, r#"[["r",1,[1]]]"#),
+        ("append", append, "txn", read, "[[1]]", r#"[["r",1,[1]]]"#),
+        ("rw-register", put, "txn", read, r#"[["r",1,[1]]]"#, r#"[["r",1,1]]"#),
+        ("echo", Info("echo", "1"), "echo", "1", r#"{"body":1}"#, "2"),
+        ("unique-ids", Info("generate", "null"), "generate", "null", "null", "2"),
+    ] {
+        let (odd, usual) = (Ok(f, input, odd), Ok(f, input, usual));
+        assert!(guessed(workload, &[first, odd, odd]).is_some(), "{workload}: {odd:?}");
+        assert!(guessed(workload, &[first, odd, usual]).is_none(), "{workload}: {usual:?}");
+        let stated = history(workload, &[first, odd, odd]);
+        assert!(notation(by_name(workload).expect("listed"), &stated).is_none(), "{workload}");
+    }
+}
+
+#[test]
+fn the_other_answers_are_judged_without_the_notation() {
+    let remainder = |workload, lines: &[Line]| {
+        let rest = guessed(workload, lines).expect("a notation").remainder?;
+        Some(by_name(workload)?.judge(&rest, &options()).expect("its operations").ruling)
+    };
+    let register = |read| {
+        remainder(
+            "register",
+            &[Ok("write", "1", "71"), Ok("write", "2", "72"), Ok("read", "null", read)],
+        )
+    };
+    assert_eq!(register("2"), Some(Ruling::Valid));
+    assert_eq!(register("1"), Some(Ruling::Invalid));
+    assert_eq!(register("72"), None, "the answer of a write may be its value");
+    let lost = [Ok("write", "1", "1"), Ok("read", "null", "[1]"), Ok("read", "null", "null")];
+    assert_eq!(remainder("register", &lost), Some(Ruling::Invalid));
+    let (enqueue, empty) = (Ok("enqueue", "1", "1"), Ok("dequeue", "null", r#""empty""#));
+    let dequeue = Ok("dequeue", "null", "1");
+    assert_eq!(remainder("queue", &[enqueue, dequeue, empty]), Some(Ruling::Valid));
+    assert_eq!(remainder("queue", &[enqueue, empty, dequeue]), Some(Ruling::Invalid));
+}
+
+#[test]
+fn arguments_may_name_keys() {
+    let writes = [Ok("write", "[1,5]", "null"), Ok("write", "[2,6]", "null")];
+    for (rest, is_keyed) in [
+        ([Ok("read", "1", "[1,5]"), Ok("read", "2", "[2,6]")], true),
+        ([Ok("cas", "[1,[5,7]]", "[1,[5,7]]"), Ok("cas", "[2,[6,7]]", "[2,[6,7]]")], true),
+        ([Ok("read", "null", "[1,5]"), Ok("read", "null", "[2,6]")], false),
+        ([Ok("read", "[1,5]", "[1,5]"), Ok("read", "[2,6]", "[2,6]")], false),
+    ] {
+        assert_eq!(guessed("register", &[writes, rest].concat()).is_some(), is_keyed, "{rest:?}");
+    }
+}
+
+#[test]
+fn a_misspelled_mismatch_matters_only_if_it_hides_a_violation() {
+    let hidden = |from, spelling: &str| {
+        let mut history = history("kv", &[Ok("write", "3", "3"), Fail("cas", from)]);
+        let Outcome::Fail { error, .. } = &mut history.operations[1].outcome else { panic!() };
+        *error = Some(spelling.into());
+        misspelled_mismatches(by_name("kv").expect("listed"), &history, &options()).is_some()
+    };
+    for spelling in ["Mismatch", "MISMATCH", ":mismatch", "cas_mismatch", "mismatch: found 4"] {
+        assert!(hidden("[3,5]", spelling) && !hidden("[4,5]", spelling), "{spelling}");
+    }
+    assert!(!hidden("[3,5]", "overloaded"));
+}
