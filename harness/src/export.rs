@@ -15,6 +15,8 @@ use crate::report::{self, Inputs};
 use crate::results::RunFolder;
 use crate::terminal::progress::{Progress, busy};
 use crate::terminal::{self, style::Style};
+use crate::text::printable;
+use crate::verdict::Ruling;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -49,8 +51,16 @@ fn export(path: &Path, args: &ReportArgs) -> Result<(), Failure> {
     let path = check::locate(path)?;
     let target = target(&path, args)?;
     let progress = Progress::start(false, busy("Reporting", path.display().to_string()));
-    let text = render(&load(&path, args)?, args)?;
+    let mut warnings = Vec::new();
+    let text = render(&load(&path, args)?, args, &mut warnings)?;
     drop(progress);
+    if args.kind == ReportKind::Edn {
+        warnings.extend(beyond_history(&path));
+    }
+    for warning in warnings {
+        let label = Style::stderr().uncertain("warning:");
+        terminal::to_stderr(&format!("{label} {}\n", printable(&warning)));
+    }
     let Some(target) = target else { return terminal::to_stdout(&text) };
     fs::write(&target, text)
         .map_err(|error| unwritable(&target, &error).hint("`--output FILE` writes it elsewhere"))?;
@@ -58,6 +68,18 @@ fn export(path: &Path, args: &ReportArgs) -> Result<(), Failure> {
     terminal::to_stdout(
         &(style.labelled("Wrote", &style.path(&target.display().to_string())) + "\n"),
     )
+}
+
+/// Returns a warning if the verdict of a run rests on more than the operations of its history.
+fn beyond_history(path: &Path) -> Option<String> {
+    let verdict = check::read_verdict(&RunFolder::open(path).ok()?)?;
+    let (own, others) = verdict.checks.split_first()?;
+    let own = own.facts.contains_key("wrong_answers").then_some(own);
+    let others = others.iter().filter(|check| check.verdict != Ruling::Valid);
+    let names: Vec<&str> = own.into_iter().chain(others).map(|check| &*check.name).collect();
+    (!names.is_empty()).then(|| {
+        format!("the history alone does not show why the run did not pass: {}", names.join(", "))
+    })
 }
 
 /// Returns the file to write, or `None` for standard output.
@@ -118,7 +140,12 @@ fn load(path: &Path, args: &ReportArgs) -> Result<Inputs, Failure> {
     })
 }
 
-fn render(inputs: &Inputs, args: &ReportArgs) -> Result<String, Failure> {
+/// Returns the text to write, and adds to `warnings` what the format cannot say.
+fn render(
+    inputs: &Inputs,
+    args: &ReportArgs,
+    warnings: &mut Vec<String>,
+) -> Result<String, Failure> {
     let lacks = |what| {
         Failure::usage(format!("{} has no {what}", inputs.run)).details(inputs.notes.clone())
     };
@@ -129,7 +156,11 @@ fn render(inputs: &Inputs, args: &ReportArgs) -> Result<String, Failure> {
         ReportKind::Markdown => report::markdown(&page()),
         ReportKind::Junit => ci::junit(&page()),
         ReportKind::Trace => trace::trace(&page(), history()?, inputs.clock),
-        ReportKind::Edn => edn::edn(history()?, args.key.as_deref())?,
+        ReportKind::Edn => {
+            let export = edn::edn(history()?, args.key.as_deref())?;
+            warnings.extend(export.warnings);
+            export.text
+        }
         ReportKind::Counterexample => {
             inputs.counterexample.clone().ok_or_else(|| lacks("counterexample"))?
         }

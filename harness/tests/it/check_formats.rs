@@ -223,6 +223,35 @@ fn what_the_caller_says_is_believed() {
 }
 
 #[test]
+fn a_notation_neither_accuses_nor_hides() {
+    let place = Place::new();
+    let write = "0\t:invoke\t:write\t3\n0\t:ok\t:write\t3\n";
+    let read = |answer: &str| format!("0\t:invoke\t:read\tnil\n0\t:ok\t:read\t{answer}\n");
+    let refusal = "0\t:invoke\t:cas\t[3 4]\n0\t:fail\t:cas\t[3 4]\t:Mismatch\n".to_owned();
+    for (rest, flags, code, says) in [
+        (read("{:v 3}"), "", 2, "`--workload register` if the system really gave these answers"),
+        (read("{:v 3}"), "--workload register", 1, "INVALID"),
+        (read("{:v 3}") + &read("3"), "", 1, "INVALID"),
+        (read("{:v 3}") + &read("nil"), "", 1, "read → null"),
+        (read("3") + &refusal, "", 2, "spell the error `mismatch`"),
+        (read("3") + &refusal, "--cas-fail-observes", 1, "INVALID"),
+    ] {
+        place.file("h.txt", format!("{write}{rest}"));
+        let left = place.harness(&format!("check h.txt {flags}"));
+        assert!(left.code == code && left.stdout.contains(says), "{rest} {flags}: {left:?}");
+    }
+}
+
+#[test]
+fn an_export_warns_on_standard_error() {
+    let place = Place::new();
+    place.file("h", &forms("7")[1].1);
+    let left = place.harness("report h --initial 0 --as edn -o -");
+    assert!(left.stderr.contains("warning: EDN has no initial value"), "{left:?}");
+    assert_eq!(place.harness_reading("check -", left.stdout.as_bytes()).code, 0);
+}
+
+#[test]
 fn what_is_no_history_is_refused() {
     let place = Place::new();
     let noise: Vec<u8> =
