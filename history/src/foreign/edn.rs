@@ -21,6 +21,7 @@
 
 use super::scalar;
 use super::text::SyntaxError;
+use crate::LONGEST_LINE_BYTES;
 use crate::exact::{exact_number, is_exact_number, value_text};
 use serde_json::{Map, Value};
 
@@ -34,6 +35,8 @@ pub(super) struct Reader<'a> {
     text: &'a str,
     at: usize,
     depth: usize,
+    /// The offset of the outermost value that is being read.
+    start: usize,
     /// How many map keys so far were collections.
     collections_as_keys: usize,
 }
@@ -41,7 +44,7 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Creates a reader that starts at the offset `at`, which must be a character boundary.
     pub(super) fn new(text: &'a str, at: usize) -> Self {
-        Self { text, at, depth: 0, collections_as_keys: 0 }
+        Self { text, at, depth: 0, start: at, collections_as_keys: 0 }
     }
 
     /// Returns the current offset.
@@ -80,6 +83,12 @@ impl<'a> Reader<'a> {
                 self.at,
                 format!("values are nested deeper than {MAX_DEPTH}"),
             ));
+        }
+        if self.depth == 0 {
+            self.start = self.at;
+        } else if (self.at - self.start) as u64 > LONGEST_LINE_BYTES {
+            let problem = format!("the operation is longer than {} MiB", LONGEST_LINE_BYTES >> 20);
+            return Err(SyntaxError::new(self.start, problem));
         }
         self.depth += 1;
         let value = match self.skip_to_next()? {

@@ -5,7 +5,8 @@
 
 use super::raw::{RawEvent, RecordedEvents};
 use super::text::{SyntaxError, Text};
-use crate::{HistoryError, exact};
+use crate::jsonl::parse::describe;
+use crate::{HistoryError, LONGEST_LINE_BYTES, exact};
 use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 use std::fmt;
@@ -27,6 +28,7 @@ fn operations(text: &Text<'_>) -> Result<Vec<RawEvent>, HistoryError> {
         }
     }
     while at < input.len() {
+        text.proceed(at)?;
         let (map, next) = object(text, at)?;
         let event = RawEvent::from_map(map, text.line(at));
         events.push(event.map_err(|problem| text.refuse(SyntaxError::new(at, problem)))?);
@@ -75,6 +77,12 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
     let (Some(_), length) = (ended, ends.byte_offset()) else {
         return Err(refuse(at, "expected an operation, an object"));
     };
+    if length as u64 > LONGEST_LINE_BYTES {
+        return Err(refuse(
+            at,
+            &format!("the operation is longer than {} MiB", LONGEST_LINE_BYTES >> 20),
+        ));
+    }
     let object = &rest[..length];
     let wrapped = exact::wrap_inexact_numbers(object);
     let StrictValue(mut value) = serde_json::from_str(wrapped.as_deref().unwrap_or(object))
@@ -93,10 +101,7 @@ fn object(text: &Text<'_>, at: usize) -> Result<(Map<String, Value>, usize), His
 pub(super) fn json_error(at: usize, text: &str, error: &serde_json::Error) -> SyntaxError {
     let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
     let place = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
-    let operation_text = error.to_string();
-    let problem =
-        operation_text.split_once(" at line ").map_or(&*operation_text, |(problem, _)| problem);
-    SyntaxError::new(at + place.min(text.len()), problem)
+    SyntaxError::new(at + place.min(text.len()), describe(error))
 }
 
 /// A JSON value that fails to deserialize if an object has duplicate fields.

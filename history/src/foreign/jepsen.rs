@@ -66,6 +66,7 @@ fn operation(
     handle: &mut impl FnMut(Map<String, Value>, u64) -> Result<(), String>,
 ) -> Result<(), HistoryError> {
     let at = reader.at();
+    text.proceed(at)?;
     let handled = match reader.value().map_err(|syntax_error| text.refuse(syntax_error))? {
         Value::Object(map) => handle(map, text.line(at)),
         _ => Err("expected an operation, a map such as {:process 0, :type :invoke, …}".to_owned()),

@@ -69,6 +69,18 @@ impl ForeignOptions {
     pub fn new(format: Format) -> Self {
         Self { format, workload: None, independent: false, initial: None }
     }
+
+    /// Like [`read_foreign`], but calls `stop` about once per MiB of another tool's history.
+    ///
+    /// # Errors
+    /// As [`read_foreign`], and [`HistoryError::Read`] once `stop` returns true.
+    pub fn read_until(
+        &self,
+        bytes: &[u8],
+        stop: &dyn Fn() -> bool,
+    ) -> Result<History, HistoryError> {
+        read_plain(&encoding::to_plain_until(bytes.into(), stop)?, self, stop)
+    }
 }
 
 /// Reads a history in any format.
@@ -79,17 +91,25 @@ impl ForeignOptions {
 /// # Errors
 /// [`HistoryError`] names the line, the column if it is known, and what was expected.
 pub fn read_foreign(bytes: &[u8], options: &ForeignOptions) -> Result<History, HistoryError> {
-    let Some(reader) = reader(options.format) else {
-        return read_own_format(&to_plain(bytes)?, options);
-    };
-    let bytes = to_plain(bytes)?;
-    let text = Text::new(&bytes)?;
+    options.read_until(bytes, &|| false)
+}
+
+/// Reads text that is already plain.
+fn read_plain(
+    bytes: &[u8],
+    options: &ForeignOptions,
+    stop: &dyn Fn() -> bool,
+) -> Result<History, HistoryError> {
+    let Some(reader) = reader(options.format) else { return read_own_format(bytes, options) };
+    let text = Text::until(bytes, stop)?;
     if matches!(options.format, Format::Edn | Format::Porcupine)
         && let Some(settings) = exported::settings(&text)
     {
         return exported::read(&text, settings, options);
     }
     let recorded = reader(&text)?;
+    // The lines of a text end early if the caller stopped.
+    text.proceed(text.as_str().len())?;
     if recorded.events.is_empty() {
         let problem = format!("there is no operation in this history of format {}", options.format);
         return Err(text.refuse(SyntaxError::new(text.as_str().len(), problem)));
@@ -105,7 +125,10 @@ pub fn line_of_event(bytes: &[u8], format: Format, index: u64) -> Option<u64> {
     let text = Text::new(&bytes).ok()?;
     let Some(reader) = reader(format) else {
         let is_event = |line| serde_json::from_str(line).is_ok_and(|one: Event| one.index == index);
-        return text.lines().find(|line| is_event(line.text)).map(|line| line.number);
+        return text
+            .lines()
+            .find(|line| !line.text.is_empty() && is_event(line.text))
+            .map(|line| line.number);
     };
     assemble::line_of_event(reader(&text).ok()?.events, format, index)
 }
