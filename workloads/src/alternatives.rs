@@ -25,7 +25,7 @@ use crate::mistakes::are_alike;
 use crate::promise::{answer_and_end, explain_failure, failed, precedes, shortened, truncated};
 use crate::{JudgeOptions, Workload, by_name};
 use checker::{Judgement, Ruling, Violation};
-use history::{History, Name, Operation, Order, Process};
+use history::{History, Name, Operation, Order, Process, shell_word};
 use initial_values::{InitialValues, KeyValues};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -230,9 +230,8 @@ fn other_initial_values(
                 (false, name) => &format!("the {name}"),
             };
             let condition = format!("{which} held {} at first", truncated(value.to_string()));
-            // Quote anything that a shell might interpret.
-            let quote = if value.is_number() { "" } else { "'" };
-            let hint = format!("`--initial {quote}{value}{quote}` if {condition} ({then})");
+            let word = shell_word(&value.to_string());
+            let hint = format!("`--initial {word}` if {condition} ({then})");
             Assumption { condition, hint: Some(hint) }
         }
         KeyValues::ByKey(values) => {
@@ -288,7 +287,8 @@ fn other_start_and_promise(
         let mut history = case.history.clone();
         history.header.initial.clone_from(&value);
         let from_value = InvalidHistory::new(case.workload, &history, case.options.clone());
-        let (mut legal, strict) = weaker_promise(&from_value, &format!(" --initial '{value}'"))?;
+        let flags = format!(" --initial {}", shell_word(&value.to_string()));
+        let (mut legal, strict) = weaker_promise(&from_value, &flags)?;
         let (name, value) = (case.workload.name(), shortened(&value));
         legal.condition = format!("the {name} held {value} at first and {}", legal.condition);
         Some((legal, strict))

@@ -14,7 +14,6 @@ mod mismatch;
 pub use mismatch::misspelled_mismatches;
 
 use crate::decode::answer;
-use crate::judge::select;
 use crate::promise::shortened;
 use crate::{Alternatives, Datum, Workload};
 use forms::ExpectedForms;
@@ -136,9 +135,12 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
     let mut remainder = Some(history.clone());
     for (f, _) in has_usual.iter().filter(|(_, has_usual)| !**has_usual) {
         let is_doubtful = |one: &Operation| expected.function(one) == *f && is_odd(one);
-        remainder = remainder.and_then(|rest| match *f {
+        remainder = remainder.and_then(|mut rest| match *f {
             // These change nothing, so they can be left out.
-            "read" | "contains" | "poll" => Some(select(&rest, |one| !is_doubtful(one))),
+            "read" | "contains" | "poll" => {
+                rest.operations.retain(|one| !is_doubtful(one));
+                Some(rest)
+            }
             "txn" => Some(without_answers(&rest, is_doubtful)),
             "write" if reads_arguments(&rest) => Some(without_answers(&rest, is_doubtful)),
             _ => None,

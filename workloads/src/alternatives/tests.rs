@@ -520,7 +520,7 @@ fn a_set_that_grows_is_invalid_only_if_it_is_from_every_start_value() {
 #[test]
 fn another_start_value_and_a_weaker_promise_are_tried_together() {
     for (workload, start, end) in [("set", "[9]", "[1,9]"), ("counter", "100", "101")] {
-        let both = format!("`--workload g-{workload} --initial '{start}'`");
+        let both = format!("`--workload g-{workload} --initial {}`", shell_word(start));
         let mut lines = [
             ("", 0, 1, "read", "null", start),
             ("", 2, 3, "add", "1", "1"),

@@ -33,8 +33,8 @@ const HISTORIES: [(&str, &str, &str, &str); 26] = [
         "lock",
         "",
         r#"grant - {"ttl_ms":900} 4; acquire a {"lease":4} 7; write a {"token":7,"value":3} true;
-           read a null {"token":7,"value":3}"#,
-        r#"{"token":7,"value":9}"#,
+           release a {"token":7} true; acquire a {"lease":4} 8; read a null {"token":8,"value":3}"#,
+        r#"{"token":8,"value":9}"#,
     ),
     (
         "watch",
