@@ -61,7 +61,9 @@ fn export(path: &Path, args: &ReportArgs) -> Result<(), Failure> {
         let label = Style::stderr().uncertain("warning:");
         terminal::to_stderr(&format!("{label} {}\n", printable(&warning)));
     }
-    let Some(target) = target else { return terminal::to_stdout(&text) };
+    let print =
+        if args.kind == ReportKind::Github { terminal::annotate } else { terminal::to_stdout };
+    let Some(target) = target else { return print(&text) };
     fs::write(&target, text)
         .map_err(|error| unwritable(&target, &error).hint("`--output FILE` writes it elsewhere"))?;
     let style = Style::stdout();

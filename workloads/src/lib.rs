@@ -71,6 +71,7 @@ pub use store::{
 };
 pub use transactions::{
     Dependency, IsolationJudgement, LevelFinding, StreamedTransactions, TransactionProof,
+    TransactionVerdict,
 };
 pub use workload::{JudgeOptions, Workload};
 

@@ -1,5 +1,6 @@
 //! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
 
+mod durability;
 mod levels;
 mod wrong_answers;
 
@@ -14,7 +15,9 @@ use checker::{Halt, Judgement};
 use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use workloads::{Alternatives, DecodeError, IsolationJudgement, JudgeOptions, Workload};
+use workloads::{
+    Alternatives, DecodeError, IsolationJudgement, JudgeOptions, TransactionVerdict, Workload,
+};
 
 /// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
 /// because no order of the operations explains it. If the checker panics, the verdict is unknown and never valid. The
@@ -39,7 +42,7 @@ pub fn workload(
             let (check, orders) = match judged? {
                 Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
                 Judged::Decided(judgement) => render(workload, facts, judgement, stopped),
-                Judged::Isolation(judged) => isolation(workload, facts, judged, stopped),
+                Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
             };
             let check = downgrade_if_weak(explained(check, workload, facts), facts);
             Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
@@ -80,9 +83,10 @@ fn judge(
     history: &History,
     options: &JudgeOptions<'_>,
 ) -> Result<Judged, DecodeError> {
-    if let Some(judged) = workload.judge_isolation(history, options) {
+    if let Some(judged) = workload.judge_transactions(history, options) {
         let judged = judged?;
-        let found = workloads::alternatives(workload, history, &judged.judgement, options);
+        let found =
+            workloads::alternatives(workload, history, &judged.isolation.judgement, options);
         return Ok(found.map_or(Judged::Isolation(judged), Judged::Undecided));
     }
     let mut judgement = workloads::judge(workload, history, options)?;
@@ -97,12 +101,22 @@ fn judge(
 pub fn isolation(
     workload: &dyn Workload,
     facts: &Facts<'_>,
-    mut judged: IsolationJudgement,
+    judged: IsolationJudgement,
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
-    let judgement = std::mem::take(&mut judged.judgement);
+    transactions(workload, facts, judged.into(), stopped)
+}
+
+fn transactions(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    mut verdict: TransactionVerdict,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    let judgement = std::mem::take(&mut verdict.isolation.judgement);
     let (check, orders) = render(workload, facts, judgement, stopped);
-    (explained(levels::add(check, &judged), workload, facts), orders)
+    let check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
+    (explained(check, workload, facts), orders)
 }
 
 fn explained(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
@@ -123,7 +137,7 @@ enum Judged {
     /// The history is invalid only under an assumption, such as the initial value of a key.
     Undecided(Alternatives),
     /// The history was judged by isolation levels.
-    Isolation(IsolationJudgement),
+    Isolation(TransactionVerdict),
 }
 
 impl Judged {
@@ -131,7 +145,7 @@ impl Judged {
     fn ruling(&self) -> Option<checker::Ruling> {
         match self {
             Self::Decided(judgement) => Some(judgement.ruling),
-            Self::Isolation(judged) => Some(judged.judgement.ruling),
+            Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
             Self::Undecided(_) => None,
         }
     }

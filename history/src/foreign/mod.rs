@@ -114,7 +114,11 @@ fn read_plain(
         let problem = format!("there is no operation in this history of format {}", options.format);
         return Err(text.refuse(SyntaxError::new(text.as_str().len(), problem)));
     }
-    assemble::assemble(recorded, options)
+    let mut history = assemble::assemble(recorded, options)?;
+    if options.format == Format::IsoVista {
+        sessions::state_initial_value(&mut history);
+    }
+    Ok(history)
 }
 
 /// Returns the 1-based line number of the event with this index. A history does not store line
