@@ -37,7 +37,7 @@ pub enum AnomalyKind {
     GNonadjacentItem,
     /// A cycle with several `rw` dependencies, at least two of which are adjacent.
     G2Item,
-    /// Every possible order of the versions leads to a cycle.
+    /// Every possible order of the versions leads to a cycle, and the cases are too many to list.
     CyclicVersions,
 }
 
@@ -98,6 +98,9 @@ pub struct Anomaly {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Proof {
     /// A cycle: each transaction came before the next, and the last before the first.
+    ///
+    /// If no read shows the order of two writes that a step needs, the cycle is one case of the
+    /// proof. [`Cases`](super::Cases) has the others.
     Cycle(Vec<Step>),
     /// A transaction read or wrote something impossible.
     Access {

@@ -204,6 +204,19 @@ impl Graph {
         sorted
     }
 
+    /// Returns a value for each vertex: that of its transaction's index, or 0 for a helper vertex.
+    pub(super) fn by_vertex(&self, value: impl Fn(u32) -> u32) -> Vec<u32> {
+        (0..self.len() as u32).map(|vertex| self.place(vertex).map_or(0, &value)).collect()
+    }
+
+    /// Returns the transactions at the ends of the `ww`, `wr` and `rw` edges among `edges`. A proof
+    /// needs no others, because process order and real time are transitive.
+    pub(super) fn accessors(&self, edges: &[u32]) -> impl Iterator<Item = TxnId> {
+        let edges = edges.iter().map(|edge| &self.edges[*edge as usize]);
+        let ends = edges.filter(|edge| edge.key != NONE).flat_map(|edge| [edge.from, edge.to]);
+        ends.filter_map(|end| self.place(end)).map(|place| self.transactions[place as usize])
+    }
+
     /// Turns the edges of a path or cycle into the dependencies between its transactions.
     pub(super) fn links(&self, path: &[u32]) -> Vec<Link> {
         let mut links = Vec::new();

@@ -1,17 +1,20 @@
 //! Checks histories of lists. The longest list that was read shows the order of the versions.
 
+mod evidence;
+
 use super::accesses::{Accesses, INITIAL};
-use super::anomaly::{Anomaly, AnomalyKind, Proof, Reason, Step};
+use super::anomaly::{Anomaly, AnomalyKind, Proof};
+use super::cases::{self, Finding};
 use super::components::components;
 use super::cycle::shortest_cycle;
 use super::dependencies::{Dependencies, Kind};
-use super::graph::{Graph, Link};
+use super::graph::Graph;
 use super::history::{History, KeyId, TxnId};
 use super::level::{Isolation, Level};
 use super::list_reads::list_reads;
 use super::report::Findings;
 use super::shortcuts::shortened;
-use super::solver::{Contradiction, Solver, Visibility};
+use super::solver::{Solver, Visibility};
 use super::versions::Versions;
 use crate::{Budget, Halt};
 
@@ -104,7 +107,7 @@ impl<'a> Component<'a> {
         level: Level,
         findings: &Findings,
         budget: &mut Budget<'_>,
-    ) -> Result<Option<Anomaly>, Halt> {
+    ) -> Result<Option<Finding>, Halt> {
         if self.holds.is_some_and(|stronger| stronger.implies(level)) {
             return Ok(None);
         }
@@ -122,7 +125,7 @@ impl<'a> Component<'a> {
         })
     }
 
-    fn cycle(&self, level: Level, graph: &Graph, budget: &mut Budget<'_>) -> Option<Anomaly> {
+    fn cycle(&self, level: Level, graph: &Graph, budget: &mut Budget<'_>) -> Option<Finding> {
         let through = match level.isolation() {
             Isolation::ReadUncommitted => Kind::Write,
             Isolation::ReadCommitted | Isolation::ReadAtomic | Isolation::Causal => Kind::Read,
@@ -130,7 +133,8 @@ impl<'a> Component<'a> {
         };
         let cycle = shortest_cycle(graph, through, budget)?;
         let Dependencies { history, versions, .. } = *self.dependencies;
-        Some(self.anomaly(level, &shortened(history, versions, &graph.links(&cycle)), &[], false))
+        let links = shortened(history, versions, &graph.links(&cycle));
+        Some(cases::of_cycle(self, level, &links).into())
     }
 
     fn check_graph(
@@ -139,7 +143,7 @@ impl<'a> Component<'a> {
         graph: Graph,
         findings: &Findings,
         budget: &mut Budget<'_>,
-    ) -> Result<Option<Anomaly>, Halt> {
+    ) -> Result<Option<Finding>, Halt> {
         if let Some(anomaly) = self.cycle(level, &graph, budget) {
             return Ok(Some(anomaly));
         }
@@ -160,16 +164,14 @@ impl<'a> Component<'a> {
             && let Some((one, other, key)) = accesses.lost_update()
         {
             let [one, other] = [one, other].map(|place| graph.transactions[place as usize]);
-            return Ok(Some(Self::lost_update(one, other, key)));
+            return Ok(Some(Self::lost_update(one, other, key).into()));
         }
-        let Some(mut solver) = Solver::new(graph, &accesses, visibility, |place| place, budget)
-        else {
+        let ranks = graph.by_vertex(|place| place);
+        let Some(mut solver) = Solver::new(graph, &accesses, visibility, &ranks, budget) else {
             return Ok(None);
         };
         let found = solver.solve()?;
-        Ok(found.map(|Contradiction { links, support, has_cases }| {
-            self.anomaly(level, &links, &support, has_cases)
-        }))
+        Ok(found.map(|contradiction| cases::prove(self, level, contradiction, budget)))
     }
 
     /// Materializes a level's dependency graph on `members`, and runs `work` on it.
@@ -232,60 +234,6 @@ impl<'a> Component<'a> {
             proof: Proof::Access { txn: one, key, value: None, other: Some(other) },
         }
     }
-
-    fn anomaly(&self, level: Level, links: &[Link], support: &[TxnId], has_cases: bool) -> Anomaly {
-        let Dependencies { history, versions, .. } = *self.dependencies;
-        let mut transactions = support.to_vec();
-        let mut steps = Vec::new();
-        for link in links {
-            transactions.push(link.from);
-            let (reason, witness) = reason(history, versions, *link);
-            transactions.extend(witness);
-            steps.push(Step { from: link.from, to: link.to, reason });
-        }
-        // A transaction of unknown outcome needs no further read to prove that it committed: its
-        // step in the cycle already names a read of one of its appends.
-        let transactions = sorted(transactions);
-        let kinds: Vec<_> = links.iter().map(|link| link.kind).collect();
-        let kind =
-            if has_cases { AnomalyKind::CyclicVersions } else { AnomalyKind::of_cycle(&kinds) };
-        Anomaly { kind, rules_out: level, transactions, proof: Proof::Cycle(steps) }
-    }
-}
-
-/// Returns the operations that cause a dependency. If these operations do not show their order,
-/// also returns a read that does.
-fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option<TxnId>) {
-    let Link { from, to, kind, key } = link;
-    match kind {
-        Kind::Process => return (Reason::Process, None),
-        Kind::RealTime => return (Reason::RealTime, None),
-        Kind::Write | Kind::Read | Kind::Overwrite => {}
-    }
-    let accesses = |txn, is_write| {
-        let ops = history.ops_of(txn);
-        ops.filter(move |(_, op)| op.key() == key && op.is_write() == is_write)
-            .map(|(place, op)| (versions.of_op[place], op.data))
-    };
-    if kind == Kind::Read {
-        let read = accesses(to, false).find(|read| versions.writer[read.0 as usize] == from);
-        let written = accesses(from, true).find(|write| Some(write.0) == read.map(|read| read.0));
-        return (Reason::Read { key, value: written.map_or(0, |write| write.1) }, None);
-    }
-    // Report the closest pair of operations that is in the right order.
-    let pairs = accesses(from, kind == Kind::Write)
-        .flat_map(|first| accesses(to, true).map(move |second| (first, second)))
-        .filter(|(first, second)| first.0 < second.0);
-    let Some((first, second)) = pairs.min_by_key(|(first, second)| second.0 - first.0) else {
-        return (Reason::Process, None);
-    };
-    if kind == Kind::Overwrite {
-        let read = history.longest[key as usize][..first.1 as usize].to_vec();
-        return (Reason::Overwrite { key, read, written: second.1 }, None);
-    }
-    let shown = second.0.min(versions.tail_version(key) - 1);
-    let reason = Reason::Write { key, earlier: first.1, later: second.1 };
-    (reason, versions.witness(key, shown))
 }
 
 fn sorted(mut transactions: Vec<TxnId>) -> Vec<TxnId> {

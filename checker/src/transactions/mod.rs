@@ -66,7 +66,12 @@
 //! A read shows which transaction wrote its value, but not which value came before. `solver` looks
 //! for an order of the versions that explains all reads. The search begins with the order that
 //! `execution` guesses, which is usually right. The solver makes an assumption only if it cannot
-//! deduce a dependency.
+//! deduce a dependency. If the guess is far off, as in a history without times, `deduction` first
+//! orders most versions by the order of the processes. `registers::attempts` chooses which level
+//! to try next.
+//!
+//! A cycle that needs a certain order of the versions is only one case of a proof. `cases` finds the
+//! cycles for the other orders, and names the anomaly after the mildest.
 //!
 //! # Unknown outcomes
 //!
@@ -77,8 +82,11 @@
 
 mod accesses;
 mod anomaly;
+mod cases;
+mod certain;
 mod components;
 mod cycle;
+mod deduction;
 mod dependencies;
 mod execution;
 mod explain;
@@ -87,6 +95,7 @@ mod history;
 mod level;
 mod list_reads;
 mod lists;
+mod paths;
 mod positions;
 mod register_reads;
 mod registers;
@@ -97,6 +106,7 @@ mod text;
 mod versions;
 
 pub use anomaly::{Access, Anomaly, AnomalyKind, Names, Proof, Reason, Step};
+pub use cases::Cases;
 pub use history::{DataType, History, KeyId, Operations, Outcome, StoredAccess, TxnId, ValueId};
 pub use level::Level;
 pub use report::{LevelRuling, Report, Undecided};
@@ -117,6 +127,17 @@ pub fn check(
     limits: Limits,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Report {
+    check_with_cases(history, levels, limits, stop).0
+}
+
+/// Checks a history like [`check`], and also returns what [`Cases::explain`] needs to give the
+/// reason for each order of writes that a proof uses.
+pub fn check_with_cases(
+    history: &History,
+    levels: &[Level],
+    limits: Limits,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> (Report, Cases) {
     let mut budget = Budget::new(limits, stop);
     let mut findings = Findings::new(levels);
     let done = budget.reserve(bytes(history)).and_then(|()| match history.data_type {

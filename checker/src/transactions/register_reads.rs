@@ -53,6 +53,11 @@ impl RegisterReads {
         self.committed[writer as usize].then_some(writer)
     }
 
+    /// Returns whether a value is the last that its transaction wrote to a key.
+    pub(super) fn is_final(&self, key: KeyId, value: ValueId) -> bool {
+        self.written.get(&(key, value)).is_some_and(|written| written.is_final)
+    }
+
     /// Records the writes of a transaction. `last` maps each key to its last writer and the value
     /// written.
     fn add_writes(&mut self, history: &History, txn: TxnId, last: &mut [(TxnId, ValueId)]) {

@@ -3,25 +3,29 @@
 //! Each value is written to a key at most once, so a read shows which transaction wrote its value.
 //! No read shows the order in which values replaced each other.
 
+mod attempts;
+mod evidence;
+
 use super::accesses::{Accesses, INITIAL};
-use super::anomaly::{Anomaly, AnomalyKind, Proof, Reason, Step};
+use super::anomaly::{Anomaly, AnomalyKind, Proof};
+use super::cases::{self, Finding};
 use super::cycle::shortest_cycle;
 use super::dependencies::Kind;
 use super::execution::execute;
-use super::graph::{Graph, Link};
-use super::history::{History, KeyId, NONE, Outcome, TxnId};
+use super::graph::Graph;
+use super::history::{History, KeyId, NONE, TxnId};
 use super::level::{Isolation, Level, Order};
 use super::register_reads::RegisterReads;
 use super::report::Findings;
 use super::solver::{Contradiction, Solver, Visibility};
+use super::{certain, deduction};
 use crate::{Budget, Halt};
 
-/// The check looks for a simpler proof only if a contradiction has at most this many transactions.
-const MOST_SATURATED: usize = 200;
-
-/// The minimum number of steps that each weaker level gets once the first level is violated.
-/// Without real time the search can take very long, and the verdict should not wait for it.
-const STEPS_AFTER_VERDICT: u64 = 10_000_000;
+/// The steps for each operation within which the solver must confirm the guessed order.
+const GUESS_STEPS: u64 = 4;
+/// The steps for each operation that the solver gets without `deduction` if real time orders the
+/// transactions.
+const TIMED_STEPS: u64 = 50;
 
 /// Checks the levels of `findings`.
 pub(super) fn check(
@@ -40,30 +44,7 @@ pub(super) fn check(
     if findings.strongest().0 > Isolation::ReadCommitted {
         registers.execute(budget)?;
     }
-    let levels = findings.levels_to_check();
-    // Most histories satisfy the strongest level, which implies all others. The strongest level is
-    // also the fastest to check, because real time leaves few orders.
-    let is_needed =
-        findings.anomalies.is_empty() && findings.strongest().0 > Isolation::ReadCommitted;
-    let mut strict =
-        is_needed.then(|| registers.check(Level::StrictSerializable, findings, budget));
-    let steps = match strict {
-        Some(Ok(None)) => return Ok(()),
-        Some(Ok(Some(_))) if findings.first_level() == Some(Level::StrictSerializable) => {
-            Some(STEPS_AFTER_VERDICT + 200 * history.ops.len() as u64)
-        }
-        _ => None,
-    };
-    for level in levels {
-        let known = strict.take_if(|_| level == Level::StrictSerializable);
-        findings.check_level(level, |findings| match (known, steps) {
-            (Some(known), _) => known,
-            (_, Some(steps)) => {
-                budget.at_most(steps, |budget| registers.check(level, findings, budget))
-            }
-            _ => registers.check(level, findings, budget),
-        });
-    }
+    attempts::check(&registers, findings, budget);
     Ok(())
 }
 
@@ -73,7 +54,9 @@ struct Registers<'a> {
     reads: &'a RegisterReads,
     transactions: Vec<TxnId>,
     accesses: Accesses,
-    /// The rank of each transaction in the guessed serialization order.
+    /// Whether some transaction ended before another began.
+    has_times: bool,
+    /// The rank of each transaction in the guessed serialization order. Empty if nothing was guessed.
     ranks: Vec<u32>,
 }
 
@@ -93,8 +76,8 @@ impl<'a> Registers<'a> {
                 Some((op.key(), op.is_write(), writer))
             }));
         }
-        let ranks = (0..transactions.len() as u32).collect();
-        Self { history, reads, transactions, accesses, ranks }
+        let has_times = history.next_after.iter().any(|next| (*next as usize) < history.len());
+        Self { history, reads, transactions, accesses, has_times, ranks: Vec::new() }
     }
 
     /// Guesses the order of the transactions. The guess is nearly right if the system respects
@@ -107,23 +90,41 @@ impl<'a> Registers<'a> {
         Ok(())
     }
 
+    /// Returns whether the guessed order, with a few corrections, shows that all levels hold.
+    fn is_guess_right(&self, budget: &mut Budget<'_>) -> bool {
+        budget.at_most(GUESS_STEPS * self.history.ops.len() as u64, |budget| {
+            let graph = self.graph(Level::StrictSerializable);
+            let solver = self.solver(graph, Visibility::Everything, budget);
+            solver.is_some_and(|mut solver| matches!(solver.solve(), Ok(None)))
+        })
+    }
+
+    fn timed_steps(&self) -> u64 {
+        TIMED_STEPS * self.history.ops.len() as u64
+    }
+
+    /// Decides a level within a number of steps. The proof of a violation may take further steps.
     fn check(
         &self,
         level: Level,
+        steps: u64,
         findings: &Findings,
         budget: &mut Budget<'_>,
-    ) -> Result<Option<Anomaly>, Halt> {
+    ) -> Result<Option<Finding>, Halt> {
         let visibility = match level.isolation() {
-            // No read shows the order in which values were replaced, so some order always fits.
-            Isolation::ReadUncommitted => return Ok(None),
+            Isolation::ReadUncommitted => return Ok(self.write_cycle(level, budget)),
             Isolation::ReadCommitted => None,
             Isolation::ReadAtomic => Some(Visibility::ReadFrom),
             Isolation::Causal => Some(Visibility::HappenedBefore),
             Isolation::Snapshot | Isolation::Serializable => Some(Visibility::Everything),
         };
-        let graph = self.graph(level);
+        let mut graph = self.graph(level);
+        if findings.anomalies.iter().any(|anomaly| anomaly.kind == AnomalyKind::Internal) {
+            // `accesses` has only the first read of each key, and a later read may differ from it.
+            self.add_reads(&mut graph, Kind::Read, |_, _| true);
+        }
         if let Some(cycle) = shortest_cycle(&graph, Kind::Read, budget) {
-            return Ok(Some(self.anomaly(level, &graph.links(&cycle), &[], false)));
+            return Ok(Some(cases::of_cycle(self, level, &graph.links(&cycle)).into()));
         }
         let Some(visibility) = visibility else { return Ok(None) };
         if findings.is_broken(level) {
@@ -132,20 +133,44 @@ impl<'a> Registers<'a> {
         if visibility == Visibility::Everything
             && let Some((one, other, key)) = self.accesses.lost_update()
         {
-            return Ok(Some(self.lost_update(one, other, key)));
+            return Ok(Some(self.lost_update(one, other, key).into()));
         }
-        let Some(mut solver) = self.solver(graph, visibility, budget) else { return Ok(None) };
-        let Some(mut found) = solver.solve()? else { return Ok(None) };
-        if found.has_cases && found.support.len() <= MOST_SATURATED {
-            // Most contradictions between so few transactions can be proved without assumptions.
-            let part = Self::new(self.history, self.reads, found.support.clone());
-            let solver = part.solver(part.graph(level), visibility, budget);
-            if let Some(simple) = solver.map_or(Ok(None), |mut solver| solver.saturate())? {
-                found = simple;
+        let found =
+            budget.at_most(steps, |budget| self.search(level, graph, visibility, budget))?;
+        Ok(found.map(|contradiction| cases::prove(self, level, contradiction, budget)))
+    }
+
+    fn search(
+        &self,
+        level: Level,
+        mut graph: Graph,
+        visibility: Visibility,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Contradiction>, Halt> {
+        let solve = |graph, budget: &mut Budget<'_>| {
+            self.solver(graph, visibility, budget).map_or(Ok(None), |mut solver| solver.solve())
+        };
+        if visibility != Visibility::Everything || level.order() == Order::Any {
+            if !self.has_times {
+                let sessions = self.graph(Level::StrongSessionReadCommitted);
+                if let Some(ranks) = deduction::guess_ranks(&sessions, budget) {
+                    let ranks = graph.by_vertex(|place| ranks[place as usize]);
+                    let solver = Solver::new(graph, &self.accesses, visibility, &ranks, budget);
+                    return solver.map_or(Ok(None), |mut solver| solver.solve());
+                }
+            }
+            return solve(graph, budget);
+        }
+        if self.has_times && level.order() == Order::RealTime {
+            match budget.at_most(self.timed_steps(), |budget| solve(graph, budget)) {
+                Err(Halt::Steps) => graph = self.graph(level),
+                decided => return decided,
             }
         }
-        let Contradiction { links, support, has_cases } = found;
-        Ok(Some(self.anomaly(level, &links, &support, has_cases)))
+        match deduction::decide(graph, &self.accesses, budget) {
+            Err(Halt::Bytes) => solve(self.graph(level), budget),
+            decided => decided,
+        }
     }
 
     fn solver<'s, 'b>(
@@ -154,117 +179,57 @@ impl<'a> Registers<'a> {
         visibility: Visibility,
         budget: &'s mut Budget<'b>,
     ) -> Option<Solver<'s, 'b>> {
-        Solver::new(graph, &self.accesses, visibility, |place| self.ranks[place as usize], budget)
+        let ranks = graph.by_vertex(|place| self.ranks[place as usize]);
+        Solver::new(graph, &self.accesses, visibility, &ranks, budget)
     }
 
     /// Returns the dependencies that are certain: reads, process order and real time.
     fn graph(&self, level: Level) -> Graph {
-        let count = self.transactions.len() as u32;
-        let has_moments = level.order() == Order::RealTime;
-        let moments = if has_moments { count as usize } else { 0 };
-        let is_split = level.isolation() == Isolation::Snapshot;
-        let mut graph = Graph::new(self.transactions.clone(), moments, is_split);
-        for (place, txn) in (0..count).zip(&self.transactions) {
-            let (place, txn) = (place, *txn as usize);
-            for read in self.accesses.reads(place) {
-                if read.writer != INITIAL && read.writer != place {
-                    graph.connect(read.writer, place, Kind::Read, read.key);
-                }
-            }
-            if level.order() >= Order::Process
-                && let Some(next) = self.next_in_process(txn)
-            {
-                graph.connect(place, next, Kind::Process, NONE);
-            }
-            if has_moments {
-                let end = self.history.next_after[txn];
-                let next = self.transactions.partition_point(|txn| *txn < end) as u32;
-                if next < count {
-                    graph.connect(place, count + next, Kind::RealTime, NONE);
-                }
-                graph.connect(count + place, place, Kind::RealTime, NONE);
-                if place + 1 < count {
-                    graph.connect(count + place, count + place + 1, Kind::RealTime, NONE);
-                }
-            }
-        }
-        graph
+        certain::with_reads(self.history, &self.transactions, Some(&self.accesses), level)
     }
 
-    /// Returns the index of the next transaction of a process.
-    fn next_in_process(&self, txn: usize) -> Option<u32> {
-        let mut next = self.history.next_in_process[txn];
-        while next != NONE {
-            if let Ok(place) = self.transactions.binary_search(&next) {
-                return Some(place as u32);
+    /// Adds an edge from writer to reader for each read that `is_wanted` accepts. `is_wanted`
+    /// receives the reader and the index of the read in the history.
+    fn add_reads(&self, graph: &mut Graph, kind: Kind, is_wanted: impl Fn(TxnId, usize) -> bool) {
+        for (reader, txn) in (0..).zip(&self.transactions) {
+            for (place, op) in self.history.ops_of(*txn).filter(|(_, op)| !op.is_write()) {
+                if let Some(writer) = self.reads.writer(op.key(), op.data)
+                    && writer != *txn
+                    && is_wanted(*txn, place)
+                    && let Ok(writer) = self.transactions.binary_search(&writer)
+                {
+                    graph.connect(writer as u32, reader, kind, op.key());
+                }
             }
-            next = self.history.next_in_process[next as usize];
         }
-        None
+    }
+
+    /// Looks for G0. If reads may return anything, the order of two versions is known only if a
+    /// transaction read one version and then wrote the other.
+    fn write_cycle(&self, level: Level, budget: &mut Budget<'_>) -> Option<Finding> {
+        let mut graph = certain::ordered(self.history, &self.transactions, level);
+        self.add_reads(&mut graph, Kind::Write, |txn, place| {
+            let read = self.history.ops[place];
+            let mut later = self.history.ops_of(txn).skip_while(|(other, _)| *other <= place);
+            self.reads.is_final(read.key(), read.data)
+                && later.any(|(_, op)| op.is_write() && op.key() == read.key())
+        });
+        let cycle = shortest_cycle(&graph, Kind::Write, budget)?;
+        Some(cases::of_overwritten_reads(cases::of_cycle(self, level, &graph.links(&cycle))))
     }
 
     fn lost_update(&self, one: u32, other: u32, key: KeyId) -> Anomaly {
         let [txn, other] = [one, other].map(|place| self.transactions[place as usize]);
         let writer = self.accesses.reads(one).iter().find(|read| read.key == key);
         let writer = writer.and_then(|read| self.transactions.get(read.writer as usize));
-        let transactions = [txn, other].into_iter().chain(writer.copied()).collect();
+        let mut transactions: Vec<_> = [txn, other].into_iter().chain(writer.copied()).collect();
+        transactions.sort_unstable();
+        transactions.dedup();
         Anomaly {
             kind: AnomalyKind::LostUpdate,
             rules_out: Level::SnapshotIsolation,
-            transactions: self.with_witnesses(transactions),
+            transactions,
             proof: Proof::Access { txn, key, value: None, other: Some(other) },
         }
-    }
-
-    fn anomaly(&self, level: Level, links: &[Link], support: &[TxnId], has_cases: bool) -> Anomaly {
-        let mut transactions = support.to_vec();
-        transactions.extend(links.iter().map(|link| link.from));
-        let kinds: Vec<_> = links.iter().map(|link| link.kind).collect();
-        let kind =
-            if has_cases { AnomalyKind::CyclicVersions } else { AnomalyKind::of_cycle(&kinds) };
-        let steps = links
-            .iter()
-            .map(|link| Step { from: link.from, to: link.to, reason: self.reason(*link) })
-            .collect();
-        let transactions = self.with_witnesses(transactions);
-        Anomaly { kind, rules_out: level, transactions, proof: Proof::Cycle(steps) }
-    }
-
-    fn reason(&self, link: Link) -> Reason {
-        let Link { from, to, kind, key } = link;
-        let accesses = |txn, is_write| {
-            let ops = self.history.ops_of(txn).map(|(_, op)| op);
-            ops.filter(move |op| op.key() == key && op.is_write() == is_write).map(|op| op.data)
-        };
-        let written = |txn| accesses(txn, true).last().unwrap_or(0);
-        match kind {
-            Kind::Process => Reason::Process,
-            Kind::RealTime => Reason::RealTime,
-            Kind::Write => Reason::Write { key, earlier: written(from), later: written(to) },
-            Kind::Read => {
-                let value = accesses(to, false)
-                    .find(|value| self.reads.writer(key, *value) == Some(from))
-                    .unwrap_or(0);
-                Reason::Read { key, value }
-            }
-            Kind::Overwrite => {
-                let read = accesses(from, false).take(1).filter(|value| *value != NONE).collect();
-                Reason::Overwrite { key, read, written: written(to) }
-            }
-        }
-    }
-
-    /// Adds a witness for each transaction of unknown outcome: a transaction whose read proves that
-    /// it committed.
-    fn with_witnesses(&self, mut transactions: Vec<TxnId>) -> Vec<TxnId> {
-        for place in 0..transactions.len() {
-            let txn = transactions[place];
-            if self.history.outcome[txn as usize] == Outcome::Info {
-                transactions.extend(self.reads.shown_by.get(&txn));
-            }
-        }
-        transactions.sort_unstable();
-        transactions.dedup();
-        transactions
     }
 }

@@ -1,6 +1,7 @@
 //! The result of a check.
 
 use super::anomaly::{Anomaly, Proof};
+use super::cases::{Cases, Finding};
 use super::history::{History, KeyId, TxnId, ValueId};
 use super::level::{Isolation, Level, Order};
 use crate::{Halt, Ruling};
@@ -48,6 +49,7 @@ pub enum Undecided {
 pub(super) struct Findings {
     asked: Vec<Level>,
     pub(super) anomalies: Vec<Anomaly>,
+    cases: Cases,
     /// A value that was written twice.
     ambiguous: Option<Undecided>,
     undecided: Vec<(Level, Halt)>,
@@ -56,12 +58,18 @@ pub(super) struct Findings {
 impl Findings {
     pub(super) fn new(levels: &[Level]) -> Self {
         let asked = levels.to_vec();
-        Self { asked, anomalies: Vec::new(), ambiguous: None, undecided: Vec::new() }
+        Self {
+            asked,
+            anomalies: Vec::new(),
+            cases: Cases::default(),
+            ambiguous: None,
+            undecided: Vec::new(),
+        }
     }
 
-    /// Returns the level that the caller named first.
-    pub(super) fn first_level(&self) -> Option<Level> {
-        self.asked.first().copied()
+    /// Returns the requested levels, in the order in which the caller named them.
+    pub(super) fn asked(&self) -> &[Level] {
+        &self.asked
     }
 
     /// Returns an isolation and an order that together imply all requested levels.
@@ -91,11 +99,15 @@ impl Findings {
     pub(super) fn check_level(
         &mut self,
         level: Level,
-        check: impl FnOnce(&Self) -> Result<Option<Anomaly>, Halt>,
+        check: impl FnOnce(&Self) -> Result<Option<Finding>, Halt>,
     ) {
         if !self.has_cycle(level) {
             match check(self) {
-                Ok(anomaly) => self.anomalies.extend(anomaly),
+                Ok(None) => {}
+                Ok(Some(finding)) => {
+                    self.anomalies.push(finding.anomaly.clone());
+                    self.cases.push(finding);
+                }
                 Err(halt) => self.halted(level, halt),
             }
         }
@@ -120,13 +132,13 @@ impl Findings {
     }
 
     /// Turns the findings into a ruling for each level.
-    pub(super) fn report(mut self) -> Report {
+    pub(super) fn report(mut self) -> (Report, Cases) {
         self.anomalies.sort_by_key(|anomaly| {
             let weakest = anomaly.rules_out;
             (weakest.order(), weakest.isolation(), anomaly.transactions.len())
         });
         let levels = self.asked.iter().map(|level| self.ruling(*level)).collect();
-        Report { levels, anomalies: self.anomalies }
+        (Report { levels, anomalies: self.anomalies }, self.cases)
     }
 
     fn ruling(&self, level: Level) -> LevelRuling {

@@ -31,7 +31,7 @@ pub(super) fn shortened(history: &History, versions: &Versions, cycle: &[Link]) 
 }
 
 /// Returns a `ww` or `rw` dependency if `to` appended a later version than `from` wrote or read.
-fn dependency(
+pub(super) fn dependency(
     history: &History,
     versions: &Versions,
     from: TxnId,

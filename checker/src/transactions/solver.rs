@@ -18,7 +18,6 @@
 
 mod ordered;
 mod reasons;
-mod saturate;
 
 use super::accesses::{Accesses, INITIAL, KeyAccesses};
 use super::dependencies::Kind;
@@ -43,12 +42,12 @@ pub(super) enum Visibility {
 
 /// The proof that a level is violated.
 pub(super) struct Contradiction {
-    /// A cycle.
+    /// A cycle in one order of the versions.
     pub(super) links: Vec<Link>,
-    /// The transactions that show why the edges of the cycle exist.
+    /// The transactions that contradict each other in every order of the versions.
     pub(super) support: Vec<TxnId>,
-    /// Whether the proof has a case split. If so, the cycle belongs to the last case.
-    pub(super) has_cases: bool,
+    /// The edges that the contradiction rests on, of those that were known before the search.
+    pub(super) edges: Vec<u32>,
 }
 
 /// A dependency between two transactions, which are identified by their indexes in the graph.
@@ -84,26 +83,27 @@ pub(super) struct Solver<'a, 'b> {
     visibility: Visibility,
     assumptions: Vec<Assumption>,
     reasons: Reasons,
-    has_cases: bool,
     budget: &'a mut Budget<'b>,
 }
 
 impl<'a, 'b> Solver<'a, 'b> {
-    /// Prepares the search. `priority` guesses the rank of the transaction with a given index.
+    /// Prepares the search. `ranks` guesses the position of each vertex.
     /// Returns `None` if the known dependencies have a cycle.
     pub(super) fn new(
         graph: Graph,
         accesses: &'a Accesses,
         visibility: Visibility,
-        priority: impl Fn(u32) -> u32,
+        ranks: &[u32],
         budget: &'a mut Budget<'b>,
     ) -> Option<Self> {
-        let priorities: Vec<u32> = (0..graph.len() as u32)
-            .map(|vertex| graph.place(vertex).map_or(0, &priority))
-            .collect();
-        let order = OrderedGraph::new(graph, |vertex| priorities[vertex as usize])?;
+        let order = OrderedGraph::new(graph, |vertex| ranks[vertex as usize])?;
         let (assumptions, reasons) = (Vec::new(), Reasons::default());
-        Some(Self { order, accesses, visibility, assumptions, reasons, has_cases: false, budget })
+        Some(Self { order, accesses, visibility, assumptions, reasons, budget })
+    }
+
+    /// Returns the graph, with the edges that the solver added.
+    pub(super) fn into_graph(self) -> Graph {
+        self.order.graph
     }
 
     /// Decides the level. Returns `None` if the level holds.
@@ -112,8 +112,12 @@ impl<'a, 'b> Solver<'a, 'b> {
         let mut queue: VecDeque<usize> = (0..keys.len()).collect();
         let mut is_queued = vec![true; keys.len()];
         while let Some(place) = queue.pop_front() {
-            is_queued[place] = false;
-            for choice in self.conflicts(&keys[place])? {
+            let choices = self.conflicts(&keys[place])?;
+            // A choice that leads to backtracking stays unresolved, even if its transactions do not
+            // move. So a key is done only when it has no conflicts.
+            is_queued[place] = !choices.is_empty();
+            queue.extend(is_queued[place].then_some(place));
+            for choice in choices {
                 if let Some(contradiction) = self.choose(&choice)? {
                     return Ok(Some(contradiction));
                 }
@@ -194,16 +198,11 @@ impl<'a, 'b> Solver<'a, 'b> {
         {
             return Ok(None);
         }
-        self.conclude(choice, true)
+        self.conclude(choice)
     }
 
-    /// Adds the dependency that follows from a choice. If none follows and `may_assume` is true,
-    /// adds an assumption.
-    fn conclude(
-        &mut self,
-        choice: &Choice,
-        may_assume: bool,
-    ) -> Result<Option<Contradiction>, Halt> {
+    /// Adds the dependency that follows from a choice, or an assumption if none follows.
+    fn conclude(&mut self, choice: &Choice) -> Result<Option<Contradiction>, Halt> {
         let against_first = match choice.first {
             Some(first) => self.against(first)?,
             None => Some(Vec::new()),
@@ -226,7 +225,7 @@ impl<'a, 'b> Solver<'a, 'b> {
                 let reason = self.reason(choice, other);
                 self.add(first, reason)
             }
-            (Some(first), None, None) if may_assume => self.assume(first, choice.second),
+            (Some(first), None, None) => self.assume(first, choice.second),
             _ => Ok(None),
         }
     }
@@ -262,7 +261,9 @@ impl<'a, 'b> Solver<'a, 'b> {
         };
         let (assumed, otherwise) =
             if distance(first) < distance(second) { (first, second) } else { (second, first) };
-        let reason = Reason { assumptions: vec![self.assumptions.len()], ..Reason::default() };
+        let transactions = vec![self.transaction(assumed.from), self.transaction(assumed.to)];
+        let reason =
+            Reason { path: Vec::new(), transactions, assumptions: vec![self.assumptions.len()] };
         self.assumptions.push(Assumption { edges: self.order.graph.edges.len(), otherwise });
         self.add(assumed, reason)
     }
@@ -279,9 +280,9 @@ impl<'a, 'b> Solver<'a, 'b> {
         let mut links = self.order.graph.links(path);
         let [from, to] = [closing.from, closing.to].map(|place| self.transaction(place));
         links.insert(0, Link { from, to, kind: closing.kind, key: closing.key });
-        let mut reason = self.reasons.trace(&self.order.graph, reason);
+        let mut reason = self.reasons.trace(reason);
+        self.budget.spend(reason.path.len() as u64)?;
         while let Some(wrong) = reason.assumptions.pop() {
-            self.has_cases = true;
             let Assumption { edges, otherwise } = self.assumptions.swap_remove(wrong);
             self.assumptions.truncate(wrong);
             self.order.graph.truncate(edges);
@@ -291,9 +292,12 @@ impl<'a, 'b> Solver<'a, 'b> {
             let Some(path) = self.against(otherwise)? else {
                 return self.add(otherwise, reason);
             };
-            reason = self.reasons.trace(&self.order.graph, Reason { path, ..reason });
+            reason.path.extend(path);
+            reason = self.reasons.trace(reason);
         }
-        Ok(Some(Contradiction { links, support: reason.transactions, has_cases: self.has_cases }))
+        let Reason { path: edges, transactions: mut support, .. } = reason;
+        support.extend(self.order.graph.accessors(&edges));
+        Ok(Some(Contradiction { links, support, edges }))
     }
 
     fn transaction(&self, place: u32) -> TxnId {

@@ -1,7 +1,10 @@
 //! Tests how anomalies in small histories are explained to users.
 
 use crate::recorded::{Event, Op, Recorded, Transaction};
-use checker::transactions::{DataType, Level, Names, Outcome, Proof, Reason, Report, Step, check};
+use checker::transactions::{Cases, Report};
+use checker::transactions::{
+    DataType, Level, Names, Outcome, Proof, Reason, Step, check_with_cases,
+};
 use checker::{Limits, Ruling};
 
 const X: u32 = 0;
@@ -17,7 +20,7 @@ fn read<const N: usize>(key: u32, values: [u32; N]) -> Op {
 }
 
 /// Checks transactions that are all concurrent.
-fn check_concurrent(data_type: DataType, transactions: &[&[Op]]) -> Report {
+fn check_concurrent(data_type: DataType, transactions: &[&[Op]]) -> (Report, Cases) {
     let places = 0..transactions.len();
     let recorded = Recorded {
         data_type,
@@ -27,11 +30,11 @@ fn check_concurrent(data_type: DataType, transactions: &[&[Op]]) -> Report {
             .collect(),
         events: places.clone().map(Event::Invoke).chain(places.map(Event::Complete)).collect(),
     };
-    check(&recorded.history(), &Level::ALL, Limits::default(), &|| false)
+    check_with_cases(&recorded.history(), &Level::ALL, Limits::default(), &|| false)
 }
 
 /// Returns each anomaly as `name: explanation`.
-fn explain(data_type: DataType, report: &Report) -> Vec<String> {
+fn explain(data_type: DataType, (report, cases): &(Report, Cases)) -> Vec<String> {
     let names = Names {
         data_type,
         transaction: &|txn| format!("T{}", txn + 1),
@@ -39,7 +42,9 @@ fn explain(data_type: DataType, report: &Report) -> Vec<String> {
         value: &|_, value| value.to_string(),
     };
     let anomalies = report.anomalies.iter();
-    anomalies.map(|one| format!("{}: {}", one.name(), one.explain(&names).join(" "))).collect()
+    anomalies
+        .map(|one| format!("{}: {}", one.name(), cases.explain(one, &names).join(" ")))
+        .collect()
 }
 
 fn explain_lists(transactions: &[&[Op]]) -> Vec<String> {
@@ -120,11 +125,58 @@ fn wrong_registers_are_named() {
     }
 }
 
+/// Each reader saw both writers, and the readers disagree on which wrote `x` last.
+#[test]
+fn both_orders_of_two_writes_are_refuted() {
+    let found = explain_registers(&[
+        &[write(X, 1), write(Y, 1)],
+        &[write(X, 2), write(Z, 2)],
+        &[read(X, [2]), read(Y, [1])],
+        &[read(X, [1]), read(Z, [2])],
+    ]);
+    assert_eq!(
+        found,
+        [
+            "G-single-item: If 1 was written before 2: T4 read x as 1, so it came before T2, which wrote 2. \
+          T2 wrote 2 to z, and T4 read it. In that case, T4 would have come before itself. \
+          If 2 was written before 1: T3 read x as 2, so it came before T1, which wrote 1. \
+          T1 wrote 1 to y, and T3 read it. In that case, T3 would have come before itself. \
+          Every order of the writes is one of these cases."
+        ]
+    );
+}
+
+/// No read shows the order of the appends to `x`, and each order has a cycle.
+#[test]
+fn the_order_of_unread_appends_is_only_supposed() {
+    let found = explain_lists(&[
+        &[read(Y, []), write(X, 1), write(Z, 1)],
+        &[read(Z, []), write(X, 2), write(Y, 2)],
+    ]);
+    assert!(
+        found[0].starts_with("G-single-item: If T1 appended 1 to x before T2 appended 2,"),
+        "{found:?}"
+    );
+    assert!(found[0].contains("If T2 appended 2 to x before T1 appended 1,"), "{found:?}");
+}
+
+#[test]
+fn a_read_before_a_write_orders_two_versions() {
+    let cycle =
+        |first: &[Op]| explain_registers(&[first, &[write(Y, 2), read(X, [1]), write(X, 2)]]);
+    let found = cycle(&[write(X, 1), read(Y, [2]), write(Y, 1)]);
+    let step = "T1 wrote 1 to x before T2 wrote 2, because T2 read 1 before its own write.";
+    assert!(found[0].starts_with("G0: ") && found[0].contains(step), "{found:?}");
+    // Here T1 may have written `y` first, and then have read what T2 wrote over it.
+    let found = cycle(&[write(X, 1), write(Y, 1), read(Y, [2])]);
+    assert!(found[0].starts_with("G1c: "), "{found:?}");
+}
+
 #[test]
 fn the_steps_of_a_cycle_are_data() {
     let transactions =
         [&[read(X, []), write(Y, 1)][..], &[read(Y, []), write(Z, 1)], &[read(Z, []), write(X, 1)]];
-    let report = check_concurrent(DataType::List, &transactions);
+    let (report, _) = check_concurrent(DataType::List, &transactions);
     let Proof::Cycle(steps) = &report.anomalies[0].proof else { panic!("{report:?}") };
     let step = |from, to, key| {
         let reason = Reason::Overwrite { key, read: Vec::new(), written: 1 };
@@ -155,7 +207,7 @@ fn the_shortest_cycle_is_the_proof() {
 #[test]
 fn a_repeated_value_hides_only_its_key() {
     for data_type in [DataType::List, DataType::Register] {
-        let report = check_concurrent(
+        let (report, _) = check_concurrent(
             data_type,
             &[
                 &[write(X, 7), read(Y, []), write(Z, 1)],

@@ -1,26 +1,30 @@
 //! Tests the checker for transactions.
 
 mod api;
+mod effort;
 mod explanations;
 mod files;
 mod oracle;
 mod published;
 mod random;
 mod recorded;
+mod sentences;
 
 use checker::transactions::{Anomaly, AnomalyKind, DataType, Level, Report, check};
 use checker::{Limits, Ruling};
 use random::Random;
 use recorded::Recorded;
 
+/// Returns the number in an environment variable.
+fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |text| text.parse().expect("a whole number"))
+}
+
 /// Compares the rulings on random histories with those of the brute-force oracle.
 ///
 /// Returns how many histories violate each level. `ORACLE_HISTORIES` is the number of histories,
 /// and `ORACLE_SEED` the first seed.
 fn compare(data_type: DataType) -> String {
-    let setting = |name, default| {
-        std::env::var(name).map_or(default, |text| text.parse::<u64>().expect("a whole number"))
-    };
     let first = setting("ORACLE_SEED", 0);
     let mut broken = [0; Level::ALL.len()];
     for seed in first..first + setting("ORACLE_HISTORIES", 1_000) {

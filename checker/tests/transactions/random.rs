@@ -2,6 +2,7 @@
 
 use crate::recorded::{Event, Op, Recorded, Transaction};
 use checker::transactions::{DataType, Outcome};
+use std::ops::Range;
 
 /// A small random number generator (SplitMix64).
 pub(crate) struct Random(pub(crate) u64);
@@ -35,7 +36,7 @@ struct Store {
 /// Records 2 to 5 transactions on 1 to 3 keys.
 pub(crate) fn record(random: &mut Random, data_type: DataType) -> Recorded {
     let keys = 1 + random.below(3) as u32;
-    let mut recorded = timeline(random, data_type, keys);
+    let mut recorded = timeline(random, data_type, keys, 2..6);
     let store = match random.below(5) {
         0 => Store { stale: 0, torn: 0, blind: 0, dirty: 0 },
         1 | 2 => Store { stale: 40, torn: 0, blind: 0, dirty: 0 },
@@ -46,9 +47,19 @@ pub(crate) fn record(random: &mut Random, data_type: DataType) -> Recorded {
     recorded
 }
 
+/// Records 5 to 9 transactions on 2 to 4 keys, of a store whose transactions mostly read old states.
+/// The violations of such a store often depend on the order of several writes.
+pub(crate) fn record_tangled(random: &mut Random, data_type: DataType) -> Recorded {
+    let keys = 2 + random.below(3) as u32;
+    let mut recorded = timeline(random, data_type, keys, 5..10);
+    let torn = 10 * random.below(3);
+    execute(random, &mut recorded, &Store { stale: 60, torn, blind: 0, dirty: 0 });
+    recorded
+}
+
 /// Chooses the transactions, and when each begins and ends.
-fn timeline(random: &mut Random, data_type: DataType, keys: u32) -> Recorded {
-    let (count, clients) = (2 + random.below(4), 1 + random.below(4));
+fn timeline(random: &mut Random, data_type: DataType, keys: u32, counts: Range<usize>) -> Recorded {
+    let (count, clients) = (counts.start + random.below(counts.len()), 1 + random.below(4));
     let has_final_reads = random.percent(50);
     let (mut transactions, mut events, mut value) = (Vec::new(), Vec::new(), 0);
     let mut open: Vec<Option<usize>> = vec![None; clients];

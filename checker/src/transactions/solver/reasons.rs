@@ -1,7 +1,6 @@
 //! Records why the solver added each edge.
 
 use crate::hash::Table;
-use crate::transactions::graph::Graph;
 use crate::transactions::history::TxnId;
 
 /// Why the solver added an edge.
@@ -30,23 +29,18 @@ impl Reasons {
     }
 
     /// Expands the edges of a reason transitively into the transactions and assumptions that they
-    /// depend on.
-    pub(super) fn trace(&self, graph: &Graph, reason: Reason) -> Reason {
+    /// depend on. The `path` of the result holds the edges that the solver did not add.
+    pub(super) fn trace(&self, reason: Reason) -> Reason {
         let mut traced = Reason::default();
         let mut met = Table::<u32, ()>::default();
         let mut open = vec![&reason];
         while let Some(Reason { path, transactions, assumptions }) = open.pop() {
             traced.transactions.extend(transactions);
             traced.assumptions.extend(assumptions);
-            for edge in path {
-                if met.insert(*edge, ()).is_some() {
-                    continue;
-                }
-                let ends = &graph.edges[*edge as usize];
-                let places = [ends.from, ends.to].into_iter().filter_map(|end| graph.place(end));
-                traced.transactions.extend(places.map(|place| graph.transactions[place as usize]));
-                if let Ok(found) = self.0.binary_search_by_key(edge, |(edge, _)| *edge) {
-                    open.push(&self.0[found].1);
+            for edge in path.iter().filter(|edge| met.insert(**edge, ()).is_none()) {
+                match self.0.binary_search_by_key(edge, |(edge, _)| *edge) {
+                    Ok(found) => open.push(&self.0[found].1),
+                    Err(_) => traced.path.push(*edge),
                 }
             }
         }

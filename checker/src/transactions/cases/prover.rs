@@ -1,0 +1,264 @@
+//! Finds a few cycles that together rule out every order of the writes of a few transactions.
+//!
+//! If one order of two writes closes a cycle, the prover continues with the other order. If no
+//! order does, it tries both. It always takes the cycle whose proof is shortest, counting the cycles
+//! that its dependencies rest on. This is much slower than the solver, but gives shorter proofs.
+
+use super::{Cycle, Part, WriteOrder};
+use crate::hash::Table;
+use crate::transactions::dependencies::Kind;
+use crate::transactions::graph::{Edge, Graph, Link};
+use crate::transactions::history::KeyId;
+use crate::transactions::level::{Isolation, Level};
+use crate::transactions::paths::Paths;
+use crate::{Budget, Halt};
+use std::collections::BTreeSet;
+use std::collections::hash_map::Entry;
+use std::rc::Rc;
+
+/// The cost of a step in a proof. An edge of process order costs less, because a run of such edges
+/// is one step.
+const STEP: u32 = 16;
+
+/// Returns the cycles, the last found first, or `None` if some order has no cycle that the level
+/// forbids.
+pub(super) fn cycles(
+    part: Part,
+    level: Level,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Vec<Cycle>>, Halt> {
+    let Part { graph, accesses, mut open } = part;
+    let mut readers = Table::<_, Vec<u32>>::default();
+    for reader in 0..graph.transactions.len() as u32 {
+        for read in accesses.reads(reader) {
+            readers.entry((read.key, read.writer)).or_default().push(reader);
+        }
+    }
+    // The order of versions that were read has the most consequences, so it is tried first.
+    open.sort_by_key(|order| {
+        let count = |writer| readers.get(&(order.key, writer)).map_or(0, Vec::len);
+        count(order.earlier) + count(order.later)
+    });
+    let mut prover = Prover {
+        certain: graph.edges.len(),
+        graph,
+        isolation: level.isolation(),
+        readers,
+        premises: Vec::new(),
+        paths: Table::default(),
+        cycles: Vec::new(),
+        budget,
+    };
+    let found = prover.refute(open)?;
+    Ok(found
+        .map(|found| found.cycles.iter().rev().map(|one| prover.cycles[*one].clone()).collect()))
+}
+
+/// Cycles that rule out an order of two writes, or all orders.
+#[derive(Clone, Default)]
+struct Refutation {
+    /// Indexes in `Prover::cycles`.
+    cycles: BTreeSet<usize>,
+    /// The suppositions that the refutation depends on, by the number of their first edge.
+    suppositions: BTreeSet<usize>,
+    cost: u32,
+}
+
+/// A dependency with the order of writes that it needs, and the cost of the cycle that it closes.
+#[derive(Clone, Copy)]
+struct Closing {
+    ends: (u32, u32),
+    kind: Kind,
+    key: KeyId,
+    order: Option<WriteOrder>,
+    cost: u32,
+}
+
+struct Prover<'a, 'b> {
+    graph: Graph,
+    isolation: Isolation,
+    /// The readers of each version, by key and writer.
+    readers: Table<(KeyId, u32), Vec<u32>>,
+    /// How many edges hold in every order.
+    certain: usize,
+    /// For each further edge, the order that it needs and the refutation of the opposite order.
+    premises: Vec<(WriteOrder, Rc<Refutation>)>,
+    /// The paths that lead back from the end of a `ww` edge (`false`) or an `rw` edge (`true`).
+    paths: Table<(u32, bool), Paths>,
+    cycles: Vec<Cycle>,
+    budget: &'a mut Budget<'b>,
+}
+
+impl Prover<'_, '_> {
+    /// Refutes all orders of the `open` pairs of writes.
+    fn refute(&mut self, mut open: Vec<WriteOrder>) -> Result<Option<Refutation>, Halt> {
+        loop {
+            self.paths.clear();
+            if let Some(found) = self.cheapest_cycle()? {
+                return Ok(Some(found));
+            }
+            let (mut forced, mut rest) = (Vec::new(), Vec::new());
+            for order in open {
+                let against = [self.against(order)?, self.against(order.reversed())?];
+                match against.into_iter().flatten().min_by_key(|closing| closing.cost) {
+                    Some(closing) => {
+                        let holds =
+                            if closing.order == Some(order) { order.reversed() } else { order };
+                        forced.push((holds, self.refutation(closing)));
+                    }
+                    None => rest.push(order),
+                }
+            }
+            open = rest;
+            if forced.is_empty() {
+                let Some(order) = open.pop() else { return Ok(None) };
+                let edges = self.graph.edges.len();
+                self.add(
+                    order,
+                    Refutation {
+                        suppositions: [edges].into(),
+                        cost: 4 * STEP,
+                        ..Refutation::default()
+                    },
+                );
+                let Some(mut found) = self.refute(open.clone())? else { return Ok(None) };
+                if !found.suppositions.remove(&edges) {
+                    return Ok(Some(found));
+                }
+                self.graph.truncate(edges);
+                self.premises.truncate(edges - self.certain);
+                forced.push((order.reversed(), found));
+            }
+            for (order, opposite) in forced {
+                self.add(order, opposite);
+            }
+        }
+    }
+
+    /// Returns the dependencies that follow from an order, by their vertices.
+    fn consequences(&self, order: WriteOrder) -> Vec<((u32, u32), Kind)> {
+        let readers = self.readers.get(&(order.key, order.earlier)).into_iter().flatten();
+        let overwrites = readers
+            .filter(|reader| **reader != order.later)
+            .map(|reader| (*reader, Kind::Overwrite));
+        let all = [(order.earlier, Kind::Write)].into_iter().chain(overwrites);
+        all.map(|(from, kind)| (self.graph.ends(from, order.later, kind), kind)).collect()
+    }
+
+    fn add(&mut self, order: WriteOrder, opposite: Refutation) {
+        let opposite = Rc::new(opposite);
+        for ((from, to), kind) in self.consequences(order) {
+            self.graph.add(from, to, kind, order.key);
+            self.premises.push((order, Rc::clone(&opposite)));
+        }
+    }
+
+    fn premise(&self, edge: u32) -> Option<&(WriteOrder, Rc<Refutation>)> {
+        self.premises.get((edge as usize).checked_sub(self.certain)?)
+    }
+
+    /// Returns the cheapest forbidden cycle of the graph, with all that it rests on.
+    fn cheapest_cycle(&mut self) -> Result<Option<Refutation>, Halt> {
+        let mut best: Option<(u32, u32, Closing)> = None;
+        for number in 0..self.graph.edges.len() as u32 {
+            let Edge { from, to, kind, key, .. } = self.graph.edges[number as usize];
+            let premise = self.premise(number).map(|(order, opposite)| (*order, opposite.cost));
+            if (premise.is_some() || kind == Kind::Overwrite)
+                && let Some(cost) = self.way_back((from, to), kind)?
+            {
+                let total = cost.saturating_add(premise.map_or(0, |(_, cost)| cost));
+                if best.is_none_or(|(least, ..)| total < least) {
+                    let order = premise.map(|(order, _)| order);
+                    best =
+                        Some((total, number, Closing { ends: (from, to), kind, key, order, cost }));
+                }
+            }
+        }
+        Ok(best.map(|(total, number, closing)| {
+            let mut found = Refutation { cost: total, ..self.refutation(closing) };
+            self.include(&mut found, number);
+            found
+        }))
+    }
+
+    /// Returns the consequence of an order that closes the cheapest forbidden cycle.
+    fn against(&mut self, order: WriteOrder) -> Result<Option<Closing>, Halt> {
+        let mut best: Option<Closing> = None;
+        for (ends, kind) in self.consequences(order) {
+            if let Some(cost) = self.way_back(ends, kind)?
+                && best.is_none_or(|best| cost < best.cost)
+            {
+                best = Some(Closing { ends, kind, key: order.key, order: Some(order), cost });
+            }
+        }
+        Ok(best)
+    }
+
+    /// Returns the cost of the cheapest forbidden cycle that an edge closes.
+    fn way_back(&mut self, (from, to): (u32, u32), kind: Kind) -> Result<Option<u32>, Halt> {
+        self.budget.spend(1)?;
+        let (graph, premises, is_overwrite) =
+            (&self.graph, &self.premises, kind == Kind::Overwrite);
+        let cost = |number: u32, edge: &Edge| {
+            let is_used = match self.isolation {
+                Isolation::Snapshot | Isolation::Serializable => true,
+                // At the weaker levels, a reader need only see the writers that are visible to it.
+                Isolation::Causal if is_overwrite => {
+                    matches!(edge.kind, Kind::Read | Kind::Process)
+                }
+                _ if is_overwrite => edge.kind == Kind::Read && edge.from == to,
+                _ => edge.kind != Kind::Overwrite,
+            };
+            let cost = match (number as usize).checked_sub(self.certain) {
+                Some(premise) => premises[premise].1.cost.saturating_add(STEP),
+                None if edge.kind == Kind::Process => 1,
+                None if graph.place(edge.from).is_none() => 0,
+                None => STEP,
+            };
+            is_used.then_some(cost)
+        };
+        let paths = match self.paths.entry((to, is_overwrite)) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Paths::new(graph, to, cost, self.budget)?),
+        };
+        // A `ww` edge needs no reader, so it is preferred.
+        Ok(paths.cost(from).map(|cost| cost.saturating_add(STEP + u32::from(is_overwrite))))
+    }
+
+    /// Records the cycle that a dependency closes, and returns it with all that it rests on.
+    fn refutation(&mut self, closing: Closing) -> Refutation {
+        let Closing { ends: (from, to), kind, key, order, cost } = closing;
+        let path = self.paths[&(to, kind == Kind::Overwrite)].edges(&self.graph, from);
+        let transaction = |vertex| {
+            self.graph.place(vertex).map_or(0, |place| self.graph.transactions[place as usize])
+        };
+        let mut cycle =
+            vec![(Link { from: transaction(from), to: transaction(to), kind, key }, order)];
+        for link in self.graph.links(&path) {
+            let leaves =
+                |edge: &&u32| transaction(self.graph.edges[**edge as usize].from) == link.from;
+            let premise = path.iter().filter(leaves).find_map(|edge| self.premise(*edge));
+            match cycle.last_mut() {
+                Some((last, _)) if (last.kind, link.kind) == (Kind::Process, Kind::Process) => {
+                    last.to = link.to;
+                }
+                _ => cycle.push((link, premise.map(|(order, _)| *order))),
+            }
+        }
+        let mut found =
+            Refutation { cycles: [self.cycles.len()].into(), cost, ..Refutation::default() };
+        self.cycles.push(cycle);
+        for edge in path {
+            self.include(&mut found, edge);
+        }
+        found
+    }
+
+    /// Adds what an edge rests on to a refutation.
+    fn include(&self, refutation: &mut Refutation, edge: u32) {
+        if let Some((_, opposite)) = self.premise(edge) {
+            refutation.cycles.extend(&opposite.cycles);
+            refutation.suppositions.extend(&opposite.suppositions);
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The dependencies that hold in every order of the versions: reads, process order and real time.
+
+use super::accesses::{Accesses, INITIAL};
+use super::dependencies::Kind;
+use super::graph::Graph;
+use super::history::{History, NONE, TxnId};
+use super::level::{Isolation, Level, Order};
+
+/// Returns the graph of `transactions` with the process order and real time that a level keeps.
+pub(super) fn ordered(history: &History, transactions: &[TxnId], level: Level) -> Graph {
+    with_reads(history, transactions, None, level)
+}
+
+/// Returns the same graph as [`ordered`], with a `wr` edge for each read in `accesses`.
+pub(super) fn with_reads(
+    history: &History,
+    transactions: &[TxnId],
+    accesses: Option<&Accesses>,
+    level: Level,
+) -> Graph {
+    let count = transactions.len() as u32;
+    let has_moments = level.order() == Order::RealTime;
+    let moments = if has_moments { count as usize } else { 0 };
+    let is_split = level.isolation() == Isolation::Snapshot;
+    let mut graph = Graph::new(transactions.to_vec(), moments, is_split);
+    for (place, txn) in (0..count).zip(transactions) {
+        for read in accesses.map_or(&[][..], |accesses| accesses.reads(place)) {
+            if read.writer != INITIAL && read.writer != place {
+                graph.connect(read.writer, place, Kind::Read, read.key);
+            }
+        }
+        if level.order() >= Order::Process
+            && let Some(next) = next_in_process(history, transactions, *txn)
+        {
+            graph.connect(place, next, Kind::Process, NONE);
+        }
+        if has_moments {
+            let end = history.next_after[*txn as usize];
+            let next = transactions.partition_point(|txn| *txn < end) as u32;
+            if next < count {
+                graph.connect(place, count + next, Kind::RealTime, NONE);
+            }
+            graph.connect(count + place, place, Kind::RealTime, NONE);
+            if place + 1 < count {
+                graph.connect(count + place, count + place + 1, Kind::RealTime, NONE);
+            }
+        }
+    }
+    graph
+}
+
+/// Returns the index in `transactions` of the next transaction of a process.
+fn next_in_process(history: &History, transactions: &[TxnId], txn: TxnId) -> Option<u32> {
+    let mut next = history.next_in_process[txn as usize];
+    while next != NONE {
+        if let Ok(place) = transactions.binary_search(&next) {
+            return Some(place as u32);
+        }
+        next = history.next_in_process[next as usize];
+    }
+    None
+}

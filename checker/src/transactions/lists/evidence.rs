@@ -1,0 +1,99 @@
+//! Tells a proof which operations on lists cause a dependency.
+
+use super::Component;
+use crate::transactions::anomaly::{Reason, Step};
+use crate::transactions::cases::{Evidence, Part, open_orders};
+use crate::transactions::certain;
+use crate::transactions::dependencies::{Dependencies, Kind};
+use crate::transactions::graph::Link;
+use crate::transactions::history::{History, KeyId, Outcome, TxnId};
+use crate::transactions::level::Level;
+use crate::transactions::shortcuts::dependency;
+use crate::transactions::versions::Versions;
+
+impl Evidence for Component<'_> {
+    fn part(&self, transactions: Vec<TxnId>, level: Level) -> Part {
+        let Dependencies { history, versions, .. } = *self.dependencies;
+        let accesses = self.accesses(&transactions);
+        let mut graph = certain::with_reads(history, &transactions, Some(&accesses), level);
+        for (from, one) in (0..).zip(&transactions) {
+            for (to, other) in (0..).zip(&transactions).filter(|(to, _)| *to != from) {
+                for kind in [Kind::Write, Kind::Overwrite] {
+                    if let Some(link) = dependency(history, versions, *one, *other, kind) {
+                        graph.connect(from, to, kind, link.key);
+                    }
+                }
+            }
+        }
+        let open =
+            open_orders(&accesses, |key, place| self.is_unread(transactions[place as usize], key));
+        Part { graph, accesses, open }
+    }
+
+    fn step(&self, link: Link, shown_by: &mut Vec<TxnId>) -> Step {
+        let Dependencies { history, versions, .. } = *self.dependencies;
+        let (reason, reader) = reason(history, versions, link);
+        shown_by.push(link.from);
+        // Any other step already names a read of an append of `link.from`, if its outcome is unknown.
+        shown_by.extend(if self.is_open(link) { self.witness(link.from) } else { reader });
+        Step { from: link.from, to: link.to, reason }
+    }
+
+    fn witness(&self, txn: TxnId) -> Option<TxnId> {
+        let Dependencies { history, versions, .. } = *self.dependencies;
+        let mut ops =
+            history.ops_of(txn).filter(|_| history.outcome[txn as usize] == Outcome::Info);
+        ops.find_map(|(place, op)| versions.witness(op.key(), versions.of_op[place]))
+    }
+
+    fn is_open(&self, link: Link) -> bool {
+        link.kind == Kind::Write && self.is_unread(link.from, link.key)
+    }
+}
+
+impl Component<'_> {
+    /// Returns whether no read shows any append of a transaction to a key.
+    fn is_unread(&self, txn: TxnId, key: KeyId) -> bool {
+        let Dependencies { history, versions, .. } = *self.dependencies;
+        let mut appends = history.ops_of(txn).filter(|(_, op)| op.is_write() && op.key() == key);
+        appends.all(|(place, _)| versions.of_op[place] == versions.tail_version(key))
+    }
+}
+
+/// Returns the operations that cause a dependency. If these operations do not show their order,
+/// also returns a read that does.
+fn reason(history: &History, versions: &Versions, link: Link) -> (Reason, Option<TxnId>) {
+    let Link { from, to, kind, key } = link;
+    match kind {
+        Kind::Process => return (Reason::Process, None),
+        Kind::RealTime => return (Reason::RealTime, None),
+        Kind::Write | Kind::Read | Kind::Overwrite => {}
+    }
+    let accesses = |txn, is_write| {
+        let ops = history.ops_of(txn);
+        ops.filter(move |(_, op)| op.key() == key && op.is_write() == is_write)
+            .map(|(place, op)| (versions.of_op[place], op.data))
+    };
+    if kind == Kind::Read {
+        let read = accesses(to, false).find(|read| versions.writer[read.0 as usize] == from);
+        let written = accesses(from, true).find(|write| Some(write.0) == read.map(|read| read.0));
+        return (Reason::Read { key, value: written.map_or(0, |write| write.1) }, None);
+    }
+    // Report the closest pair of operations that is in the right order, or may be.
+    let tail = versions.tail_version(key);
+    let pairs = accesses(from, kind == Kind::Write)
+        .flat_map(|first| accesses(to, true).map(move |second| (first, second)))
+        .filter(|(first, second)| first.0 < second.0 || (first.0, second.0) == (tail, tail));
+    let Some((first, second)) =
+        pairs.min_by_key(|(first, second)| (first.0 == tail, second.0 - first.0))
+    else {
+        return (Reason::Process, None);
+    };
+    if kind == Kind::Overwrite {
+        let read = history.longest[key as usize][..first.1 as usize].to_vec();
+        return (Reason::Overwrite { key, read, written: second.1 }, None);
+    }
+    let shown = second.0.min(tail - 1);
+    let reason = Reason::Write { key, earlier: first.1, later: second.1 };
+    (reason, versions.witness(key, shown))
+}

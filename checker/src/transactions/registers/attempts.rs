@@ -1,0 +1,157 @@
+//! Chooses the order in which the levels of a history of registers are tried.
+//!
+//! A stronger level leaves fewer orders, so it is usually much faster to decide, and if it holds,
+//! the requested level holds too. A weaker level may be the fastest way to find a violation. Any of
+//! these searches can take very long, so they take turns, with more steps in each round.
+
+use super::Registers;
+use crate::transactions::cases::Finding;
+use crate::transactions::level::{Isolation, Level, Order};
+use crate::transactions::report::Findings;
+use crate::{Budget, Halt};
+
+/// The levels that are tried before the requested levels that they imply.
+const SHORTCUTS: [Level; 4] = [
+    Level::StrongSnapshotIsolation,
+    Level::StrongSessionSnapshotIsolation,
+    Level::StrictSerializable,
+    Level::StrongSessionSerializable,
+];
+
+/// The steps that a level gets in the first round, in addition to those for each operation. A level
+/// that cannot change the verdict gets no more, because the verdict should not wait for it.
+const STEPS: u64 = 10_000_000;
+const STEPS_PER_OPERATION: u64 = 200;
+/// A level that only helps to name an anomaly gets this fraction of the steps.
+const NAMING_DIVISOR: u64 = 8;
+
+/// Checks the levels of `findings`.
+pub(super) fn check(registers: &Registers<'_>, findings: &mut Findings, budget: &mut Budget<'_>) {
+    let mut attempts =
+        Attempts { registers, holds: Vec::new(), found: Vec::new(), halted: Vec::new() };
+    let steps = STEPS + STEPS_PER_OPERATION * registers.history.ops.len() as u64;
+    attempts.decide(findings, steps, budget);
+    // The weakest violated levels name the anomalies.
+    let (levels, steps) = (findings.levels_to_check(), steps / NAMING_DIVISOR);
+    for level in attempts.shortcuts() {
+        let is_new = attempts.halted.iter().all(|(halted, _)| *halted != level);
+        if is_new && attempts.is_useful(level, &levels, findings) {
+            attempts.attempt(level, steps, findings, budget);
+        }
+    }
+    for level in levels {
+        findings.check_level(level, |findings| attempts.result(level, findings, steps, budget));
+    }
+}
+
+/// The results of the levels that were tried.
+struct Attempts<'a> {
+    registers: &'a Registers<'a>,
+    holds: Vec<Level>,
+    found: Vec<Finding>,
+    halted: Vec<(Level, Halt)>,
+}
+
+impl Attempts<'_> {
+    /// Tries levels until the requested levels are decided, or the budget is spent.
+    fn decide(&mut self, findings: &Findings, mut steps: u64, budget: &mut Budget<'_>) {
+        let (strict, asked) = (Level::StrictSerializable, findings.asked());
+        let is_strict = asked.first() == Some(&strict);
+        let needs_search = findings.strongest().0 > Isolation::ReadCommitted;
+        // Most histories satisfy the strongest level, which implies all others.
+        if needs_search && self.is_open(strict, findings) {
+            let registers = self.registers;
+            if !registers.has_times && registers.is_guess_right(budget) {
+                self.holds.push(strict);
+            } else if is_strict {
+                self.attempt(strict, u64::MAX, findings, budget);
+            } else if registers.has_times {
+                self.attempt(strict, registers.timed_steps(), findings, budget);
+            }
+        }
+        let can_hold = |level: Level| asked.iter().any(|asked| level.implies(*asked));
+        let mut levels = self.shortcuts();
+        levels.retain(|level| can_hold(*level));
+        let weaker = findings.levels_to_check().into_iter();
+        levels.extend(Vec::from_iter(weaker.filter(|level| !levels.contains(level))));
+        loop {
+            for level in &levels {
+                if self.is_useful(*level, asked, findings) {
+                    let steps = if can_hold(*level) { steps } else { steps / NAMING_DIVISOR };
+                    self.attempt(*level, steps, findings, budget);
+                }
+            }
+            levels.retain(|level| {
+                self.is_useful(*level, asked, findings)
+                    && self.halted.contains(&(*level, Halt::Steps))
+            });
+            if is_strict || !levels.iter().any(|level| can_hold(*level)) || budget.spend(0).is_err()
+            {
+                return;
+            }
+            steps = if levels.len() == 1 { u64::MAX } else { steps.saturating_mul(4) };
+        }
+    }
+
+    fn shortcuts(&self) -> Vec<Level> {
+        let differs = |level: &Level| self.registers.has_times || level.order() < Order::RealTime;
+        SHORTCUTS.into_iter().filter(differs).collect()
+    }
+
+    fn is_known_to_hold(&self, level: Level) -> bool {
+        // Without times, real time adds nothing to the order of the processes.
+        let order = if self.registers.has_times {
+            level.order()
+        } else {
+            level.order().min(Order::Process)
+        };
+        self.holds
+            .iter()
+            .any(|other| other.isolation() >= level.isolation() && other.order() >= order)
+    }
+
+    fn is_open(&self, level: Level, findings: &Findings) -> bool {
+        !self.is_known_to_hold(level)
+            && !self.found.iter().any(|found| level.implies(found.anomaly.rules_out))
+            && !findings.is_broken(level)
+    }
+
+    /// Returns whether a level is open and could decide one of the `wanted` levels.
+    fn is_useful(&self, level: Level, wanted: &[Level], findings: &Findings) -> bool {
+        let mut open = wanted.iter().filter(|wanted| self.is_open(**wanted, findings));
+        self.is_open(level, findings)
+            && open.any(|wanted| {
+                let needs_search = wanted.isolation() > Isolation::ReadCommitted;
+                wanted.implies(level) || (needs_search && level.implies(*wanted))
+            })
+    }
+
+    fn attempt(&mut self, level: Level, steps: u64, findings: &Findings, budget: &mut Budget<'_>) {
+        self.halted.retain(|(halted, _)| *halted != level);
+        match self.registers.check(level, steps, findings, budget) {
+            Ok(None) => self.holds.push(level),
+            Ok(Some(found)) => self.found.push(found),
+            Err(halt) => self.halted.push((level, halt)),
+        }
+    }
+
+    /// Returns the anomaly that violates a level. Checks the level if that has not been tried.
+    fn result(
+        &mut self,
+        level: Level,
+        findings: &Findings,
+        steps: u64,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<Finding>, Halt> {
+        if self.is_known_to_hold(level) {
+            return Ok(None);
+        }
+        if let Some(place) = self.found.iter().position(|found| found.anomaly.rules_out == level) {
+            return Ok(Some(self.found.swap_remove(place)));
+        }
+        match self.halted.iter().find(|(halted, _)| *halted == level) {
+            Some((_, halt)) => Err(*halt),
+            None => self.registers.check(level, steps, findings, budget),
+        }
+    }
+}
