@@ -1,5 +1,7 @@
 //! The first line of a history file: the workload, the promised consistency and the initial values.
 
+mod consistency;
+
 use crate::exact;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
@@ -15,7 +17,8 @@ pub const VERSION: u32 = 2;
 /// An example of a header, for error messages.
 pub(crate) const EXAMPLE: &str = r#"{"history":1,"workload":"kv"}"#;
 
-/// The consistency models that a header may name, in Jepsen's spelling, strongest first.
+/// The common consistency models, in Jepsen's spelling, strongest first. A header may also name the
+/// other [`Header::consistency_models`].
 pub const CONSISTENCY_MODELS: [&str; 25] = [
     "strict-serializable",
     "linearizable",
@@ -58,7 +61,7 @@ pub struct Header {
     pub seed: Option<String>,
     /// The start time of the run, in RFC 3339 format.
     pub start: Option<String>,
-    /// The consistency model that the system promises, one of [`CONSISTENCY_MODELS`]. `None` if it
+    /// The consistency model that the system promises, one of [`Self::consistency_models`]. `None` if it
     /// was not stated.
     pub consistency: Option<String>,
     /// Per-key initial values, which override `initial`.
@@ -204,12 +207,13 @@ impl TryFrom<ParsedHeader> for Header {
         if let (1, Some((name, _))) = (history, new_field.iter().find(|(_, is_there)| *is_there)) {
             return Err(format!("the field `{name}` needs version 2 of the format, \"history\":2"));
         }
-        if let Some(name) = &consistency
-            && !CONSISTENCY_MODELS.contains(&name.as_str())
-        {
-            let known = CONSISTENCY_MODELS.join(", ");
-            return Err(format!("`{name}` is not a consistency model; known are {known}"));
-        }
+        let usual_name = |name: String| {
+            Self::consistency_model(&name).map(str::to_owned).ok_or_else(|| {
+                let known = Vec::from_iter(Self::consistency_models()).join(", ");
+                format!("`{name}` is not a consistency model; known are {known}")
+            })
+        };
+        let consistency = consistency.map(usual_name).transpose()?;
         let mut initial = parsed.initial.unwrap_or_default();
         exact::unwrap_numbers(&mut initial);
         let mut initial_values = initial_values.unwrap_or_default();

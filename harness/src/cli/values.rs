@@ -31,11 +31,10 @@ pub(super) fn format(text: &str) -> Result<FormatArg, String> {
 }
 
 pub(super) fn consistency(text: &str) -> Result<String, String> {
-    let known = history::CONSISTENCY_MODELS;
-    match known.contains(&text) {
-        true => Ok(text.to_owned()),
-        false => Err(format!("no such consistency model; there are {}", known.join(", "))),
-    }
+    history::Header::consistency_model(text).map(str::to_owned).ok_or_else(|| {
+        let known = Vec::from_iter(history::Header::consistency_models()).join(", ");
+        format!("no such consistency model; there are {known}")
+    })
 }
 
 /// Parses a time limit, which must not be zero.

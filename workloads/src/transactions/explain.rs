@@ -4,10 +4,11 @@ use super::decode;
 use super::names::Names;
 use crate::promise::{answer_and_end, explain_failure};
 use checker::Violation;
-use checker::transactions::{self, Anomaly, AnomalyKind, DataType, Proof, Reason, Step, TxnId};
+use checker::transactions::{
+    self, Anomaly, AnomalyKind, Cases, DataType, Proof, Reason, Step, TxnId,
+};
 use history::{Operation, key_text, value_text};
 use serde_json::Value;
-use std::collections::BTreeSet;
 
 /// What the transactions of a violation did, and how they depend on each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,6 +36,7 @@ pub struct Dependency {
 pub(super) struct Explainer<'a> {
     pub(super) data_type: DataType,
     pub(super) names: &'a Names,
+    pub(super) cases: &'a Cases,
     /// Returns the operation of a transaction.
     pub(super) operation: &'a dyn Fn(TxnId) -> Option<&'a Operation>,
 }
@@ -72,12 +74,15 @@ impl Explainer<'_> {
             let place = anomaly.transactions.binary_search(&txn);
             place.map_or("another transaction".to_owned(), |place| format!("T{}", place + 1))
         };
-        let mut sentences = anomaly.explain(&transactions::Names {
-            data_type: self.data_type,
-            transaction: &number,
-            key: &|key| self.names.key_text(key).to_owned(),
-            value: &|_, value| self.names.value_text(value),
-        });
+        let mut sentences = self.cases.explain(
+            anomaly,
+            &transactions::Names {
+                data_type: self.data_type,
+                transaction: &number,
+                key: &|key| self.names.key_text(key).to_owned(),
+                value: &|_, value| self.names.value_text(value),
+            },
+        );
         if let (DataType::List, Proof::Cycle(steps)) = (self.data_type, &anomaly.proof) {
             for (sentence, step) in sentences.iter_mut().zip(steps) {
                 if let Some(evidence) = self.unseen_append(anomaly, step, &number) {
@@ -146,11 +151,8 @@ impl Explainer<'_> {
     }
 
     fn descriptions(&self, anomaly: &Anomaly) -> Vec<String> {
-        let keys = match &anomaly.proof {
-            Proof::Cycle(steps) => steps.iter().filter_map(|step| key(&step.reason)).collect(),
-            Proof::Access { key, .. } | Proof::Conflict { key, .. } => BTreeSet::from([*key]),
-        };
-        let keys: Vec<&str> = keys.into_iter().map(|key| self.names.key_text(key)).collect();
+        let keys = self.cases.keys(anomaly).into_iter();
+        let keys: Vec<&str> = keys.map(|key| self.names.key_text(key)).collect();
         let operations = anomaly.transactions.iter().filter_map(|txn| (self.operation)(*txn));
         let described = (1..).zip(operations).map(|(number, operation)| {
             format!("T{number}  {}", decode::describe_keys(self.data_type, operation, &keys))
@@ -173,15 +175,6 @@ impl Explainer<'_> {
             Some(Dependency { from: index(step.from)?, to: index(step.to)?, why })
         };
         steps.iter().filter_map(dependency).collect()
-    }
-}
-
-fn key(reason: &Reason) -> Option<transactions::KeyId> {
-    match reason {
-        Reason::Write { key, .. } | Reason::Read { key, .. } | Reason::Overwrite { key, .. } => {
-            Some(*key)
-        }
-        Reason::Process | Reason::RealTime => None,
     }
 }
 

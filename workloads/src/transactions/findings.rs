@@ -4,7 +4,7 @@ use super::explain::{Explainer, TransactionProof};
 use super::names::Names;
 use super::promise::{LevelsToCheck, Promise, STRONGEST_FIRST};
 use crate::decode::IMPOSSIBLE;
-use checker::transactions::{DataType, KeyId, Level, Report, TxnId, Undecided, ValueId};
+use checker::transactions::{Cases, DataType, KeyId, Level, Report, TxnId, Undecided, ValueId};
 use checker::{Halt, Judgement, Ruling, UnknownKey, Violation};
 use history::Operation;
 
@@ -144,6 +144,7 @@ pub struct LevelFinding {
 pub(super) struct Findings<'a> {
     pub(super) data_type: DataType,
     pub(super) report: &'a Report,
+    pub(super) cases: &'a Cases,
     pub(super) names: &'a Names,
     /// The memory limit of the check, in bytes.
     pub(super) limit_bytes: u64,
@@ -229,14 +230,14 @@ impl Findings<'_> {
     fn verdict(&self, promise: &Promise) -> (Ruling, String) {
         let name = &promise.name;
         let (sufficient, reason) = self.ruling(promise.sufficient);
-        let necessary = promise.necessary.map(|level| self.ruling(level));
+        let anomaly = self.report.anomalies.iter().find(|one| promise.forbids(one, self.cases));
         let reason = reason.unwrap_or_default();
-        match (sufficient, necessary) {
-            (Ruling::Valid, _) => (Ruling::Valid, format!("the transactions are {name}")),
-            (_, Some((Ruling::Invalid, reason))) => {
-                (Ruling::Invalid, format!("not {name}: {}", reason.unwrap_or_default()))
+        match (sufficient, anomaly) {
+            _ if promise.is_kept(self.report) => {
+                (Ruling::Valid, format!("the transactions are {name}"))
             }
-            (Ruling::Unknown, _) => (Ruling::Unknown, reason),
+            (_, Some(anomaly)) => (Ruling::Invalid, format!("not {name}: {}", anomaly.name())),
+            (Ruling::Valid | Ruling::Unknown, _) => (Ruling::Unknown, reason),
             (Ruling::Invalid, _) => {
                 let level = promise.sufficient;
                 let message =
@@ -248,14 +249,14 @@ impl Findings<'_> {
 
     /// Returns the violations of the promised level, the worst first, each with its proof.
     fn violations(&self, promise: &Promise) -> (Vec<Violation>, Vec<TransactionProof>) {
-        let Some(necessary) = promise.necessary else { return (Vec::new(), Vec::new()) };
         let anomalies = self.report.anomalies.iter();
         anomalies
-            .filter(|anomaly| necessary.implies(anomaly.rules_out))
+            .filter(|anomaly| promise.forbids(anomaly, self.cases))
             .map(|anomaly| {
                 let explainer = Explainer {
                     data_type: self.data_type,
                     names: self.names,
+                    cases: self.cases,
                     operation: self.operation,
                 };
                 explainer.explain(anomaly)

@@ -9,7 +9,7 @@ use super::{StreamedTransactions, Transactions};
 use crate::decode::{self, append};
 use crate::{DecodeError, JudgeOptions};
 use checker::specs::list;
-use checker::transactions::{DataType, Level, Report, TxnId, Undecided, check};
+use checker::transactions::{Cases, DataType, Level, Report, TxnId, Undecided, check_with_cases};
 use checker::{Judgement, Ruling};
 use history::{Header, History, Order};
 use serde_json::Value;
@@ -41,7 +41,7 @@ pub(super) fn judge_collected(
     let lost = Search { transactions, clock, finals, writes_follow_reads };
     let on_primary = spares_replicas
         .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
-    let (mut report, losses) = match rewrites.is_empty() {
+    let ((mut report, mut cases), losses) = match rewrites.is_empty() {
         true => check_with_losses(&lost, &to_check, options),
         false => {
             (check_rewritten(history, rewrites, &to_check.levels(), options)?, Losses::default())
@@ -52,12 +52,14 @@ pub(super) fn judge_collected(
     let is_primary_judged = on_primary.is_some();
     if let Some(on_primary) = on_primary {
         let primary = collect_primary(data_type, history)?.transactions;
-        report = check(&primary, &on_primary.levels(), options.limits, options.stop);
+        (report, cases) =
+            check_with_cases(&primary, &on_primary.levels(), options.limits, options.stop);
         to_check = on_primary;
     }
     let findings = Findings {
         data_type,
         report: &report,
+        cases: &cases,
         names: &collected.names,
         limit_bytes: options.limits.bytes,
         rewritten_initial: rewrites.keys().next().copied(),
@@ -119,11 +121,11 @@ fn check_with_losses(
     lost: &Search<'_>,
     to_check: &LevelsToCheck,
     options: &JudgeOptions<'_>,
-) -> (Report, Losses) {
+) -> ((Report, Cases), Losses) {
     // At this level every read shows all that was acknowledged before it.
     const FRESH: Level = Level::StrongSnapshotIsolation;
     let levels = to_check.levels();
-    let check = || check(lost.transactions, &levels, options.limits, options.stop);
+    let check = || check_with_cases(lost.transactions, &levels, options.limits, options.stop);
     if options.threads > 1
         && lost.transactions.len() >= MANY_TRANSACTIONS
         && !levels.iter().any(|level| level.implies(FRESH))
@@ -133,9 +135,9 @@ fn check_with_losses(
             (check(), losses.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
         });
     }
-    let report = check();
+    let (report, cases) = check();
     let losses = if holds(&report, FRESH) { Losses::default() } else { lost.run() };
-    (report, losses)
+    ((report, cases), losses)
 }
 
 /// Checks registers whose initial value was also written, so that reads of that value are
@@ -148,26 +150,26 @@ fn check_rewritten(
     rewrites: &Rewrites,
     levels: &[Level],
     options: &JudgeOptions<'_>,
-) -> Result<Report, DecodeError> {
+) -> Result<(Report, Cases), DecodeError> {
     let check_with = |attribution, levels: &[Level]| {
         let collected = collect_with(DataType::Register, history, rewrites, attribution)?;
-        Ok(check(&collected.transactions, levels, options.limits, options.stop))
+        Ok(check_with_cases(&collected.transactions, levels, options.limits, options.stop))
     };
-    let mut report = check_with(Attribution::Unknown, levels)?;
+    let (mut report, cases) = check_with(Attribution::Unknown, levels)?;
     let valid = report.levels.iter().filter(|found| found.ruling == Ruling::Valid);
     let mut open: Vec<Level> = valid.map(|found| found.level).collect();
     for guess in
         [Attribution::WrittenOnceBegun, Attribution::WrittenOnceEnded, Attribution::Initial]
     {
         if !open.is_empty() {
-            let found = check_with(guess, &open)?.levels.into_iter();
+            let found = check_with(guess, &open)?.0.levels.into_iter();
             open = found.filter(|one| one.ruling != Ruling::Valid).map(|one| one.level).collect();
         }
     }
     for found in report.levels.iter_mut().filter(|found| open.contains(&found.level)) {
         found.ruling = Ruling::Unknown;
     }
-    Ok(report)
+    Ok((report, cases))
 }
 
 /// Returns whether a level is undecided because a value was written twice, so that the dependencies are unknown.
@@ -196,7 +198,7 @@ pub(super) fn judge_streamed<R: Read + Send>(
     let StreamedTransactions { transactions, clock, .. } = streamed;
     // The fast reader declines marked reads, and only these depend on `writes_follow_reads`.
     let lost = Search { transactions, clock, finals: &[], writes_follow_reads: false };
-    let (report, losses) = check_with_losses(&lost, &to_check, options);
+    let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
     // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
     if is_ambiguous(&report, to_check.promise.sufficient)
         || may_start_otherwise(transactions, &report)
@@ -213,6 +215,7 @@ pub(super) fn judge_streamed<R: Read + Send>(
     let findings = Findings {
         data_type: streamed.workload().data_type(),
         report: &report,
+        cases: &cases,
         names: &streamed.names,
         limit_bytes: options.limits.bytes,
         rewritten_initial: None,

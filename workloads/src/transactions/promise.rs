@@ -1,6 +1,7 @@
 //! The isolation level that a system promises.
 
-use checker::transactions::Level;
+use checker::Ruling;
+use checker::transactions::{Anomaly, AnomalyKind, Cases, Level, Proof, Reason, Report};
 use history::Header;
 
 /// A promised consistency model, bracketed by levels that the checker supports.
@@ -10,41 +11,109 @@ pub(super) struct Promise {
     pub(super) name: String,
     /// The history is valid if it satisfies this level.
     pub(super) sufficient: Level,
+    /// The history is also valid if it satisfies this level.
+    alternative: Option<Level>,
     /// The history is invalid if it violates this level. This is the same level as `sufficient` if the checker supports
     /// the model itself, and `None` if no level is known to be necessary.
     pub(super) necessary: Option<Level>,
+    also_forbids: AlsoForbids,
+}
+
+/// The anomalies that a model forbids although its necessary level allows them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum AlsoForbids {
+    Nothing,
+    LostUpdate,
+    /// Any cycle with one `rw` dependency, which includes a lost update.
+    GSingle,
 }
 
 impl Promise {
-    /// Returns the promise of a model with this name, one of [`history::CONSISTENCY_MODELS`].
+    /// Returns the promise of a model with this name, one of [`Header::consistency_models`].
+    ///
+    /// The levels around a model follow from its definition by Adya (1999), or by Cerone, Bernardi and Gotsman (2015).
     pub(super) fn from_name(name: &str) -> Self {
-        let (sufficient, necessary) = match name {
+        use AlsoForbids::{GSingle, LostUpdate, Nothing};
+        use Level::{ReadAtomic, ReadCommitted, Serializable, SnapshotIsolation};
+        let name = Header::consistency_model(name).unwrap_or(name);
+        let exactly = |level| (level, Some(level), Nothing);
+        let (sufficient, necessary, also_forbids) = match name {
             // For transactions, each of these models equals the serializable level with the same ordering guarantee.
-            "linearizable" => (Level::StrictSerializable, Some(Level::StrictSerializable)),
-            "sequential" => {
-                (Level::StrongSessionSerializable, Some(Level::StrongSessionSerializable))
+            "linearizable" => exactly(Level::StrictSerializable),
+            "sequential" => exactly(Level::StrongSessionSerializable),
+            "view-serializable" | "1SR" => exactly(Serializable),
+            "session-serializable" => {
+                (Level::StrongSessionSerializable, Some(Serializable), Nothing)
             }
-            "cursor-stability" => (Level::RepeatableRead, Some(Level::ReadCommitted)),
-            "monotonic-atomic-view" => (Level::SnapshotIsolation, Some(Level::ReadCommitted)),
-            _ => match Level::from_name(name) {
-                Some(level) => (level, Some(level)),
-                None => (Level::Causal, None),
-            },
+            "update-serializable" => (Serializable, Some(ReadAtomic), GSingle),
+            "forward-consistent-view" | "consistent-view" | "parallel-snapshot-isolation" => {
+                (SnapshotIsolation, Some(ReadAtomic), GSingle)
+            }
+            "update-atomic" => (SnapshotIsolation, Some(ReadAtomic), LostUpdate),
+            "prefix" | "causal-cerone" => (SnapshotIsolation, Some(ReadAtomic), Nothing),
+            "cursor-stability" => (SnapshotIsolation, Some(ReadCommitted), LostUpdate),
+            "monotonic-snapshot-read" | "monotonic-view" => {
+                (SnapshotIsolation, Some(ReadCommitted), Nothing)
+            }
+            "monotonic-atomic-view" => (ReadAtomic, Some(ReadCommitted), Nothing),
+            "pram"
+            | "writes-follow-reads"
+            | "read-your-writes"
+            | "monotonic-reads"
+            | "monotonic-writes"
+            | "eventual" => (Level::Causal, None, Nothing),
+            _ => Level::from_name(name).map_or((Level::StrictSerializable, None, Nothing), exactly),
         };
-        Self { name: name.to_owned(), sufficient, necessary }
+        let alternative = (name == "causal-cerone").then_some(Level::Causal);
+        Self { name: name.to_owned(), sufficient, alternative, necessary, also_forbids }
     }
 
     /// Returns the levels to check.
     pub(super) fn levels(&self) -> Vec<Level> {
         let mut levels = vec![self.sufficient];
         levels.extend(self.necessary.filter(|necessary| *necessary != self.sufficient));
+        levels.extend(self.alternative);
         levels
     }
+
+    /// Returns whether a level holds that implies the model.
+    pub(super) fn is_kept(&self, report: &Report) -> bool {
+        let mut valid = report.levels.iter().filter(|found| found.ruling == Ruling::Valid);
+        valid.any(|found| found.level == self.sufficient || Some(found.level) == self.alternative)
+    }
+
+    /// Returns whether an anomaly proves that the model is violated.
+    pub(super) fn forbids(&self, anomaly: &Anomaly, cases: &Cases) -> bool {
+        let needed = match anomaly.kind {
+            _ if self.necessary.is_some_and(|level| level.implies(anomaly.rules_out)) => {
+                return true;
+            }
+            // None of the models with further anomalies keeps process order or real time.
+            _ if !Level::SnapshotIsolation.implies(anomaly.rules_out) => return false,
+            AnomalyKind::LostUpdate => AlsoForbids::LostUpdate,
+            AnomalyKind::GSingleItem if is_on_one_key(anomaly) && !cases.has_several(anomaly) => {
+                AlsoForbids::LostUpdate
+            }
+            AnomalyKind::GSingleItem => AlsoForbids::GSingle,
+            _ => return false,
+        };
+        self.also_forbids >= needed
+    }
+}
+
+/// Returns whether a cycle has only `ww` and `rw` dependencies on one key. With one `rw`, that is a lost update.
+fn is_on_one_key(anomaly: &Anomaly) -> bool {
+    let Proof::Cycle(steps) = &anomaly.proof else { return false };
+    let mut keys = steps.iter().map(|step| match step.reason {
+        Reason::Write { key, .. } | Reason::Overwrite { key, .. } => Some(key),
+        _ => None,
+    });
+    keys.next().flatten().is_some_and(|first| keys.all(|key| key == Some(first)))
 }
 
 impl From<Level> for Promise {
     fn from(level: Level) -> Self {
-        Self { name: level.name().to_owned(), sufficient: level, necessary: Some(level) }
+        Self::from_name(level.name())
     }
 }
 
@@ -96,13 +165,15 @@ mod tests {
 
     #[test]
     fn every_model_has_levels_that_enclose_it() {
-        for name in history::CONSISTENCY_MODELS {
+        for name in Header::consistency_models() {
             let Promise { sufficient, necessary, .. } = Promise::from_name(name);
             assert!(necessary.is_none_or(|necessary| sufficient.implies(necessary)), "{name}");
+            assert!(necessary.is_some() || sufficient == Level::Causal, "{name} has no levels");
         }
         for level in Level::ALL {
             assert!(history::CONSISTENCY_MODELS.contains(&level.name()), "{level}");
-            assert_eq!(Promise::from_name(level.name()), Promise::from(level));
+            let promise = Promise::from(level);
+            assert_eq!((promise.sufficient, promise.necessary), (level, Some(level)));
         }
     }
 }

@@ -38,14 +38,49 @@ fn the_promise_of_the_header_decides() {
     }
 }
 
-/// The checker does not support these models directly. It checks a weaker and a stronger level
-/// instead.
+/// Both transactions read the empty list, and both appended to it.
+const LOST_UPDATE: [Txn; 3] = [
+    (0, 0, 5, r#"[["r","x",null],["append","x",1]]"#, r#"[["r","x",[]],["append","x",1]]"#),
+    (1, 1, 6, r#"[["r","x",null],["append","x",2]]"#, r#"[["r","x",[]],["append","x",2]]"#),
+    (2, 7, 8, r#"[["r","x",null]]"#, r#"[["r","x",[1,2]]]"#),
+];
+
+/// The third transaction sees the second, but not the first, which the second saw.
+const MISSED_CAUSE: [Txn; 3] = [
+    (0, 0, 9, r#"[["append","x",1]]"#, r#"[["append","x",1]]"#),
+    (1, 1, 9, r#"[["r","x",null],["append","y",1]]"#, r#"[["r","x",[1]],["append","y",1]]"#),
+    (2, 2, 9, r#"[["r","y",null],["r","x",null]]"#, r#"[["r","y",[1]],["r","x",[]]]"#),
+];
+
+/// The checker does not support most of these models directly. It checks a weaker and a stronger
+/// level instead, and between them the verdict is unknown.
 #[test]
-fn between_two_levels_the_verdict_is_unknown() {
-    let skewed = history("append", ",\"consistency\":\"cursor-stability\"", &WRITE_SKEW);
-    let judged = judge(&skewed).judgement;
-    assert_eq!(judged.ruling, Ruling::Unknown, "{}", judged.message);
-    assert!(judged.message.contains("cursor-stability is not judged"), "{}", judged.message);
+fn other_models_are_judged_by_the_levels_around_them() {
+    use Ruling::{Invalid, Unknown, Valid};
+    for (model, expected) in [
+        ("strong-serializable", [Invalid, Invalid, Invalid]),
+        ("PL-3", [Invalid, Invalid, Invalid]),
+        ("1SR", [Invalid, Invalid, Invalid]),
+        ("update-serializable", [Unknown, Invalid, Invalid]),
+        ("PL-SI", [Valid, Invalid, Invalid]),
+        ("consistent-view", [Valid, Invalid, Invalid]),
+        ("parallel-snapshot-isolation", [Valid, Invalid, Invalid]),
+        ("update-atomic", [Valid, Invalid, Unknown]),
+        ("cursor-stability", [Valid, Invalid, Unknown]),
+        ("prefix", [Valid, Unknown, Unknown]),
+        ("causal-cerone", [Valid, Valid, Unknown]),
+        ("monotonic-atomic-view", [Valid, Valid, Valid]),
+        ("PL-2", [Valid, Valid, Valid]),
+    ] {
+        let header = format!(",\"consistency\":\"{model}\"");
+        for (transactions, expected) in [WRITE_SKEW, LOST_UPDATE, MISSED_CAUSE].iter().zip(expected)
+        {
+            let judged = judge(&history("append", &header, transactions)).judgement;
+            assert_eq!(judged.ruling, expected, "{model}: {}", judged.message);
+            assert_eq!(judged.violations.is_empty(), expected != Invalid, "{model}");
+            assert_eq!(judged.message.contains("is not judged"), expected == Unknown, "{model}");
+        }
+    }
 }
 
 /// A transaction misses an earlier write of its own process.

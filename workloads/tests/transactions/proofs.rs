@@ -35,6 +35,32 @@ fn a_cycle_is_explained_in_the_operations_of_the_history() {
     assert_eq!(whys, [(writer, reader, "wr x"), (reader, writer, "rw y")]);
 }
 
+/// The stale read is named, together with the reason why its value is the older one.
+#[test]
+fn the_order_of_two_writes_to_a_register_has_a_reason() {
+    let sentences = |readers: [u64; 2]| {
+        let transactions = [
+            (0, 0, 1, r#"[["w","x",5]]"#, r#"[["w","x",5]]"#),
+            (1, 2, 3, r#"[["w","x",6]]"#, r#"[["w","x",6]]"#),
+            (readers[0], 4, 5, r#"[["r","x",null]]"#, r#"[["r","x",6]]"#),
+            (readers[1], 6, 7, r#"[["r","x",null]]"#, r#"[["r","x",5]]"#),
+        ];
+        judge(&history("rw-register", "", &transactions)).judgement.violations.remove(0).sentences
+    };
+    assert_eq!(
+        sentences([2, 3])[..3],
+        [
+            "T2 had ended before T3 began.",
+            "T3 read x as 5, so it came before T2, which wrote 6. That is newer than T1's 5, because T1 had ended before T2 began.",
+            "So T2 would have come before itself.",
+        ]
+    );
+    // Process order suffices here, but leaves both orders of the writes open.
+    let cases = sentences([0, 1]);
+    assert!(cases[1].starts_with("If 5 was written before 6: T4 read x as 5"), "{cases:#?}");
+    assert!(cases[3].starts_with("If 6 was written before 5: T3 read x as 6"), "{cases:#?}");
+}
+
 /// Every violation in random histories of a faulty store is found again when its counterexample is judged
 /// alone.
 #[test]

@@ -12,6 +12,11 @@ pub(super) fn diagnose(violation: &Violation) -> Option<Diagnosis> {
     let missed: Vec<&Dependency> = cycle.iter().filter(|one| one.why.starts_with("rw ")).collect();
     Some(Diagnosis::new(match missed[..] {
         _ if count == 0 => return None,
+        // The cycle is only one case of the proof, so none of its reads is known to be the wrong one.
+        _ if violation.sentences.iter().take(count).any(|one| one.starts_with("If ")) => {
+            let all = violation.operations.len();
+            format!("No order of the writes explains what these {all} transactions read")
+        }
         [one] => {
             let (reader, writer) = (number(one.from)?, number(one.to)?);
             let key = label(one.why.strip_prefix("rw ")?, 36);
@@ -36,15 +41,35 @@ pub(super) fn diagnose(violation: &Violation) -> Option<Diagnosis> {
 /// Returns the checker's sentences, with the word "key" before numeric keys to distinguish them from
 /// values.
 pub(super) fn reasons(violation: &Violation) -> Vec<String> {
-    let mut sentences = violation.sentences.clone();
-    for (sentence, dependency) in sentences.iter_mut().zip(&violation.cycle) {
-        if let Some((kind, key)) = dependency.why.split_once(' ')
-            && key.parse::<i64>().is_ok()
-        {
-            let word = if kind == "rw" { "read" } else { "to" };
-            *sentence =
-                sentence.replacen(&format!(" {word} {key}"), &format!(" {word} key {key}"), 1);
+    violation.sentences.iter().map(|sentence| with_key_words(sentence)).collect()
+}
+
+fn with_key_words(sentence: &str) -> String {
+    let mut words: Vec<&str> = sentence.split(' ').collect();
+    for place in (1..words.len()).rev() {
+        let next = words.get(place + 1).copied();
+        let is_key = match words[place - 1] {
+            "read" => matches!(next, Some("as" | "with")),
+            word => word == "to",
+        };
+        if is_key && words[place].trim_end_matches(',').parse::<i64>().is_ok() {
+            words.insert(place, "key");
         }
     }
-    sentences
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numeric_keys_are_called_keys_in_every_case() {
+        assert_eq!(
+            with_key_words(
+                "If 1 was written before 2: T3 read 1 as 1. T1 wrote 5 to 12, and T2 read 5 before."
+            ),
+            "If 1 was written before 2: T3 read key 1 as 1. T1 wrote 5 to key 12, and T2 read 5 before."
+        );
+    }
 }
