@@ -59,7 +59,7 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
         history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
     } else {
         let bytes = read_rest(path, &mut input, Some(format))?;
-        history::read_foreign(&bytes, &foreign_options(format, options))
+        foreign_options(format, options).read_until(&bytes, &stop)
     };
     let mut history = read.map_err(|error| malformed(path, &error))?;
     override_with(&mut history, options);

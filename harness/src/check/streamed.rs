@@ -7,8 +7,9 @@ use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
 use crate::verdict::{
-    self, Coverage, Facts, HarnessFacts, OutcomeCounts, Seconds, VerdictDocument,
+    self, Check, Coverage, Facts, HarnessFacts, OutcomeCounts, Seconds, VerdictDocument,
 };
+use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -27,7 +28,14 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
         return None;
     }
     let (format, input) = input::open_plain(path, limits)?;
-    let (workload, consistency) = (options.workload.as_deref(), options.consistency.as_deref());
+    let exported = exported_settings(format, &input.beginning);
+    if exported.as_ref().is_some_and(needs_general_reader) {
+        return None;
+    }
+    let header = exported.as_ref().map(|history| &history.header);
+    let workload = options.workload.as_deref().or(header.map(|header| &*header.workload));
+    let consistency =
+        options.consistency.as_deref().or(header.and_then(|header| header.consistency.as_deref()));
     let Some(transactions) =
         StreamedTransactions::read(input.whole(), format, workload, consistency)
     else {
@@ -41,8 +49,13 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     let judge_options = judge_options(options, &stop);
     // If the checker panics, fall back to the general reader, which reports the panic.
     let judged = catch_unwind(AssertUnwindSafe(|| transactions.verdict(again, &judge_options)));
-    let (judged, history) = judged.ok()??;
+    let (judged, mut history) = judged.ok()??;
     let workload: &dyn Workload = workloads::by_name(&history.header.workload)?;
+    // Only the general reader sees whether all answers have the odd form that those of the proof have.
+    history.workload_assumed = format == Format::Edn && options.workload.is_none();
+    if workloads::notation(workload, &history).is_some() {
+        return None;
+    }
     let facts = Facts {
         requested: &[],
         nodes: 0,
@@ -57,9 +70,25 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     let (mut check, orders) =
         verdict::isolation(workload, &facts, judged.isolation, &|| stop_reason(options));
     check.warnings.extend(judged.warnings);
+    let document = document(path, check, &transactions, started);
+    // Freeing the arrays is slow, and the process is about to exit.
+    std::mem::forget(transactions);
+    Some(CheckOutput {
+        recorded: CheckInput::of_history(input::name(path), history),
+        document,
+        orders,
+    })
+}
+
+fn document(
+    path: &Path,
+    check: Check,
+    transactions: &StreamedTransactions,
+    started: Instant,
+) -> VerdictDocument {
     let counts =
         OutcomeCounts { ok: transactions.ok, fail: transactions.fail, info: transactions.info };
-    let document = VerdictDocument {
+    VerdictDocument {
         format: VerdictDocument::FORMAT,
         verdict: check.verdict,
         provisional: false,
@@ -73,12 +102,21 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
             check: started.elapsed().as_secs_f64(),
         },
         run: input::name(path),
-    };
-    // Freeing the arrays is slow, and the process is about to exit.
-    std::mem::forget(transactions);
-    Some(CheckOutput {
-        recorded: CheckInput::of_history(input::name(path), history),
-        document,
-        orders,
-    })
+    }
+}
+
+/// Returns the first line of an EDN export as a history, which has the settings of the export.
+fn exported_settings(format: Format, beginning: &[u8]) -> Option<History> {
+    let line = beginning.split_inclusive(|byte| *byte == b'\n').next()?;
+    let is_export = format == Format::Edn && String::from_utf8_lossy(line).contains(":harness {");
+    is_export.then(|| read_foreign(line, &ForeignOptions::new(format)).ok())?
+}
+
+/// Returns whether an export has settings that the fast reader ignores. It goes by the lines, and its keys start empty.
+fn needs_general_reader(exported: &History) -> bool {
+    let Header { initial, initial_values, .. } = &exported.header;
+    exported.order == Order::Time
+        || exported.left_out
+        || !initial.is_null()
+        || !initial_values.is_empty()
 }
