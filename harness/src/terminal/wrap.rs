@@ -38,13 +38,15 @@ pub(super) fn indented(prefix: &str, lines: &[String], columns: usize) -> String
         // Indent a long path less, so that it fits.
         let fitting = indent.min(columns.saturating_sub(width(line)));
         if number > 0 || fitting < indent {
-            out.truncate(out.trim_end_matches(' ').len());
+            // Only the prefix is trimmed: a line of a command may end in an escaped space.
+            if out == prefix {
+                out.truncate(out.trim_end_matches(' ').len());
+            }
             out.extend((!out.is_empty()).then_some('\n'));
             out.push_str(&" ".repeat(fitting));
         }
         out.push_str(line);
     }
-    // A line may end in an escaped space.
     if lines.last().is_none_or(String::is_empty) {
         out.truncate(out.trim_end().len());
     }
@@ -122,7 +124,13 @@ fn words(text: &str, columns: usize, keeps_commands: bool) -> impl Iterator<Item
 
 #[cfg(test)]
 mod tests {
-    use super::hanging;
+    use super::{command_lines, hanging, indented};
+
+    #[test]
+    fn a_command_is_broken_only_between_words() {
+        let lines = command_lines(r#"ls a\ b\  "$(printf 'c')""#, 5);
+        assert_eq!(indented("", &lines, 5), "ls\na\\ b\\ \n\"$(printf 'c')\"");
+    }
 
     #[test]
     fn commands_and_paths_stay_whole() {

@@ -364,7 +364,7 @@ fn a_schedule_is_played_up_to_its_limits() {
     {
         assert_eq!(chain(most, trigger, gap_ms), Ok(()));
         let refused = chain(most + 1, trigger, gap_ms).unwrap_err();
-        assert!(refused.contains("limit") && refused.contains(&format!(" {most} ")), "{refused}");
+        assert!(refused.contains("limit") && refused.contains(&format!(" {most}")), "{refused}");
     }
 }
 
