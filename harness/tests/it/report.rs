@@ -60,7 +60,7 @@ fn an_exported_history_is_judged_and_reported_like_the_original() {
     let checked = place.harness("check h.edn --independent").stdout;
     assert!(checked.ends_with("Report harness report h.edn --independent\n"), "{checked}");
     assert_eq!(place.harness("report h.edn --independent").code, 0);
-    assert!(place.read("h.edn.report.html").contains("<h1>The system returned "));
+    assert!(place.read("h.edn.report.html").contains(&format!("<h1>{HEADLINE}")));
     assert_eq!(place.harness("report h.edn --independent -o ./h.edn").code, 254);
     place.file("proof", written(&place, "h.edn --independent --as counterexample"));
     assert_eq!(place.harness("check proof").code, 1);
