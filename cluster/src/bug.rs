@@ -346,6 +346,11 @@ pub enum Mark {
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bugs(u64);
 
+const _: () = assert!(
+    Bug::ALL.len() <= u64::BITS as usize,
+    "`Bugs` has one bit for each bug: make it and `Bug::bit` a `u128`"
+);
+
 impl Bugs {
     /// No bugs: a correct node.
     pub const NONE: Bugs = Bugs(0);
