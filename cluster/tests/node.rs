@@ -6,6 +6,7 @@ mod full;
 mod kill;
 mod nodes;
 mod operations;
+mod starts;
 mod streams;
 
 use std::time::Duration;

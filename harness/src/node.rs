@@ -22,7 +22,7 @@ pub struct Args {
     /// Data directory; created if missing, and locked while the node runs
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
-    /// Number and address of another node; once for each
+    /// Number and address of another founder of the cluster; once for each, and the same numbers at every start
     #[arg(long = "peer", value_name = "N=ADDRESS", value_parser = parse_peer)]
     pub peers: Vec<(u64, SocketAddr)>,
     /// Number and address of a node that may join later; once for each

@@ -41,7 +41,8 @@ pub struct Config {
     pub dial: BTreeMap<NodeId, SocketAddr>,
     /// Whether to join an existing cluster. If true, the node starts without a configuration and
     /// waits until a leader contacts it. If false, this node and its peers are the voters of a new
-    /// cluster. Once the log contains a configuration, the node uses that one instead.
+    /// cluster, its founders. The first start stores them in the data directory, and a start with
+    /// other peers is refused until the members have changed.
     pub join: bool,
     /// The address to listen on for other nodes. Port 0 chooses a free port.
     pub listen_peer: SocketAddr,

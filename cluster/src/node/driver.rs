@@ -20,9 +20,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use super::NodeError;
+use super::admission::Admission;
 use super::clock;
 use super::hard_states::HardStates;
-use super::identity::Identities;
 use super::leases::LeaseClock;
 use super::notices::Notice;
 use super::reply::{PendingRequest, Query, Reply, RequestKind, not_applied};
@@ -87,7 +87,8 @@ pub(super) struct Driver {
     pub(super) wal: Wal,
     pub(super) timers: Timers,
     pub(super) transport: Transport,
-    pub(super) identities: Identities,
+    pub(super) admission: Admission,
+    pub(super) started: Instant,
     pub(super) snapshots: Snapshots,
     pub(super) marks: Option<Marks>,
     /// The current term. The services read it when they answer a request without the driver.
@@ -100,7 +101,7 @@ pub(super) struct Driver {
     pub(super) disk_full: bool,
     pub(super) effects: Vec<Effect>,
     /// The shortest election timeout. A leader that shuts down waits this long for its successor.
-    pub(super) transfer_timeout: Duration,
+    pub(super) election: Duration,
     pub(super) shutdown: Shutdown,
     pub(super) counters: StatusCounters,
     pub(super) watches: Watches,
@@ -158,7 +159,7 @@ impl Driver {
     /// Starts the shutdown. A leader keeps running until it has transferred leadership or the
     /// transfer times out.
     fn start_shutdown(&mut self) -> Result<(), NodeError> {
-        self.shutdown = Shutdown::Until(Instant::now() + self.transfer_timeout);
+        self.shutdown = Shutdown::Until(Instant::now() + self.election);
         self.step(Event::Transfer { tag: SHUTDOWN_TAG, to: None })
     }
 
@@ -362,7 +363,7 @@ impl Driver {
                 }
                 Effect::Send(message) => self.transport.send(message),
                 Effect::Membership(configuration) => {
-                    self.identities.set_configuration(&configuration);
+                    self.admission.identities().set_configuration(&configuration);
                     self.transport.set_configuration(&configuration);
                 }
                 Effect::Role { role, term, leader } => self.role_changed(role, term, leader),
@@ -392,6 +393,7 @@ impl Driver {
 
     fn role_changed(&mut self, role: Role, term: u64, leader: Option<u64>) {
         self.term.store(term, Ordering::Relaxed);
+        self.admission.set_role(role, term);
         match (role, leader) {
             (Role::Leader, _) => info!("leads term {term}"),
             (Role::Follower, Some(leader)) => info!("follows node {leader} in term {term}"),

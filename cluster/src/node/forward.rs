@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
 use super::addresses::AddressBook;
+use super::admission::Admission;
 use super::config::{Config, REQUEST_MAX};
 use super::reply::{not_applied, unknown_outcome};
 use super::server::validate::is_read;
@@ -32,6 +33,7 @@ pub(super) struct Forwarder {
     id: NodeId,
     cluster: u64,
     addresses: AddressBook,
+    admission: Admission,
     links: Arc<Mutex<BTreeMap<NodeId, Arc<Link>>>>,
 }
 
@@ -64,9 +66,9 @@ impl ForwardError {
 
 impl Forwarder {
     /// Creates a forwarder without connections.
-    pub(super) fn new(config: &Config, addresses: AddressBook) -> Forwarder {
+    pub(super) fn new(config: &Config, addresses: AddressBook, admission: Admission) -> Forwarder {
         let links = Arc::default();
-        Forwarder { id: config.id, cluster: config.cluster, addresses, links }
+        Forwarder { id: config.id, cluster: config.cluster, addresses, admission, links }
     }
 
     /// Returns the link to a node at its current address, or `None` if the address is unknown.
@@ -142,7 +144,9 @@ impl Forwarder {
         let request = ForwardRequest { cluster, from, to: leader, request: Some(request) };
         let broken =
             |what: &str| ForwardError::Broken(format!("node {leader} did not answer: {what}"));
-        match timeout_at(deadline, client.forward(request)).await {
+        match timeout_at(deadline, client.forward(self.admission.greeting(leader).call(request)))
+            .await
+        {
             Ok(Ok(answer)) => {
                 answer.into_inner().response.ok_or_else(|| broken("the answer is empty"))
             }

@@ -6,20 +6,22 @@
 //! nodes carries it. Directories of older versions get an identity too.
 //!
 //! Every new connection starts with a `Hello`. A member durably stores the first identity that it
-//! sees for each other member. It drops messages with a different identity and notifies their
-//! sender. The sender stops if the notice comes from its own leader (`notices`).
+//! sees for each other member, and drops messages with a different identity. A node also sends the
+//! identities that it knows with each call (`greeting`), so the new node learns that it is not the
+//! one that the caller means. It stops if the caller leads (`notices`).
 //!
 //! When an id leaves the configuration, its identity is forgotten, also in the file. The protection
-//! has three limits:
+//! has four limits:
 //!
-//! * A member that never heard from the old node accepts the new one.
+//! * A member that never heard from the old node, or of it, accepts the new one.
+//! * A copy of a directory has the same identity, even if it lacks later votes and entries.
 //! * A member can miss that an id was removed and added again. This happens if the member received
 //!   a snapshot of the later state, or stopped before it updated the file. The member then
 //!   continues to reject the new node. Ids should therefore not be reused.
 //! * Changes that cannot be written because the disk is full are lost at the next restart.
 //!
 //! ```text
-//! identity = "RAFTNODE" format:u32 count:u32 own:u64 (id:u64 identity:u64)* crc:u32      little-endian
+//! identity = "RAFTNODE" format:u32 count:u32 own:u64 (id:u64 identity:u64)* crc:u32      see `record`
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,16 +30,12 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::NodeError;
+use super::record::RecordFile;
 use crate::log::warning;
 use crate::raft::{Configuration, NodeId};
-use crate::wal::{Disk, WalError};
+use crate::wal::Disk;
 
-const FILE_NAME: &str = "identity";
-const TEMPORARY_NAME: &str = "identity.tmp";
-const MAGIC: &[u8; 8] = b"RAFTNODE";
-const FORMAT: u32 = 1;
-/// The size of the header in bytes.
-const HEADER_SIZE: usize = 24;
+pub(super) const FILE: RecordFile = RecordFile { name: "identity", magic: b"RAFTNODE", width: 2 };
 
 /// The identities of this node and of the other members. Clones share the same state.
 #[derive(Clone)]
@@ -66,15 +64,10 @@ impl Identities {
     /// # Errors
     /// Returns an error if the disk fails or the file is damaged.
     pub(super) fn open(disk: Arc<dyn Disk>) -> Result<Identities, NodeError> {
-        let (own, identities) = if disk.names()?.iter().any(|name| name == FILE_NAME) {
-            let damage = || WalError::Damaged {
-                file: format!("{}/{FILE_NAME}", disk.place()),
-                offset: 0,
-                message: "its content is not valid".to_owned(),
-            };
-            decode(&disk.read(FILE_NAME)?).ok_or_else(damage)?
+        let (own, identities) = if let Some((own, pairs)) = FILE.read(&*disk)? {
+            (own, pairs.as_chunks().0.iter().map(|[id, identity]| (*id, *identity)).collect())
         } else {
-            let own = RandomState::new().hash_one(FILE_NAME).max(1);
+            let own = RandomState::new().hash_one(FILE.name).max(1);
             save(&*disk, own, &BTreeMap::new())?;
             (own, BTreeMap::new())
         };
@@ -85,6 +78,27 @@ impl Identities {
     /// Returns the identity of this node's data directory.
     pub(super) fn own(&self) -> u64 {
         self.inner.own
+    }
+
+    /// Returns the known identities of the other members.
+    pub(super) fn of_members(&self) -> BTreeMap<NodeId, u64> {
+        self.inner.known().identities.clone()
+    }
+
+    /// Takes over the identities that another node knows, in place of those that this node has
+    /// seen. They are persisted, on another thread, before this returns.
+    pub(super) async fn adopt(&self, mut theirs: BTreeMap<NodeId, u64>) {
+        {
+            let known = self.inner.known();
+            theirs.retain(|id, identity| {
+                known.members.contains(id) && known.identities.get(id) != Some(&*identity)
+            });
+        }
+        if theirs.is_empty() {
+            return;
+        }
+        let inner = Arc::clone(&self.inner);
+        drop(tokio::task::spawn_blocking(move || inner.adopt(theirs)).await);
     }
 
     /// Forgets the identities of nodes that are not in the new configuration, and updates the file
@@ -161,6 +175,16 @@ impl Inner {
         true
     }
 
+    fn adopt(&self, theirs: BTreeMap<NodeId, u64>) {
+        let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
+        {
+            let mut known = self.known();
+            let KnownMembers { members, identities } = &mut *known;
+            identities.extend(theirs.into_iter().filter(|(id, _)| members.contains(id)));
+        }
+        self.write_known();
+    }
+
     /// Writes the known identities to the file.
     fn save_known(&self) {
         let _saving = self.saving.lock().unwrap_or_else(PoisonError::into_inner);
@@ -171,48 +195,13 @@ impl Inner {
     fn write_known(&self) {
         let identities = self.known().identities.clone();
         if let Err(error) = save(&*self.disk, self.own, &identities) {
-            warning!("removed nodes will be known again after a restart: {error}");
+            warning!("a change of the known identities will be lost at a restart: {error}");
         }
     }
 }
 
 fn save(disk: &dyn Disk, own: u64, identities: &BTreeMap<NodeId, u64>) -> io::Result<()> {
-    let mut file = disk.create_empty(TEMPORARY_NAME)?;
-    file.write(0, &encode(own, identities))?;
-    file.sync()?;
-    disk.rename(TEMPORARY_NAME, FILE_NAME)?;
-    disk.sync()
-}
-
-fn encode(own: u64, identities: &BTreeMap<NodeId, u64>) -> Vec<u8> {
-    let mut bytes = MAGIC.to_vec();
-    bytes.extend_from_slice(&FORMAT.to_le_bytes());
-    bytes.extend_from_slice(&(identities.len() as u32).to_le_bytes());
-    let pairs = identities.iter().flat_map(|(id, identity)| [*id, *identity]);
-    for number in std::iter::once(own).chain(pairs) {
-        bytes.extend_from_slice(&number.to_le_bytes());
-    }
-    let crc = crc32c::crc32c(&bytes);
-    bytes.extend_from_slice(&crc.to_le_bytes());
-    bytes
-}
-
-fn decode(bytes: &[u8]) -> Option<(u64, BTreeMap<NodeId, u64>)> {
-    let (covered, crc) = bytes.split_last_chunk()?;
-    let head = covered.get(..HEADER_SIZE)?;
-    if crc32c::crc32c(covered) != u32::from_le_bytes(*crc)
-        || &head[..8] != MAGIC
-        || head[8..12] != FORMAT.to_le_bytes()
-    {
-        return None;
-    }
-    let numbers: Vec<u64> =
-        covered[16..].as_chunks().0.iter().map(|chunk| u64::from_le_bytes(*chunk)).collect();
-    let (own, pairs) = numbers.split_first()?;
-    let is_whole = head[12..16] == (pairs.len() as u32 / 2).to_le_bytes()
-        && covered.len() == HEADER_SIZE + pairs.len() * 8;
-    let identities = pairs.as_chunks().0.iter().map(|[id, identity]| (*id, *identity)).collect();
-    is_whole.then_some((*own, identities))
+    FILE.write(disk, own, identities.iter().flat_map(|(id, identity)| [*id, *identity]))
 }
 
 #[cfg(test)]
@@ -291,7 +280,7 @@ mod tests {
             let identities = identities.clone();
             async move { identities.accepts(2, 77).await }
         });
-        let is_written = || disk.names().unwrap().iter().any(|name| name == TEMPORARY_NAME);
+        let is_written = || disk.names().unwrap().iter().any(|name| name == "identity.tmp");
         until(is_written).await;
         assert!(is_written());
         identities.set_configuration(&Configuration::of([1]));
@@ -312,17 +301,9 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_any_bit_flipped_or_cut_anywhere_is_refused() {
-        let whole = encode(7, &[(1, 2), (3, 4)].into());
-        assert_eq!(decode(&whole), Some((7, [(1, 2), (3, 4)].into())));
-        for at in 0..whole.len() {
-            let mut damaged = whole.clone();
-            damaged[at] ^= 1;
-            assert_eq!(decode(&damaged), None, "{at}");
-            assert_eq!(decode(&whole[..at]), None, "{at}");
-        }
+    fn a_damaged_file_is_refused() {
         let disk = MemoryDisk::new();
-        disk.put(FILE_NAME, vec![0; 40]);
+        disk.put(FILE.name, vec![0; 40]);
         let error = Identities::open(Arc::new(disk)).map(drop).unwrap_err();
         assert!(error.exit_code() == 65 && error.to_string().contains("identity"), "{error}");
     }

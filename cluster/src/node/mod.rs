@@ -15,19 +15,26 @@
 //!
 //! * Every queue is bounded, and every wait has a time limit.
 //! * Clients get typed answers. An answer is definite only if the node knows the outcome.
+//! * The data directory decides who the members are, not the settings (`founders`). Only nodes of
+//!   the same cluster reach the Raft core (`admission`).
 //! * If writing to the log fails, the node acknowledges nothing more and stops.
 
 mod addresses;
+mod admission;
 mod clock;
 mod config;
+mod data_directory;
 mod driver;
 mod forward;
+mod founders;
+mod greeting;
 mod hard_states;
 mod identity;
 mod leases;
 mod notices;
 mod pending;
 mod process;
+mod record;
 mod reply;
 mod responder;
 mod results;
@@ -49,6 +56,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 
 pub use config::{Config, DEADLINE_MAX, REQUEST_MAX};
 pub use process::{Addresses, run};
@@ -56,14 +64,15 @@ pub use process::{Addresses, run};
 use crate::bug_marks::Marks;
 use crate::kv::Store;
 pub use crate::kv::{KEY_MAX, VALUE_MAX};
-use crate::log::{info, warning};
-use crate::raft::{self, Configuration, Index, Limits, NodeId, Raft, Recovered, Snapshot};
+use crate::raft::{self, Configuration, Index, Limits, NodeId, Raft};
 use crate::snapshot::{SnapshotError, SnapshotFiles};
-use crate::wal::{Disk, RecoveredLog, RecoveryReport, Wal, WalError};
+use crate::wal::{Disk, WalError};
 use addresses::AddressBook;
+use admission::Admission;
+use data_directory::DataDirectory;
 use driver::{Driver, Shutdown, StatusCounters};
 use forward::Forwarder;
-use identity::Identities;
+use founders::Founders;
 use leases::LeaseClock;
 use responder::Responder;
 use server::DriverHandle;
@@ -79,7 +88,7 @@ const CLOSE_DELAY: Duration = Duration::from_millis(100);
 /// Why a node stopped or could not start.
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
-    /// The settings are invalid.
+    /// The settings are invalid, or contradict the data directory.
     #[error("{0}")]
     Config(String),
     /// A required file, directory or socket is not available.
@@ -97,8 +106,8 @@ pub enum NodeError {
     Storage(String),
     /// This node ID is registered with a different data directory.
     #[error(
-        "the cluster knows node {id} with another data directory, node {leader}, which leads, says: what this node \
-         had promised is lost. Remove node {id} from the cluster, and let it join again under a new id"
+        "node {leader}, which leads, knows node {id} with another data directory: check `--data`. If that directory \
+         is lost, so are the node's votes. Remove node {id} from the cluster, and let it join again under a new id"
     )]
     Stranger {
         /// This node.
@@ -151,7 +160,8 @@ impl NodeError {
 /// `ready` once the log has been read and connections are accepted.
 ///
 /// # Errors
-/// Returns an error if the log cannot be opened or written, a server stopped, or `ready` failed.
+/// Returns an error if the settings contradict the data on `disk`, the log cannot be opened or
+/// written, a server stopped, or `ready` failed.
 pub async fn serve(
     config: Config,
     disk: Arc<dyn Disk>,
@@ -160,30 +170,18 @@ pub async fn serve(
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
     config.validate()?;
-    let identities = Identities::open(Arc::clone(&disk))?;
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, config.bugs);
-    let (snapshot, store) = files.load()?.unzip();
-    let (wal, contents, report) =
-        Wal::open(Arc::clone(&disk), config.id, config.segment_size, config.bugs)?;
-    log_recovery(snapshot.as_ref(), &contents, &report);
-    let recovered = recovered(&*disk, snapshot, contents)?;
+    let DataDirectory { identities, founders, wal, recovered, store } =
+        DataDirectory::open(&config, &disk, &files)?;
+    let admission = Admission::new(&config, disk, identities, &founders);
     let marks = config.marks.as_deref().map(Marks::open).transpose()?;
     let own = Some(listeners.peer.local_addr()?).filter(|address| !address.ip().is_unspecified());
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());
     let (driver_handle, inputs, term) =
-        DriverHandle::new(&config, addresses.clone(), files.clone(), identities.clone());
-    let mut settings = raft::Config {
-        bugs: config.bugs,
-        limits: limits(&config),
-        election_beats: config.election_beats(),
-        lease: config.lease(),
-        ..raft::Config::new(config.id, first_configuration(&config, own))
-    };
-    if let Some(most) = config.bugs.needs().append_entries {
-        settings.limits.append_entries = most;
-    }
-    let raft = Raft::new(settings, recovered);
+        DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone());
+    let first = first_configuration(&config, &founders, own);
+    let raft = Raft::new(raft_settings(&config, first), recovered);
     let driver = Driver {
         role: raft.role(),
         durable: 0,
@@ -194,25 +192,30 @@ pub async fn serve(
         snapshots: Snapshots::new(
             &config,
             addresses.clone(),
+            admission.clone(),
             files,
             driver_handle.snapshot_events.clone(),
         ),
         wal,
         timers: Timers::new(config.heartbeat, config.election),
-        transport: Transport::new(&config, identities.own(), own, addresses.clone()),
-        identities,
+        transport: Transport::new(&config, admission.clone(), own, addresses.clone()),
+        admission: admission.clone(),
+        started: Instant::now(),
         marks,
         term,
         effects: Vec::new(),
-        transfer_timeout: config.election,
+        election: config.election,
         shutdown: Shutdown::NotRequested,
         counters: StatusCounters::default(),
         watches: Watches::default(),
         leases: LeaseClock::new(),
     };
     let mut peers = server::serve_peers(driver_handle.clone(), listeners.peer);
-    let mut clients =
-        server::serve_clients(driver_handle, Forwarder::new(&config, addresses), listeners.client);
+    let mut clients = server::serve_clients(
+        driver_handle,
+        Forwarder::new(&config, addresses, admission),
+        listeners.client,
+    );
     ready()?;
     let ended = |result| NodeError::Server(format!("{result:?}"));
     let result = tokio::select! {
@@ -227,19 +230,34 @@ pub async fn serve(
     result
 }
 
-/// Returns the cluster configuration to use until the log contains one. It is empty for a node that
-/// joins an existing cluster.
-fn first_configuration(config: &Config, own: Option<SocketAddr>) -> Configuration {
-    if config.join {
-        return Configuration::default();
+/// Returns the settings of the Raft core, which starts with the configuration `first`.
+fn raft_settings(config: &Config, first: Configuration) -> raft::Config {
+    let mut settings = raft::Config {
+        bugs: config.bugs,
+        limits: limits(config),
+        election_beats: config.election_beats(),
+        lease: config.lease(),
+        ..raft::Config::new(config.id, first)
+    };
+    if let Some(most) = config.bugs.needs().append_entries {
+        settings.limits.append_entries = most;
     }
+    settings
+}
+
+/// Returns the cluster configuration to use until the log contains one: the founders, with the
+/// addresses from the settings. It is empty if the node does not know the founders.
+fn first_configuration(
+    config: &Config,
+    founders: &Founders,
+    own: Option<SocketAddr>,
+) -> Configuration {
+    let voters = founders.voters();
     let own = own.map(|address| (config.id, address));
-    let peers = config.peers.iter().map(|(id, address)| (*id, *address));
-    let addresses = peers.chain(own).map(|(id, address)| (id, address.to_string().into()));
-    Configuration {
-        addresses: addresses.collect(),
-        ..Configuration::of(config.peers.keys().copied().chain([config.id]))
-    }
+    let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
+    let addresses = given.chain(own).filter(|(id, _)| voters.contains(id));
+    let addresses = addresses.map(|(id, address)| (id, address.to_string().into())).collect();
+    Configuration { addresses, ..Configuration::of(voters) }
 }
 
 /// The sockets of a node.
@@ -278,36 +296,5 @@ fn limits(config: &Config) -> Limits {
         (Some(tail_entries), _) => Limits { tail_entries, ..limits },
         (None, 0) => limits,
         (None, entries) => Limits { tail_entries: entries / 2, ..limits },
-    }
-}
-
-/// Combines the recovered snapshot and log. Fails if entries are missing between them.
-fn recovered(
-    disk: &dyn Disk,
-    snapshot: Option<Snapshot>,
-    contents: RecoveredLog,
-) -> Result<Recovered, NodeError> {
-    let RecoveredLog { hard_state, base, entries } = contents;
-    let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.last.index);
-    if covered < base.index {
-        let (file, index) = (disk.place(), base.index);
-        let message = format!("the log begins after entry {index}, the snapshot ends at {covered}");
-        return Err(SnapshotError::Damaged { file, message }.into());
-    }
-    Ok(Recovered { hard_state, snapshot, base, log: entries })
-}
-
-fn log_recovery(snapshot: Option<&Snapshot>, contents: &RecoveredLog, report: &RecoveryReport) {
-    if let Some(snapshot) = snapshot {
-        info!("snapshot read: the state as of {}", snapshot.last);
-    }
-    let RecoveryReport { segments, records, torn } = report;
-    let (term, last) =
-        (contents.hard_state.term, contents.base.index + contents.entries.len() as u64);
-    info!("log read: {segments} segments, {records} records, term {term}, last index {last}");
-    if let Some((file, offset, bytes)) = torn {
-        warning!(
-            "cut a torn tail off {file} at offset {offset} ({bytes} bytes): never acknowledged"
-        );
     }
 }

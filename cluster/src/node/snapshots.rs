@@ -18,15 +18,17 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::addresses::AddressBook;
+use super::admission::Admission;
 use super::config::Config;
 use super::driver::Driver;
+use super::greeting::Greeting;
 use super::{NodeError, transport};
 use crate::bug::{Bug, Mark};
 use crate::kv::Store;
 use crate::log::{info, warning};
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{self, SnapshotChunk, SnapshotOffer, SnapshotStatus, SnapshotWanted};
-use crate::raft::{Entry, Event, Index, NodeId, Position, Snapshot, Term};
+use crate::raft::{Configuration, Entry, Event, Index, NodeId, Position, Snapshot, Term};
 use crate::snapshot::{Offer, RateLimiter, SnapshotError, SnapshotFiles};
 
 /// The maximum size of a chunk in bytes.
@@ -70,6 +72,7 @@ pub(super) struct Snapshots {
     id: NodeId,
     cluster: u64,
     addresses: AddressBook,
+    admission: Admission,
     limiter: RateLimiter,
     chunk_size: usize,
     /// The snapshot thresholds, in entries and in bytes.
@@ -99,6 +102,7 @@ impl Snapshots {
     pub(super) fn new(
         config: &Config,
         addresses: AddressBook,
+        admission: Admission,
         files: SnapshotFiles,
         events: mpsc::Sender<SnapshotEvent>,
     ) -> Snapshots {
@@ -109,6 +113,7 @@ impl Snapshots {
             id: config.id,
             cluster: config.cluster,
             addresses,
+            admission,
             limiter: RateLimiter {
                 rate: config.snapshot_rate,
                 stop: Arc::new(AtomicBool::new(false)),
@@ -170,10 +175,12 @@ impl Snapshots {
         let (cluster, from) = (self.cluster, self.id);
         let offer = SnapshotOffer { cluster, from, to, term, ..SnapshotOffer::default() };
         let (files, limiter) = (self.files.clone(), self.limiter.clone());
-        let chunk_size = self.chunk_size;
+        let (chunk_size, greeting) = (self.chunk_size, self.admission.greeting(to));
         self.tasks.spawn(async move {
             let sent = match address {
-                Some(address) => transfer(address, offer, files, limiter, chunk_size).await,
+                Some(address) => {
+                    transfer(address, &greeting, offer, files, limiter, chunk_size).await
+                }
                 None => Err("its address is not known".to_owned()),
             };
             let event = match sent {
@@ -250,7 +257,14 @@ impl Driver {
                 }
             }
         }
-        let snapshot = self.raft.snapshot_at_applied();
+        let mut snapshot = self.raft.snapshot_at_applied();
+        // A node that joins has no configuration before the first change. The founders were the
+        // members then.
+        if snapshot.configuration.voters.is_empty()
+            && let Some(founders) = self.admission.founders()
+        {
+            snapshot.configuration = Arc::new(Configuration::of(founders.iter().copied()));
+        }
         self.snapshots.write(snapshot, self.responder.store.clone());
     }
 
@@ -316,6 +330,7 @@ fn discard(store: Option<impl Send + 'static>) {
 /// it covers.
 pub(super) async fn transfer(
     address: SocketAddr,
+    greeting: &Greeting,
     offer: SnapshotOffer,
     files: SnapshotFiles,
     limiter: RateLimiter,
@@ -327,7 +342,7 @@ pub(super) async fn transfer(
     let place = proto::Position { term: last.term, index: last.index };
     let offer = SnapshotOffer { last: Some(place), size, crc, ..offer };
     let mut client = PeerClient::new(channel);
-    let wanted = timeout(TRANSFER_TIMEOUT, client.offer_snapshot(offer)).await;
+    let wanted = timeout(TRANSFER_TIMEOUT, client.offer_snapshot(greeting.call(offer))).await;
     let wanted = wanted.map_err(|_| "it took too long")?.map_err(|s| s.message().to_owned())?;
     let SnapshotWanted { wanted, offset } = wanted.into_inner();
     if !wanted {
@@ -340,7 +355,7 @@ pub(super) async fn transfer(
     let reading = tokio::task::spawn_blocking(move || {
         read(reader, offer, offset, chunk_size, &limiter, &chunks)
     });
-    let call = async { client.install_snapshot(ReceiverStream::new(stream)).await };
+    let call = async { client.install_snapshot(greeting.call(ReceiverStream::new(stream))).await };
     match timeout(most, call).await {
         Ok(Ok(_)) => Ok(last),
         Ok(Err(status)) => match reading.await {

@@ -53,7 +53,7 @@ impl Driver {
             outgoing: raft.configuration().outgoing.iter().copied().collect(),
             learners: raft.configuration().learners.iter().copied().collect(),
             disk_full: self.disk_full,
-            identity: self.identities.own(),
+            identity: self.admission.identities().own(),
             configured: raft.configured_at(),
             truncations: self.counters.truncations,
             leaderless_elections: self.counters.leaderless_elections,

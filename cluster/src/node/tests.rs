@@ -24,7 +24,7 @@ use crate::proto::{
     ErrorCode, OpenSessionRequest, Read, Reason, Request, Response, Role, SnapshotOffer,
     StatusRequest, TakeSnapshotRequest, Write, open_session_response, request, response,
 };
-use crate::raft::Position;
+use crate::raft::{Position, Snapshot};
 use crate::snapshot::RateLimiter;
 use crate::wal::MemoryDisk;
 
@@ -446,7 +446,12 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let (most, passed) = (Arc::new(AtomicU64::new(size / 4 * 3)), Arc::new(AtomicU64::new(0)));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };
-    let send = || transfer(address, offer, files.clone(), limiter.clone(), 256 << 10);
+    let (founders, identities, stage) = (None, [].into(), greeting::Stage::Leading);
+    let greeting = greeting::Greeting { cluster: 1, from: 9, to: 1, founders, identities, stage };
+    let foreign = greeting::Greeting { cluster: 2, ..greeting.clone() };
+    let refused = transfer(node.peer, &foreign, offer, files.clone(), limiter.clone(), 256 << 10);
+    assert!(refused.await.unwrap_err().contains("of cluster 2"));
+    let send = || transfer(address, &greeting, offer, files.clone(), limiter.clone(), 256 << 10);
     send().await.unwrap_err();
     let first = passed.load(Relaxed);
     assert!(first >= size / 4 * 3, "{first} of {size} bytes");

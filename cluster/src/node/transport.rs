@@ -18,10 +18,12 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::Stream;
+use tonic::Code;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
 use super::addresses::AddressBook;
+use super::admission::Admission;
 use super::config::Config;
 use super::notices::NoticeKind;
 use super::wire;
@@ -80,8 +82,7 @@ fn innermost(error: &dyn std::error::Error) -> String {
 pub(super) struct Transport {
     id: NodeId,
     cluster: u64,
-    /// The identity of this node's data directory.
-    identity: u64,
+    admission: Admission,
     /// The address on which this node listens, for peers that do not know it.
     own: Option<SocketAddr>,
     addresses: AddressBook,
@@ -104,13 +105,13 @@ impl Transport {
     /// Creates the transport without connections.
     pub(super) fn new(
         config: &Config,
-        identity: u64,
+        admission: Admission,
         own: Option<SocketAddr>,
         addresses: AddressBook,
     ) -> Transport {
         let Config { id, cluster, election, .. } = *config;
         let (links, tasks) = (BTreeMap::new(), JoinSet::new());
-        Transport { id, cluster, identity, own, addresses, election, links, tasks }
+        Transport { id, cluster, admission, own, addresses, election, links, tasks }
     }
 
     /// Connects to the members of a new configuration. Connections to non-members are closed after
@@ -125,6 +126,9 @@ impl Transport {
             let address = self.addresses.get(member).filter(|_| member != self.id);
             if let Some(address) = address {
                 self.link(member, address).until = None;
+                // A node stores only the identities of members, and it may not have counted this
+                // node as one when the stream began.
+                self.send_notice(member, NoticeKind::Hello);
             }
         }
     }
@@ -151,8 +155,9 @@ impl Transport {
         self.links.entry(to).or_insert_with(|| {
             let queue = Queue::default();
             let hello = wire::encode_notice(self.cluster, self.id, to, NoticeKind::Hello);
-            let hello = Envelope { identity: self.identity, ..hello };
-            let work = keep_connected(to, address, self.own, hello, queue.clone(), self.election);
+            let hello = Envelope { identity: self.admission.identities().own(), ..hello };
+            let (own, admission) = (self.own, self.admission.clone());
+            let work = keep_connected(address, own, admission, hello, queue.clone(), self.election);
             let task = self.tasks.spawn(work);
             Link { address, queue, task, until: None }
         })
@@ -180,7 +185,8 @@ impl Transport {
         if link.until.is_some() {
             link.until = Some(Instant::now() + LINGER);
         }
-        link.queue.push(weight, Envelope { identity: self.identity, ..envelope });
+        let identity = self.admission.identities().own();
+        link.queue.push(weight, Envelope { identity, ..envelope });
     }
 }
 
@@ -195,31 +201,37 @@ fn weight(message: &Message) -> usize {
 }
 
 async fn keep_connected(
-    peer: NodeId,
     address: SocketAddr,
     own: Option<SocketAddr>,
+    admission: Admission,
     hello: Envelope,
     queue: Queue,
     election: Duration,
 ) {
+    let peer = hello.to;
     let own: Option<MetadataValue<_>> = own.and_then(|own| own.to_string().parse().ok());
     let mut pause = RECONNECT_PAUSE.0;
     // A restarted node should hear from the leader before its election timeout ends.
     let longest_pause = (election / 2).clamp(RECONNECT_PAUSE.0, RECONNECT_PAUSE.1);
-    let mut last_error = String::new();
+    let (mut last_error, mut was_refused) = (String::new(), false);
     loop {
         let start = Instant::now();
         let connected = timeout(election * 2, connect(address)).await;
         let ended = match connected.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
             Ok(channel) => {
                 let mut client = PeerClient::new(channel);
-                info!("connected to node {peer}");
-                let mut call = tonic::Request::new(queue.stream(hello.clone()));
+                if !was_refused {
+                    info!("connected to node {peer}");
+                }
+                let mut call = admission.greeting(peer).call(queue.stream(hello.clone()));
                 if let Some(own) = own.clone() {
                     call.metadata_mut().insert(PEER_ADDRESS, own);
                 }
-                match client.raft(call).await {
+                let answer = client.raft(call).await;
+                was_refused = answer.as_ref().is_err_and(|s| s.code() == Code::FailedPrecondition);
+                match answer {
                     Ok(_) => "it ended the stream".to_owned(),
+                    Err(status) if was_refused => status.message().to_owned(),
                     Err(status) => innermost(&status),
                 }
             }

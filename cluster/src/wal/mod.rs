@@ -54,6 +54,7 @@ pub use format::{FORMAT, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
 #[cfg(test)]
 pub(crate) use memory::MemoryDisk;
 pub use recovery::RecoveryReport;
+pub(crate) use recovery::is_segment;
 pub use replay::RecoveredLog;
 pub use segments::SEGMENT_MIN;
 
@@ -91,7 +92,7 @@ pub enum WalError {
     },
     /// The directory contains the log of a node with another id.
     #[error(
-        "{place} holds the log of node {owner}, not of node {node}: give each node its own data directory"
+        "{place} holds the log of node {owner}, not of node {node}: check `--id` and `--data`, and give each node its own data directory"
     )]
     WrongNode {
         /// The data directory.

@@ -80,6 +80,15 @@ pub(super) fn segment_name(number: u64) -> String {
     format!("wal-{number:08}")
 }
 
+/// Checks whether a file is a segment of the log.
+pub(crate) fn is_segment(name: &str) -> bool {
+    segment_number(name).is_some()
+}
+
+fn segment_number(name: &str) -> Option<u64> {
+    name.strip_prefix("wal-")?.parse().ok()
+}
+
 /// Reads all segments of the log of `node`.
 pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
     let (stale, numbers) = segment_numbers(disk)?;
@@ -156,8 +165,7 @@ pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
 /// Returns the segment numbers in the directory in ascending order, split at the last gap.
 fn segment_numbers(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), WalError> {
     let names = disk.names().map_err(|e| WalError::io(disk, "list", "the data directory", e))?;
-    let parse = |name: String| name.strip_prefix("wal-")?.parse::<u64>().ok();
-    let mut numbers: Vec<u64> = names.into_iter().filter_map(parse).collect();
+    let mut numbers: Vec<u64> = names.iter().filter_map(|name| segment_number(name)).collect();
     numbers.sort_unstable();
     let gap = numbers.windows(2).rposition(|pair| pair[0] + 1 != pair[1]);
     let after = numbers.split_off(gap.map_or(0, |place| place + 1));

@@ -23,14 +23,17 @@ use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_stream::{Stream, StreamExt};
+use tonic::Status;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use super::addresses::AddressBook;
+use super::admission::Admission;
 use super::config::{Config, DEADLINE_MAX, REQUEST_MAX};
 use super::driver::Inputs;
 use super::forward::Forwarder;
-use super::identity::Identities;
+use super::greeting::Greeting;
 use super::notices::Notice;
 use super::reply::{PendingRequest, Reply, RequestKind, not_applied, unknown_outcome};
 use super::snapshots::{SnapshotEvent, SnapshotRequest};
@@ -90,7 +93,7 @@ pub(super) struct DriverHandle {
     /// Limits the number of threads that compute digests of the state.
     state_readers: Arc<Semaphore>,
     notices: mpsc::Sender<Notice>,
-    identities: Identities,
+    admission: Admission,
     pub(super) snapshot_events: mpsc::Sender<SnapshotEvent>,
     snapshot_requests: mpsc::Sender<SnapshotRequest>,
     /// Limits the number of calls that wait for a snapshot.
@@ -111,7 +114,7 @@ impl DriverHandle {
         config: &Config,
         addresses: AddressBook,
         files: SnapshotFiles,
-        identities: Identities,
+        admission: Admission,
     ) -> (DriverHandle, Inputs, Arc<AtomicU64>) {
         let (message_sender, messages) = mpsc::channel(MESSAGE_QUEUE);
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE);
@@ -133,7 +136,7 @@ impl DriverHandle {
             state: state_sender,
             state_readers: Arc::new(Semaphore::new(STATE_READERS)),
             notices: notice_sender,
-            identities,
+            admission,
             snapshot_events: snapshot_event_sender,
             snapshot_requests: snapshot_request_sender,
             snapshot_permits: Arc::new(Semaphore::new(SNAPSHOT_REQUEST_QUEUE)),
@@ -157,6 +160,11 @@ impl DriverHandle {
             },
             term,
         )
+    }
+
+    /// Checks that a call comes from this node's cluster, and returns its greeting if it has one.
+    async fn admit(&self, metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
+        self.admission.admit(metadata, &self.notices).await
     }
 
     /// Executes a client's request on this node.

@@ -14,6 +14,7 @@ use crate::proto::{
     Closed, Envelope, ForwardRequest, ForwardResponse, SnapshotAnswer, SnapshotChunk,
     SnapshotOffer, SnapshotWanted, forward_request, forward_response,
 };
+use crate::raft::Body;
 
 /// Receives Raft messages, and answers requests that a follower has forwarded.
 pub(super) struct PeerService {
@@ -31,17 +32,18 @@ impl Peer for PeerService {
     async fn raft(&self, call: Call<Streaming<Envelope>>) -> Result<Answer<Closed>, Status> {
         let listens = call.metadata().get(PEER_ADDRESS).and_then(|address| address.to_str().ok());
         let mut listens: Option<SocketAddr> = listens.and_then(|address| address.parse().ok());
-        let mut stream = call.into_inner();
-        let DriverHandle { id, cluster, addresses, identities, notices, .. } = &self.driver;
+        let (metadata, _, mut stream) = call.into_parts();
+        let greeting = self.driver.admit(&metadata).await?;
+        let DriverHandle { id, cluster, addresses, admission, notices, .. } = &self.driver;
         let mut complained = false;
         while let Some(envelope) = stream.message().await? {
             let (from, identity) = (envelope.from, envelope.identity);
             match wire::decode(envelope, *cluster, *id) {
                 Ok(received) => {
-                    if let Some(address) = listens.take() {
-                        addresses.report(from, address);
+                    if let Some(greeting) = &greeting {
+                        admission.hear(greeting, is_from_leader(&received)).await?;
                     }
-                    if !identities.accepts(from, identity).await {
+                    if !admission.identities().accepts(from, identity).await {
                         if !complained {
                             warning!("dropped: node {from} has lost its data directory");
                             complained = true;
@@ -51,10 +53,17 @@ impl Peer for PeerService {
                         notices.try_send(Notice::IdentityMismatch { from, identity }).ok();
                         continue;
                     }
+                    if let Some(address) = listens.take() {
+                        addresses.report(from, address);
+                    }
                     let stopping = || Status::unavailable("the node is shutting down");
                     let passed_on = match received {
                         Received::Message(message) => self.driver.messages.send(message).await.ok(),
                         Received::Notice(_, NoticeKind::Hello) => Some(()),
+                        // An older version believes its flags, so it may be wrong about the members.
+                        Received::Notice(_, NoticeKind::NotMember { .. }) if greeting.is_none() => {
+                            Some(())
+                        }
                         Received::Notice(from, kind) => {
                             notices.send(Notice::Received { from, kind }).await.ok()
                         }
@@ -76,6 +85,7 @@ impl Peer for PeerService {
         &self,
         call: Call<SnapshotOffer>,
     ) -> Result<Answer<SnapshotWanted>, Status> {
+        self.driver.admit(call.metadata()).await?;
         super::snapshot::answer_offer(&self.driver, &call.into_inner()).await.map(Answer::new)
     }
 
@@ -83,10 +93,16 @@ impl Peer for PeerService {
         &self,
         call: Call<Streaming<SnapshotChunk>>,
     ) -> Result<Answer<SnapshotAnswer>, Status> {
-        super::snapshot::install(&self.driver, call.into_inner()).await.map(Answer::new)
+        let (metadata, _, chunks) = call.into_parts();
+        if let Some(greeting) = self.driver.admit(&metadata).await? {
+            // Only a leader sends snapshots.
+            self.driver.admission.hear(&greeting, true).await?;
+        }
+        super::snapshot::install(&self.driver, chunks).await.map(Answer::new)
     }
 
     async fn forward(&self, call: Call<ForwardRequest>) -> Result<Answer<ForwardResponse>, Status> {
+        self.driver.admit(call.metadata()).await?;
         let ForwardRequest { cluster, to, request, .. } = call.into_inner();
         let driver = &self.driver;
         if cluster != driver.cluster || to != driver.id {
@@ -106,4 +122,10 @@ impl Peer for PeerService {
         };
         Ok(Answer::new(ForwardResponse { response: Some(response) }))
     }
+}
+
+/// Checks whether this is a message that only a leader sends.
+fn is_from_leader(received: &Received) -> bool {
+    let Received::Message(message) = received else { return false };
+    matches!(message.body, Body::Append { .. } | Body::Heartbeat { .. })
 }

@@ -1,0 +1,161 @@
+//! Keeps nodes of other clusters away from the Raft core.
+//!
+//! Raft trusts every message: a leader of another cluster would replace this node's log. Therefore
+//! every call between nodes (messages, snapshots and forwarded requests) carries a `greeting`, and
+//! the receiver refuses the call unless the caller belongs to its cluster. A refused call changes
+//! nothing in a node that has data. `notices` says when it stops a blank node.
+//!
+//! Older versions send no greeting. Their calls are accepted, and only the identity in each of
+//! their messages is checked.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use tokio::sync::mpsc;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+
+use super::config::Config;
+use super::founders::{self, Founders, NodeIds, list};
+use super::greeting::{Greeting, Refusal, Stage};
+use super::identity::Identities;
+use super::notices::Notice;
+use crate::log::{info, warning};
+use crate::raft::{NodeId, Role, Term};
+use crate::wal::Disk;
+
+/// The maximum number of different refusals that are remembered, so that each is logged once.
+const LOGGED_MAX: usize = 64;
+
+/// Greets other nodes and checks their greetings. Clones share the same state.
+#[derive(Clone)]
+pub(super) struct Admission {
+    inner: Arc<Inner>,
+}
+
+struct Inner {
+    id: NodeId,
+    cluster: u64,
+    /// Whether the settings say that this node joins.
+    joins: bool,
+    disk: Arc<dyn Disk>,
+    identities: Identities,
+    /// Empty until the founders are known.
+    founders: OnceLock<NodeIds>,
+    stage: Mutex<Stage>,
+    logged: Mutex<BTreeSet<String>>,
+}
+
+impl Admission {
+    /// Creates the admission of a node. The driver reports the node's role before any call arrives.
+    pub(super) fn new(
+        config: &Config,
+        disk: Arc<dyn Disk>,
+        identities: Identities,
+        founders: &Founders,
+    ) -> Admission {
+        let Config { id, cluster, join: joins, .. } = *config;
+        let founders = founders.known().cloned().map(OnceLock::from).unwrap_or_default();
+        let (stage, logged) = (Mutex::new(Stage::Active), Mutex::default());
+        let inner = Inner { id, cluster, joins, disk, identities, founders, stage, logged };
+        Admission { inner: Arc::new(inner) }
+    }
+
+    /// Returns the identities of this node and of the other members.
+    pub(super) fn identities(&self) -> &Identities {
+        &self.inner.identities
+    }
+
+    /// Returns the founders, if this node knows them.
+    pub(super) fn founders(&self) -> Option<&NodeIds> {
+        self.inner.founders.get()
+    }
+
+    /// Records the node's role and term, for later greetings.
+    pub(super) fn set_role(&self, role: Role, term: Term) {
+        *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner) = match role {
+            _ if term == 0 => Stage::Blank,
+            Role::Leader => Stage::Leading,
+            Role::Follower | Role::PreCandidate | Role::Candidate => Stage::Active,
+        };
+    }
+
+    /// Returns this node's greeting for a call to node `to`.
+    pub(super) fn greeting(&self, to: NodeId) -> Greeting {
+        let Inner { id, cluster, .. } = *self.inner;
+        let mut identities = self.identities().of_members();
+        identities.insert(id, self.identities().own());
+        let stage = *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner);
+        Greeting { cluster, from: id, to, founders: self.founders().cloned(), identities, stage }
+    }
+
+    /// Checks a call from another node, and returns its greeting if it has one. The driver learns of
+    /// a refusal through `notices`.
+    pub(super) async fn admit(
+        &self,
+        metadata: &MetadataMap,
+        notices: &mpsc::Sender<Notice>,
+    ) -> Result<Option<Greeting>, Status> {
+        let Some(caller) = Greeting::of(metadata)? else { return Ok(None) };
+        let (own, from) = (self.greeting(caller.from), caller.from);
+        if let Err(refusal) = own.check(&caller) {
+            if !matches!(refusal, Refusal::Misdirected { .. }) {
+                let is_replaced = refusal == Refusal::OtherDirectory { node: own.from, by: from };
+                let replaced_says_leader = is_replaced && caller.stage == Stage::Leading;
+                // If the queue is full, the caller's next attempt causes another notice.
+                notices.try_send(Notice::Refused { from, replaced_says_leader }).ok();
+            }
+            return Err(self.refuse(&refusal));
+        }
+        if own.defers_to(&caller) {
+            let mut others = caller.identities.clone();
+            others.remove(&own.from);
+            self.identities().adopt(others).await;
+        }
+        Ok(Some(caller))
+    }
+
+    /// Checks a message on a call that was admitted earlier. A node that does not know the founders
+    /// learns them from the first leader that it hears, and from then on refuses other clusters.
+    pub(super) async fn hear(&self, caller: &Greeting, is_from_leader: bool) -> Result<(), Status> {
+        if is_from_leader
+            && self.founders().is_none()
+            && let Some(theirs) = caller.founders.clone()
+        {
+            let inner = Arc::clone(&self.inner);
+            let learned = tokio::task::spawn_blocking(move || inner.learn(theirs)).await;
+            learned.map_err(|error| Status::internal(error.to_string()))?;
+        }
+        let checked = caller.check_founders(self.inner.id, self.founders());
+        checked.map_err(|refusal| self.refuse(&refusal))
+    }
+
+    /// Logs a refusal once, and returns it as the answer to the caller.
+    fn refuse(&self, refusal: &Refusal) -> Status {
+        let message = refusal.to_string();
+        let mut logged = self.inner.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.len() >= LOGGED_MAX {
+            logged.clear();
+        }
+        if logged.insert(message.clone()) {
+            warning!("refused a call: {message}");
+        }
+        Status::failed_precondition(message)
+    }
+}
+
+impl Inner {
+    /// Stores the founders, unless another call was faster.
+    fn learn(&self, learned: NodeIds) {
+        self.founders.get_or_init(|| {
+            info!("the cluster was founded by {}", list(&learned));
+            if self.joins && learned.contains(&self.id) {
+                warning!("this node is a founder: start it with `--peer`, and without `--join`");
+            }
+            if let Err(error) = founders::save(&*self.disk, self.cluster, &learned) {
+                warning!("the founders will be learned again after a restart: {error}");
+            }
+            learned
+        });
+    }
+}

@@ -1,0 +1,279 @@
+//! The founders of a cluster: its voters until the log contains a configuration.
+//!
+//! Raft is safe only if all nodes start from the same configuration. A node that forgets its peers
+//! elects itself and acknowledges writes that the others never see. Therefore the settings name the
+//! founders only once. The first start stores them before the node sends or answers anything, and
+//! later starts are compared with the data directory:
+//!
+//! * While the founders are the members, a start with other peers is refused.
+//! * After a membership change, the log names the members, and the settings only give addresses.
+//! * A node that joins stores an empty set, and learns the founders from its first leader.
+//!
+//! Only ids are stored, so addresses may change at every start.
+//!
+//! Directories of older versions have no such file. [`infer`] finds their founders where the other
+//! files show them. Otherwise the node learns them from a leader, like a node that joins.
+//!
+//! ```text
+//! founders = "RAFTFNDR" format:u32 count:u32 cluster:u64 id:u64* crc:u32      see `record`
+//! ```
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::io;
+
+use super::record::RecordFile;
+use super::{Config, NodeError, identity};
+use crate::log::warning;
+use crate::raft::{Configuration, NodeId, Payload, Recovered};
+use crate::wal::{self, Disk, WalError};
+
+const FILE: RecordFile = RecordFile { name: "founders", magic: b"RAFTFNDR", width: 1 };
+
+/// A set of nodes.
+pub(super) type NodeIds = BTreeSet<NodeId>;
+
+/// What a data directory says about its founders, before the node opens the other files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Stored {
+    /// No node has run in the directory.
+    Nothing,
+    /// The directory has an identity but no founders. An older version wrote it, or the first start
+    /// was interrupted.
+    OnlyIdentity,
+    /// The founders. Empty if the node joins and has not learned them.
+    Founders(NodeIds),
+}
+
+/// The founders with which a node starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Founders {
+    /// The founders are certain, and other nodes are compared with them.
+    Known(NodeIds),
+    /// Nothing in the directory confirms or contradicts the founders in the settings.
+    Assumed(NodeIds),
+    /// The node has its configuration from a snapshot, or waits for a leader.
+    Unknown,
+}
+
+impl Founders {
+    /// Returns the founders if they are certain.
+    pub(super) fn known(&self) -> Option<&NodeIds> {
+        match self {
+            Founders::Known(ids) => Some(ids),
+            Founders::Assumed(_) | Founders::Unknown => None,
+        }
+    }
+
+    /// Returns the voters until the log contains a configuration.
+    pub(super) fn voters(&self) -> NodeIds {
+        match self {
+            Founders::Known(ids) | Founders::Assumed(ids) => ids.clone(),
+            Founders::Unknown => NodeIds::new(),
+        }
+    }
+}
+
+/// Reads the founders. Must be called before the identity and the log are opened, because opening
+/// creates them if they are missing.
+///
+/// # Errors
+/// Returns an error if the disk fails, a file is damaged or missing, or the directory belongs to
+/// another cluster ID.
+pub(super) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
+    let names = disk.names()?;
+    let has_identity = names.iter().any(|name| name == identity::FILE.name);
+    let Some((theirs, ids)) = FILE.read(disk)? else {
+        return Ok(if has_identity { Stored::OnlyIdentity } else { Stored::Nothing });
+    };
+    let place = disk.place();
+    if theirs != cluster {
+        return Err(NodeError::Config(format!(
+            "{place} belongs to cluster {theirs}, not to cluster {cluster}: choose another data \
+             directory"
+        )));
+    }
+    // The founders are written last, so the other files have existed. A node that kept its identity
+    // and lost its log would vote again, and no other node could tell.
+    let has_log = names.iter().any(|name| wal::is_segment(name));
+    if !has_identity || !has_log {
+        let missing = if has_log { "the file `identity`" } else { "every segment of the log" };
+        let message = format!("{missing} is missing, although a node has run here");
+        return Err(WalError::Damaged { file: place, offset: 0, message }.into());
+    }
+    Ok(Stored::Founders(ids.into_iter().collect()))
+}
+
+/// Durably stores the founders.
+pub(super) fn save(disk: &dyn Disk, cluster: u64, founders: &NodeIds) -> io::Result<()> {
+    FILE.write(disk, cluster, founders.iter().copied())
+}
+
+/// Decides with which founders the node starts, and stores them if they are new. `heard` are the
+/// members whose identities the directory holds.
+///
+/// # Errors
+/// Returns an error if the settings contradict the directory, or if a first start cannot write.
+pub(super) fn settle(
+    config: &Config,
+    disk: &dyn Disk,
+    stored: &Stored,
+    recovered: &Recovered,
+    heard: &NodeIds,
+) -> Result<Founders, NodeError> {
+    let place = disk.place();
+    let refuse = |problem| NodeError::Config(format!("the data directory {place} {problem}"));
+    let founders = match stored {
+        Stored::Founders(ids) if ids.is_empty() => Founders::Unknown,
+        Stored::Founders(ids) => Founders::Known(ids.clone()),
+        Stored::OnlyIdentity => infer(config, recovered, heard).map_err(refuse)?,
+        Stored::Nothing => from_log(recovered).unwrap_or_else(|| from_settings(config)),
+    };
+    if let Some(advice) = compare(config, &founders, recovered).map_err(refuse)? {
+        warning!("the data directory {place} {advice}");
+    }
+    let is_new = match founders {
+        _ if matches!(stored, Stored::Founders(_)) => false,
+        Founders::Known(_) => true,
+        Founders::Assumed(_) => false,
+        Founders::Unknown => is_blank(recovered),
+    };
+    if is_new && let Err(error) = save(disk, config.cluster, &founders.voters()) {
+        let message = format!("cannot store the founders in {place}: {error}");
+        if is_blank(recovered) {
+            return Err(io::Error::new(error.kind(), message).into());
+        }
+        // The directory of an older version must open on a full disk too. The next start infers the
+        // same founders.
+        warning!("{message}");
+    }
+    Ok(founders)
+}
+
+/// Returns the founders that the settings name.
+fn from_settings(config: &Config) -> Founders {
+    if config.join { Founders::Unknown } else { Founders::Known(named(config)) }
+}
+
+/// Returns what the configurations in a snapshot or log show, or `None` if there are none.
+fn from_log(recovered: &Recovered) -> Option<Founders> {
+    if recovered.snapshot.is_some() {
+        // The members may have changed before the snapshot.
+        return Some(Founders::Unknown);
+    }
+    // The first change either adds a learner, or is joint and contains the old voters.
+    let first = configurations(recovered).next()?;
+    Some(Founders::Known(if first.is_joint() { &first.outgoing } else { &first.voters }.clone()))
+}
+
+/// Finds the founders of a directory that has an identity but does not store them.
+fn infer(config: &Config, recovered: &Recovered, heard: &NodeIds) -> Result<Founders, String> {
+    if let Some(founders) = from_log(recovered) {
+        return Ok(founders);
+    }
+    // The members have never changed, so every member that this node has heard is a founder.
+    let id = config.id;
+    if heard.is_empty() {
+        return Ok(match recovered.hard_state.vote {
+            _ if is_blank(recovered) => from_settings(config),
+            Some(vote) if vote == id => Founders::Known([id].into()),
+            _ => Founders::Unknown,
+        });
+    }
+    let (named, certain) = (named(config), heard | &NodeIds::from([id]));
+    if config.join || !named.is_superset(&certain) {
+        return Err(format!(
+            "belongs to a cluster with {}: start node {id} with `--peer` for every other founder, \
+             and without `--join`",
+            list(&certain)
+        ));
+    }
+    Ok(if named == certain { Founders::Known(named) } else { Founders::Assumed(named) })
+}
+
+/// Compares the settings with the directory. Returns advice if they differ and the directory
+/// counts, and an error if the start is refused. Both continue a sentence about the directory.
+fn compare(
+    config: &Config,
+    founders: &Founders,
+    recovered: &Recovered,
+) -> Result<Option<String>, String> {
+    let (id, named, first) = (config.id, named(config), founders.voters());
+    let members = configurations(recovered).last().map_or(first.clone(), Configuration::members);
+    let is_founder = first.contains(&id);
+    let agrees = if config.join { !is_founder } else { named == first || named == members };
+    if agrees {
+        return Ok(None);
+    }
+    let or_delete = if is_blank(recovered) {
+        "If its first start was wrong, delete the directory: it holds no data"
+    } else {
+        "If the node is meant for another cluster, it needs another directory: check `--data`"
+    };
+    if members.is_empty() {
+        let problem = "belongs to a node that joins a cluster: start it with `--join`";
+        if is_blank(recovered) {
+            return Err(format!("{problem}. {or_delete}"));
+        }
+        return Ok(Some(format!("{problem}. The node waits for a leader")));
+    }
+    // `--join` does no harm to a founder that needs other nodes for a majority. A sole founder would
+    // acknowledge writes that the operator expects in another cluster.
+    if is_founder && members == first && (!config.join || first.len() == 1) {
+        let flags =
+            if config.join { "say `--join`".to_owned() } else { format!("name {}", list(&named)) };
+        let peers: Vec<String> = first
+            .iter()
+            .filter(|peer| **peer != id)
+            .map(|peer| format!("--peer {peer}=ADDRESS"))
+            .collect();
+        let remedy = if peers.is_empty() {
+            "without `--peer` and `--join`".to_owned()
+        } else {
+            format!("with `{}` and no other `--peer`", peers.join(" "))
+        };
+        return Err(format!(
+            "belongs to a cluster founded by {}, but the flags {flags}: start node {id} {remedy}. \
+             `--dial` gives the address of a node that joins later. {or_delete}",
+            list(&first)
+        ));
+    }
+    Ok(Some(format!(
+        "belongs to a cluster of {}, and these are the members whatever the flags say: give a \
+         `--peer` for each other member, and no `--join`",
+        list(&members)
+    )))
+}
+
+/// Returns this node and its peers in the settings.
+fn named(config: &Config) -> NodeIds {
+    config.peers.keys().copied().chain([config.id]).collect()
+}
+
+/// Checks whether the node has neither voted nor stored an entry. Both need a term.
+fn is_blank(recovered: &Recovered) -> bool {
+    recovered.hard_state.term == 0 && recovered.snapshot.is_none()
+}
+
+/// Returns the configurations in the snapshot and in the log after it, oldest first.
+fn configurations(recovered: &Recovered) -> impl Iterator<Item = &Configuration> {
+    let snapshot = recovered.snapshot.as_ref();
+    let covered = snapshot.map_or(0, |snapshot| snapshot.last.index);
+    let later = recovered.log.iter().filter(move |entry| entry.index > covered);
+    let later = later.filter_map(|entry| match &entry.payload {
+        Payload::Configuration(configuration) => Some(&**configuration),
+        Payload::Noop | Payload::Command(_) => None,
+    });
+    snapshot.map(|snapshot| &*snapshot.configuration).into_iter().chain(later)
+}
+
+/// Formats a set of nodes, as in "nodes 1, 2, 3" or "node 1 alone".
+pub(super) fn list(ids: &NodeIds) -> String {
+    let numbers: Vec<String> = ids.iter().map(NodeId::to_string).collect();
+    match &numbers[..] {
+        [only] => format!("node {only} alone"),
+        _ => format!("nodes {}", numbers.join(", ")),
+    }
+}

@@ -1,0 +1,208 @@
+//! The greeting with which a node begins every call to another node, and the rules that tell from
+//! two greetings whether both nodes belong to the same cluster.
+//!
+//! A cluster is known by its founders (`founders`) and by the identities of its members' data
+//! directories (`identity`). The founders tell apart nodes that were started with different peers.
+//! The identities tell apart clusters with the same node ids, even on the same addresses.
+//!
+//! This module does no I/O. `admission` applies the rules.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tonic::metadata::MetadataMap;
+use tonic::{Request as Call, Status};
+
+use super::founders::{NodeIds, list};
+use crate::raft::NodeId;
+
+/// The gRPC metadata key of the greeting. The value is JSON.
+const KEY: &str = "peer-greeting";
+
+/// What a node knows about itself and its cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Greeting {
+    pub(super) cluster: u64,
+    pub(super) from: NodeId,
+    pub(super) to: NodeId,
+    /// `None` if the sender does not know them.
+    pub(super) founders: Option<NodeIds>,
+    /// The identities that the sender knows, including its own.
+    pub(super) identities: BTreeMap<NodeId, u64>,
+    pub(super) stage: Stage,
+}
+
+/// How far a node has taken part in its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Stage {
+    /// The node is in term 0, so it has neither voted nor stored an entry.
+    Blank,
+    /// The node has a term, and does not lead.
+    Active,
+    /// The node leads.
+    Leading,
+}
+
+/// Why a node refuses a call. The message is logged by both nodes.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Refusal {
+    #[error(
+        "node {from} calls node {to} of cluster {cluster}, but another node has that address: check \
+         `--id` and the addresses"
+    )]
+    Misdirected { cluster: u64, from: NodeId, to: NodeId },
+    #[error(
+        "node {} belongs to a cluster founded by {}, and node {} to one founded by {}: check `--peer` \
+         and `--data` of both. If a node's first start was wrong, start it with an empty data \
+         directory",
+        .caller.0, list(&.caller.1), .callee.0, list(&.callee.1)
+    )]
+    OtherFounders { caller: (NodeId, NodeIds), callee: (NodeId, NodeIds) },
+    #[error(
+        "node {by} knows node {node} with another data directory: check `--data` and the addresses \
+         of both. If that directory is lost, remove node {node} from the cluster, and let it join \
+         under a new id"
+    )]
+    OtherDirectory { node: NodeId, by: NodeId },
+    #[error(
+        "nodes {caller} and {callee} belong to different clusters with the same ids: check `--data` \
+         and the addresses of both"
+    )]
+    OtherMembers { caller: NodeId, callee: NodeId },
+}
+
+impl Greeting {
+    /// Creates a call that carries this greeting.
+    pub(super) fn call<T>(&self, message: T) -> Call<T> {
+        let mut call = Call::new(message);
+        let text = serde_json::to_string(self).expect("numbers and names can be written");
+        call.metadata_mut().insert(KEY, text.parse().expect("the text is ASCII"));
+        call
+    }
+
+    /// Returns the greeting of a call, or `None` if the caller runs an older version.
+    pub(super) fn of(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
+        let greeting = metadata.get(KEY).map(|value| serde_json::from_slice(value.as_bytes()));
+        let invalid = |error| Status::invalid_argument(format!("the greeting is invalid: {error}"));
+        greeting.transpose().map_err(invalid)
+    }
+
+    /// Checks whether the node that this greeting describes accepts a call from `caller`.
+    pub(super) fn check(&self, caller: &Greeting) -> Result<(), Refusal> {
+        let (id, from) = (self.from, caller.from);
+        if (caller.cluster, caller.to) != (self.cluster, id) {
+            return Err(Refusal::Misdirected { cluster: caller.cluster, from, to: caller.to });
+        }
+        caller.check_founders(id, self.founders.as_ref())?;
+        // `None` unless both nodes know an identity for the id.
+        let agree = |id: &NodeId| Some(self.identities.get(id)? == caller.identities.get(id)?);
+        if agree(&id) == Some(false) {
+            return Err(Refusal::OtherDirectory { node: id, by: from });
+        }
+        if self.defers_to(caller) {
+            return Ok(());
+        }
+        if agree(&from) == Some(false) {
+            return Err(Refusal::OtherDirectory { node: from, by: id });
+        }
+        // Two nodes that have never met can compare the other members. One difference proves
+        // nothing if they agree elsewhere, because an id may have been used again.
+        let shared: Vec<bool> = self.identities.keys().filter_map(agree).collect();
+        if self.stage != Stage::Blank && !shared.is_empty() && !shared.contains(&true) {
+            return Err(Refusal::OtherMembers { caller: from, callee: id });
+        }
+        Ok(())
+    }
+
+    /// Checks that the sender of this greeting has the same founders as node `id`, if both know
+    /// theirs.
+    pub(super) fn check_founders(
+        &self,
+        id: NodeId,
+        founders: Option<&NodeIds>,
+    ) -> Result<(), Refusal> {
+        match (&self.founders, founders) {
+            (Some(theirs), Some(own)) if theirs != own => Err(Refusal::OtherFounders {
+                caller: (self.from, theirs.clone()),
+                callee: (id, own.clone()),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks whether this node takes over the identities that `caller` knows. A blank node has
+    /// promised nothing, so it believes a node that has. Otherwise a founder that starts late could
+    /// form a majority with one that has lost its data.
+    pub(super) fn defers_to(&self, caller: &Greeting) -> bool {
+        self.stage == Stage::Blank && caller.stage != Stage::Blank
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Stage::{Active, Blank};
+    use super::*;
+
+    /// Returns the greeting of a founder of nodes 1 to 3. Node 1 calls node 2.
+    fn node(from: NodeId, stage: Stage, identities: &[(NodeId, u64)]) -> Greeting {
+        let (founders, identities) = (Some([1, 2, 3].into()), identities.iter().copied().collect());
+        Greeting { cluster: 1, from, to: 3 - from, founders, identities, stage }
+    }
+
+    #[test]
+    fn the_founders_must_be_equal_if_both_nodes_know_them() {
+        let (caller, callee) = (node(1, Blank, &[(1, 10)]), node(2, Blank, &[(2, 20)]));
+        assert_eq!(callee.check(&caller), Ok(()));
+        let with = |founders| callee.check(&Greeting { founders, ..caller.clone() });
+        assert_eq!(with(None), Ok(()));
+        let message = with(Some([1, 2].into())).unwrap_err().to_string();
+        assert!(message.contains("by nodes 1, 2, and node 2 to one founded by nodes 1, 2, 3"));
+        assert!(with(Some([1, 2, 3, 4].into())).is_err());
+    }
+
+    #[test]
+    fn a_call_for_another_node_or_cluster_is_refused() {
+        let (caller, callee) = (node(1, Active, &[(1, 10)]), node(2, Active, &[(2, 20)]));
+        for wrong in [Greeting { to: 3, ..caller.clone() }, Greeting { cluster: 2, ..caller }] {
+            assert!(matches!(callee.check(&wrong), Err(Refusal::Misdirected { .. })));
+        }
+    }
+
+    #[test]
+    fn it_is_enough_that_one_node_remembers_another_directory() {
+        let remembers = node(1, Active, &[(1, 10), (2, 20)]);
+        for stage in [Blank, Active] {
+            let other = node(2, stage, &[(2, 21)]);
+            let refusal = Err(Refusal::OtherDirectory { node: 2, by: 1 });
+            assert_eq!(other.check(&remembers), refusal);
+            assert_eq!(remembers.check(&other), refusal);
+        }
+    }
+
+    #[test]
+    fn nodes_that_never_met_compare_the_other_members() {
+        let callee = node(2, Active, &[(2, 20), (3, 30), (4, 40)]);
+        let check = |identities| callee.check(&node(1, Active, identities));
+        assert_eq!(check(&[(1, 10), (3, 31)]), Err(Refusal::OtherMembers { caller: 1, callee: 2 }));
+        assert_eq!(check(&[(1, 10), (3, 31), (4, 40)]), Ok(()), "id 3 was used again");
+        assert_eq!(check(&[(1, 10)]), Ok(()));
+    }
+
+    #[test]
+    fn a_blank_node_believes_a_node_with_data_but_no_other_blank_node() {
+        let callee = node(2, Blank, &[(1, 11), (2, 20)]);
+        assert_eq!(callee.check(&node(1, Active, &[(1, 10)])), Ok(()));
+        assert!(callee.check(&node(1, Blank, &[(1, 10)])).is_err());
+    }
+
+    #[test]
+    fn a_greeting_survives_the_metadata_and_may_be_absent_but_not_invalid() {
+        let (mut metadata, greeting) = (MetadataMap::new(), node(1, Active, &[(1, u64::MAX)]));
+        assert_eq!(Greeting::of(&metadata).unwrap(), None);
+        metadata = greeting.call(()).metadata().clone();
+        assert_eq!(Greeting::of(&metadata).unwrap(), Some(greeting));
+        metadata.insert(KEY, "{}".parse().unwrap());
+        assert!(Greeting::of(&metadata).is_err());
+    }
+}

@@ -1,0 +1,207 @@
+//! Addresses and data directories on which a test starts nodes with any settings.
+
+#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use cluster::node::{Config, Listeners, NodeError, serve};
+use cluster::proto::admin_client::AdminClient;
+use cluster::proto::{ChangeRequest, Request, StatusRequest, StatusResponse, change_request};
+use cluster::raft::NodeId;
+use cluster::wal::Directory;
+use tokio::sync::oneshot;
+use tokio::time::sleep;
+
+use crate::nodes::{Answer, Client};
+
+/// The time limit of every wait.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// The shortest election timeout.
+pub(super) const ELECTION: Duration = Duration::from_millis(150);
+
+/// The number of a pair of addresses. Node N normally runs at place N.
+pub(super) type Place = u64;
+
+/// Five places, and the nodes that run on them. Dropping it stops all nodes.
+pub(super) struct Testbed {
+    directory: tempfile::TempDir,
+    /// The peer address and the client address of each place.
+    addresses: BTreeMap<Place, (SocketAddr, SocketAddr)>,
+    running: BTreeMap<Place, RunningNode>,
+    pub(super) snapshot_entries: u64,
+}
+
+struct RunningNode {
+    stop: oneshot::Sender<()>,
+    thread: JoinHandle<Result<(), NodeError>>,
+}
+
+impl Testbed {
+    pub(super) fn new() -> Testbed {
+        static TESTBEDS: AtomicU8 = AtomicU8::new(0);
+        cluster::log::silence();
+        // On a loopback address of its own, no other test takes the port of a stopped node.
+        let [.., high, low] = std::process::id().to_be_bytes();
+        let host =
+            Ipv4Addr::new(127, high | 128, low, TESTBEDS.fetch_add(1, Ordering::Relaxed) % 250 + 1);
+        let port = || TcpListener::bind((host, 0)).unwrap();
+        let ports: Vec<_> = (1..=5).map(|place| (place, port(), port())).collect();
+        let address = |listener: &TcpListener| listener.local_addr().unwrap();
+        Testbed {
+            directory: tempfile::tempdir().unwrap(),
+            addresses: ports.iter().map(|(at, p, c)| (*at, (address(p), address(c)))).collect(),
+            running: BTreeMap::new(),
+            snapshot_entries: 0,
+        }
+    }
+
+    /// Returns the settings of node `id` at its own place, in the directory `{name}-{id}`.
+    pub(super) fn config(&self, name: &str, id: NodeId, peers: &[NodeId]) -> Config {
+        let mut config = Config::new(id, self.data(name, id));
+        let peers = peers.iter().filter(|peer| **peer != id);
+        config.peers = peers.map(|peer| (*peer, self.peer_address(*peer))).collect();
+        config.heartbeat = ELECTION / 3;
+        config.election = ELECTION;
+        config.segment_size = 64 << 10;
+        config.snapshot_entries = self.snapshot_entries;
+        config
+    }
+
+    /// Returns the right settings of a founder of the three nodes in the directories `{name}-N`.
+    pub(super) fn founder(&self, name: &str, id: NodeId) -> Config {
+        self.config(name, id, &[1, 2, 3])
+    }
+
+    pub(super) fn data(&self, name: &str, id: NodeId) -> PathBuf {
+        self.directory.path().join(format!("{name}-{id}"))
+    }
+
+    pub(super) fn peer_address(&self, place: Place) -> SocketAddr {
+        self.addresses[&place].0
+    }
+
+    pub(super) fn client_address(&self, place: Place) -> SocketAddr {
+        self.addresses[&place].1
+    }
+
+    /// Starts a node at a free place, and waits until it serves or is refused.
+    pub(super) async fn start(&mut self, place: Place, config: Config) -> Result<(), NodeError> {
+        let (peer, client) = self.addresses[&place];
+        let (stop, stopped) = oneshot::channel::<()>();
+        let (ready, is_ready) = oneshot::channel();
+        let thread = std::thread::spawn(move || {
+            let disk = Arc::new(Directory::open(&config.data)?);
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+            runtime.block_on(async {
+                let listeners = Listeners::bind(peer, client).await?;
+                let announce = move || ready.send(()).map_err(|()| std::io::Error::other("gone"));
+                serve(config, disk, listeners, announce, async { drop(stopped.await) }).await
+            })
+        });
+        if tokio::time::timeout(TIMEOUT, is_ready).await.unwrap().is_err() {
+            return thread.join().unwrap();
+        }
+        self.running.insert(place, RunningNode { stop, thread });
+        Ok(())
+    }
+
+    /// Starts these founders of `name` with the right settings.
+    pub(super) async fn start_founders(&mut self, name: &str, ids: &[NodeId]) {
+        for id in ids {
+            self.start(*id, self.founder(name, *id)).await.unwrap();
+        }
+    }
+
+    /// Stops the node at a place, if there is one. Returns its error if it had stopped by itself.
+    pub(super) async fn stop(&mut self, place: Place) -> Result<(), NodeError> {
+        let Some(RunningNode { stop, thread }) = self.running.remove(&place) else { return Ok(()) };
+        drop(stop);
+        until("the node stops", async || thread.is_finished().then_some(())).await;
+        thread.join().unwrap()
+    }
+
+    /// Stops all nodes, and checks that none had stopped by itself.
+    pub(super) async fn stop_all(&mut self) {
+        for place in 1..=5 {
+            self.stop(place).await.unwrap();
+        }
+    }
+
+    pub(super) fn is_running(&self, place: Place) -> bool {
+        self.running.get(&place).is_some_and(|node| !node.thread.is_finished())
+    }
+
+    /// Waits until a node has stopped by itself, and returns the reason.
+    pub(super) async fn ended(&mut self, place: Place) -> String {
+        until("the node stops by itself", async || (!self.is_running(place)).then_some(())).await;
+        self.stop(place).await.unwrap_err().to_string()
+    }
+
+    /// Waits until the nodes at these places hold each other's identities on disk.
+    pub(super) async fn until_acquainted(&self, name: &str, ids: &[NodeId]) {
+        let size = |id: &NodeId| self.data(name, *id).join("identity").metadata().unwrap().len();
+        let least = 12 + 16 * ids.len() as u64;
+        until("the nodes meet", async || ids.iter().all(|id| size(id) >= least).then_some(()))
+            .await;
+    }
+
+    pub(super) async fn status(&self, place: Place) -> StatusResponse {
+        let address = format!("http://{}", self.client_address(place));
+        let mut admin = AdminClient::connect(address).await.unwrap();
+        admin.status(StatusRequest {}).await.unwrap().into_inner()
+    }
+
+    /// Retries a membership change on the founders until one has made it, or finds it made.
+    pub(super) async fn change(&self, change: change_request::Change) {
+        let mut places = (1..=3).cycle();
+        let attempt = async || {
+            let address = format!("http://{}", self.client_address(places.next()?));
+            let request = ChangeRequest { deadline_ms: 2000, change: Some(change.clone()) };
+            let answer = AdminClient::connect(address).await.ok()?.change(request).await.ok()?;
+            let reason = answer.into_inner().error.map(|error| error.reason());
+            matches!(reason, None | Some(cluster::proto::Reason::InvalidChange)).then_some(())
+        };
+        until("the members change", attempt).await;
+    }
+
+    /// Retries a request at a place until the answer is no error.
+    pub(super) async fn execute(&self, place: Place, request: Request) -> Answer {
+        let address = self.client_address(place);
+        let succeeded = |answer: &Answer| !matches!(answer, Answer::Error(..));
+        until("a request succeeds", async || {
+            attempt(address, request.clone()).await.filter(succeeded)
+        })
+        .await
+    }
+}
+
+impl Drop for Testbed {
+    fn drop(&mut self) {
+        let threads = std::mem::take(&mut self.running).into_values().map(|node| node.thread);
+        threads.collect::<Vec<_>>().into_iter().for_each(|thread| drop(thread.join()));
+    }
+}
+
+/// Sends a request once. The node may forward it.
+pub(super) async fn attempt(address: SocketAddr, request: Request) -> Option<Answer> {
+    let client = Client::connect(address).await?;
+    Client { forward: true, deadline_ms: 300, ..client }.attempt(request).await
+}
+
+/// Repeats `look` until it returns a value.
+pub(super) async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
+    let start = Instant::now();
+    loop {
+        if let Some(found) = look().await {
+            return found;
+        }
+        assert!(start.elapsed() < TIMEOUT, "waited in vain until {what}");
+        sleep(Duration::from_millis(10)).await;
+    }
+}
