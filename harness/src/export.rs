@@ -1,8 +1,8 @@
 //! `harness report`: writes the page of a run or history, or the same facts in a format for other programs.
 //!
-//! A run's stored verdict is reused. A history from a file, or a run without a verdict, is judged first. Only the
-//! requested file is written. `ci` holds the formats of CI services, `trace` that of Perfetto, and `edn` that of
-//! Jepsen.
+//! A run's stored verdict is reused. A history from a file, a run without a verdict, and a run that is exported as EDN
+//! are judged first. Only the requested file is written. `ci` holds the formats of CI services, `trace` that of
+//! Perfetto, and `edn` that of Jepsen.
 
 mod ci;
 mod edn;
@@ -76,11 +76,12 @@ fn export(path: &Path, args: &ReportArgs) -> Result<(), Failure> {
 fn beyond_history(path: &Path) -> Option<String> {
     let verdict = check::read_verdict(&RunFolder::open(path).ok()?)?;
     let (own, others) = verdict.checks.split_first()?;
-    let own = own.facts.contains_key("wrong_answers").then_some(own);
+    let own = Some(own)
+        .filter(|own| own.verdict == Ruling::Unknown || own.facts.contains_key("wrong_answers"));
     let others = others.iter().filter(|check| check.verdict != Ruling::Valid);
     let names: Vec<&str> = own.into_iter().chain(others).map(|check| &*check.name).collect();
     (!names.is_empty()).then(|| {
-        format!("the history alone does not show why the run did not pass: {}", names.join(", "))
+        format!("the history alone may not show why the run did not pass: {}", names.join(", "))
     })
 }
 
@@ -135,7 +136,8 @@ fn load(path: &Path, args: &ReportArgs) -> Result<Inputs, Failure> {
         || args.consistency.is_some()
         || args.cas_fail_observes;
     let has_verdict = check::read_verdict(&folder).is_some_and(|verdict| !verdict.provisional);
-    Ok(if has_verdict && !changes_promise {
+    // Only judging the run marks its final reads and the reads of replicas, which the exported history needs.
+    Ok(if has_verdict && !changes_promise && args.kind != ReportKind::Edn {
         Inputs::load(&folder)
     } else {
         Inputs::judge_run(&folder, &options)

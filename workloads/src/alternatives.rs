@@ -318,7 +318,9 @@ fn weaker_promise(
     let judged = weaker.and_then(by_name).map(|weaker| judge(weaker, case.history, &case.options));
     let ruling = judged.and_then(Result::ok).map(|judged| judged.ruling);
     let then = match ruling {
-        Some(Ruling::Valid) => "then it is valid",
+        Some(Ruling::Valid) if case.workload.name() != "queue" || has_output(case.history) => {
+            "then it is valid"
+        }
         // For sets and counters, `eventual` has already checked this promise. Queues are only
         // checked here.
         None | Some(Ruling::Invalid) if case.workload.name() == "queue" => return None,
@@ -330,6 +332,12 @@ fn weaker_promise(
         Assumption { condition: condition.to_owned(), hint },
         DefaultAssumption { condition: strict, flag },
     ))
+}
+
+/// Returns whether a queue gave an answer other than null. Without one, an unordered queue has shown nothing.
+fn has_output(history: &History) -> bool {
+    let takes = history.operations.iter().filter(|operation| operation.f != "enqueue");
+    takes.filter_map(answer_and_end).any(|(answer, _)| !answer.is_null())
 }
 
 /// Describes the operations of the smallest counterexample in a sentence.

@@ -46,6 +46,8 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
     let expected = ExpectedForms::new(workload, history);
     let Finding { what, example, remainder } = in_arguments(history, &expected)
         .or_else(|| for_nothing(history))
+        .or_else(|| in_write_steps(history, &expected))
+        .or_else(|| in_rows(history))
         .or_else(|| in_answers(history, &expected))?;
     let name = workload.name();
     let is_pair = |one: &Operation| one.input.as_array().is_some_and(|pair| pair.len() == 2);
@@ -91,7 +93,13 @@ fn in_arguments<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Fi
     ["read", "dequeue", "cas"].into_iter().find_map(|f| {
         let all = || history.operations.iter().filter(|one| one.f == f);
         let example = all().find(|one| answer(one).is_some_and(|value| !value.is_null()))?;
-        let is_keyed = all().all(names_key) && all().any(|one| one.input != example.input);
+        // One argument names one object, unless it is a map with a place for each key.
+        let names_several = all().any(|one| one.input != example.input)
+            || example
+                .input
+                .as_object()
+                .is_some_and(|keys| keys.values().all(Value::is_null) && keys.len() > 1);
+        let is_keyed = all().all(names_key) && names_several;
         let what = format!("the argument of every {f} seems to name a key");
         (is_keyed && !expected.has_transactions()).then_some(Finding {
             what,
@@ -118,6 +126,31 @@ fn for_nothing(history: &History) -> Option<Finding<'_>> {
     let remainder = without_answers(history, |one| takes(one) && answer(one) == Some(word));
     let what = format!("no {} returns null, and some return {word}", example.f);
     Some(Finding { what, example, remainder: Some(remainder) })
+}
+
+/// Finds transactions whose completions hold something else in place of every value that they wrote.
+fn in_write_steps<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Finding<'a>> {
+    let writes = |one: &'a Operation| {
+        let steps = answer(one).and_then(Value::as_array).into_iter().flatten();
+        steps.filter(|step| step[0] == "w" || step[0] == "append")
+    };
+    let all = || history.operations.iter().filter(|_| expected.has_transactions());
+    let example = all().find(|one| writes(one).next().is_some())?;
+    let is_odd = all().flat_map(writes).all(|step| expected.is_written(&step[2]) != Some(true));
+    let what = "no completion repeats the values that its transaction wrote".to_owned();
+    is_odd.then_some(Finding { what, example, remainder: None })
+}
+
+/// Finds a counter whose reads return a row such as `[3]`, so that it was taken for a set.
+fn in_rows(history: &History) -> Option<Finding<'_>> {
+    let of = |f: &'static str| history.operations.iter().filter(move |one| one.f == f);
+    let is_row = |value: &Value| value[0].is_i64() && value.get(1).is_none();
+    let (example, amount) = (of("read").rfind(|one| answer(one).is_some())?, of("add").nth(1)?);
+    let is_counter = of("read").filter_map(answer).all(is_row)
+        && of("add").all(|add| add.input.is_i64() && add.input == amount.input);
+    let what =
+        "every add has the same number and every read returns one, as in a counter".to_owned();
+    is_counter.then_some(Finding { what, example, remainder: None })
 }
 
 /// Finds the functions of which no answer has the expected form, and at least one has another.

@@ -65,6 +65,8 @@ fn observes(history: &History, operation: &Operation) -> bool {
             "read" => !(value.is_null() && history.null_reads_are_unknown),
             "txn" => reads(&operation.input) && !value.is_null(),
             "contains" => !value.is_null(),
+            // A queue without order may answer any dequeue with nothing.
+            "dequeue" if history.header.workload == "unordered-queue" => !value.is_null(),
             f => !ONLY_CHANGE.contains(&f),
         },
         Outcome::Fail { error, .. } => error.as_deref() == Some(MISMATCH),
@@ -147,6 +149,9 @@ mod tests {
         for (f, input) in [("txn", r#"[["r","x",null]]"#), ("contains", "1")] {
             assert!(observed(&[Ok(f, input, "null")]).starts_with("only "), "{f} has no result");
         }
+        let nothing = [Ok("enqueue", "1", "1"), Ok("dequeue", "null", "null")];
+        assert!(why_nothing_observed(&history("unordered-queue", &nothing)).is_some());
+        assert!(why_nothing_observed(&history("queue", &nothing)).is_none());
         let append = r#"[["append","x",1]]"#;
         assert!(observed(&[Ok("txn", append, append)]).starts_with("only txn succeeded"));
         let failed = [Info("write", "1"), Fail("read", "null")];

@@ -112,9 +112,10 @@ impl<'a> Layout<'a> {
     fn settings(&self) -> String {
         let history = self.history;
         let mut settings = serde_json::json!(history.header);
-        // The fast reader for transactions goes by the lines, so it can read an export whose lines say it all.
-        let by_time =
-            history.order == Order::Time && (self.invents_order || !self.has_transactions);
+        // The fast reader for transactions knows only the lines and their values, and is used unless `by-time` is set.
+        let needs_more =
+            self.invents_order || self.events.iter().any(|one| self.marks(one).is_some());
+        let by_time = history.order == Order::Time && (needs_more || !self.has_transactions);
         let flags = [
             ("by-time", by_time),
             ("independent", self.has_pairs),
@@ -127,6 +128,15 @@ impl<'a> Layout<'a> {
             settings[name] = true.into();
         }
         settings.as_object().map(|fields| map(fields, keyword)).unwrap_or_default()
+    }
+
+    /// Returns the third element of each read that a transaction invokes, such as `"final"`, and null for its other
+    /// steps. Returns `None` if no read is marked. Elle would take a mark within the value for a result.
+    fn marks(&self, event: &Event) -> Option<Vec<Value>> {
+        let may_have = self.has_transactions && self.history.order == Order::Time;
+        let steps = event.value.as_array().filter(|_| may_have && event.kind != Kind::Ok)?;
+        let mark = |step: &Value| if is_marked(step) { step[2].clone() } else { Value::Null };
+        steps.iter().any(is_marked).then(|| steps.iter().map(mark).collect())
     }
 
     /// Returns the fields of an event, except its index.
@@ -143,9 +153,17 @@ impl<'a> Layout<'a> {
         };
         let is_final = event.f == "read" && event.kind != Kind::Ok && event.value == "final";
         let has_steps = self.has_transactions || self.history.header.workload == "kafka";
+        let marks = self.marks(event);
         let (f, mut text) = match (event.f.as_str(), &event.value) {
             ("delete", _) if is_client => ("write", "nil".to_owned()),
             (f, _) if is_final => (f, "nil".to_owned()),
+            (f, Value::Array(items)) if marks.is_some() => {
+                let plain = |step: &Value| match is_marked(step) {
+                    true => serde_json::json!(["r", step[1], null]),
+                    false => step.clone(),
+                };
+                (f, steps(&items.iter().map(plain).collect::<Vec<_>>()))
+            }
             (f, Value::Array(items)) if has_steps => (f, steps(items)),
             (f @ "transfer", Value::Object(fields)) => (f, map(fields, keyword)),
             (f, other) => (f, value(other)),
@@ -155,12 +173,17 @@ impl<'a> Layout<'a> {
             Some(key) => text += &format!(", :key {key}"),
             None => {}
         }
+        text.extend(marks.map(|marks| format!(", :marks {}", value(&marks.into()))));
         text.extend(is_final.then_some(", :final? true"));
         text.extend(event.node.map(|node| format!(", :node \"{node}\"")));
         text.extend(event.error.as_ref().map(|error| format!(", :error {}", keyword(error))));
         let (time, f) = (event.time.0, keyword(f));
         format!(":time {time}, :type :{kind}, :process {process}, :f {f}, :value {text}")
     }
+}
+
+fn is_marked(step: &Value) -> bool {
+    step[0] == "r" && step[2].is_string()
 }
 
 /// Reorders simultaneous events so that invocations come first, preserving the order within each process.

@@ -13,6 +13,7 @@
 //!
 //! The conventions of other tools do not apply to such a file: names, keys and errors mean what they mean in the
 //! native format. Writes marked `:initial? true` only tell other checkers the initial value, and are left out.
+//! `:marks` holds what the reads of an invoked transaction have in place of null, such as `"final"`.
 
 use super::assemble::FINAL;
 use super::edn::Reader;
@@ -63,8 +64,9 @@ pub(super) fn read(
     Ok(history)
 }
 
-fn event(map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Event, String> {
+fn event(mut map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Event, String> {
     let node = map.get("node").and_then(Value::as_str).and_then(|name| name.parse().ok());
+    let marks = map.remove("marks").unwrap_or_default();
     let RawEvent { index, time, process, kind, f, mut key, mut value, error, is_final, .. } =
         RawEvent::from_map(map, line)?;
     let missing = || "an exported operation needs :index, :time, :process and :f".to_owned();
@@ -79,6 +81,12 @@ fn event(map: Map<String, Value>, line: u64, has_pairs: bool) -> Result<Event, S
         };
         key = Some(std::mem::take(name));
         value = inner.take();
+    }
+    let steps = value.as_array_mut().into_iter().flatten();
+    for (step, mark) in steps.zip(marks.as_array().into_iter().flatten()) {
+        if let Some(result) = step.get_mut(2).filter(|_| !mark.is_null()) {
+            result.clone_from(mark);
+        }
     }
     if is_final && kind != Kind::Ok {
         value = FINAL.into();

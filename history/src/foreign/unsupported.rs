@@ -7,8 +7,8 @@ use serde_json::Value;
 use std::collections::HashSet;
 
 const MONOTONIC: &str = "Jepsen's monotonic test, which no workload judges";
-const CAUSAL_REVERSE: &str = "Jepsen's causal-reverse test, which no workload judges; the workload \
-    `set` takes each write for an add, and also requires that no read is stale";
+const CAUSAL_REVERSE: &str = "Jepsen's causal-reverse test, which no workload judges (`--workload set` \
+    takes each write for an add, and also requires that no read is stale)";
 
 /// Returns why a history is refused if the caller names this workload.
 pub(super) fn by_name(workload: &str) -> Option<String> {

@@ -109,6 +109,7 @@ impl ExpectedForms {
             (_, "contains") => {
                 Form::of(answer).map(|form| form == Form::Boolean || *answer == 0 || *answer == 1)
             }
+            (_, "acquire") if *answer == operation.input => None,
             (_, "acquire") => Form::of(answer).map(|form| form <= Form::Integer),
             (_, "generate") => Some(!answer.is_null()),
             (_, "echo") => {

@@ -32,6 +32,14 @@ fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess(
         ("register", Ok("read", "null", "null"), "write", "1", "17", "1"),
         ("porcupine-kv", Ok("append", r#""a""#, "null"), "read", "null", r#"["a"]"#, r#""b""#),
         ("set", add, "read", "null", r#"[{"id":1}]"#, "[2]"),
+        (
+            "append",
+            Ok("txn", read, read),
+            "txn",
+            r#"[["append",1,1]]"#,
+            r#"[["append",1,[1]]]"#,
+            r#"[["append",1,1]]"#,
+        ),
         ("set", add, "contains", "1", r#""yes""#, "false"),
         ("g-set", add, "read", "null", r#"["1"]"#, "[1]"),
         ("broadcast", Ok("broadcast", "1", "1"), "read", "null", r#"{"seen":[1]}"#, "[1]"),
@@ -77,6 +85,14 @@ fn the_other_answers_are_judged_without_the_notation() {
     let dequeue = Ok("dequeue", "null", "1");
     assert_eq!(remainder("queue", &[enqueue, dequeue, empty]), Some(Ruling::Valid));
     assert_eq!(remainder("queue", &[enqueue, empty, dequeue]), Some(Ruling::Invalid));
+}
+
+#[test]
+fn a_counter_may_answer_with_a_row_and_an_acquire_with_its_argument() {
+    let (add, read) = (Ok("add", "1", "1"), Ok("read", "null", "[2]"));
+    assert!(guessed("set", &[add, add, read]).is_some());
+    assert!(guessed("set", &[add, Ok("add", "2", "2"), read]).is_none());
+    assert!(guessed("lock", &[Ok("acquire", r#""me""#, r#""me""#)]).is_none());
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// For each workload: the end of its header, its operations, and a wrong answer for the last one. An operation is
 /// `f key argument answer`, where `-` is no key and `!` a mismatch.
-const HISTORIES: [(&str, &str, &str, &str); 26] = [
+const HISTORIES: [(&str, &str, &str, &str); 27] = [
     ("kv", "", "write a 1 null; write b 2 2; delete a null null; read a null null", "1"),
     ("kv", r#","initial":null"#, "write a 1 1; read a null 1; cas a [1,2] [1,2]", "!"),
     ("register", r#","initial":0"#, "read a null 0; read b null 0; read a null 0", "null"),
@@ -58,6 +58,12 @@ const HISTORIES: [(&str, &str, &str, &str); 26] = [
         "append",
         "",
         r#"txn - [["append","x",1]] =; txn - [["append",1,2]] =; txn - [["r","x",null]] [["r","x",[1]]]"#,
+        r#"[["r","x",[]]]"#,
+    ),
+    (
+        "append",
+        r#","consistency":"read-committed""#,
+        r#"txn - [["append","x",1]] =; txn - [["r","x","final"]] [["r","x",[1]]]"#,
         r#"[["r","x",[]]]"#,
     ),
     (

@@ -33,6 +33,11 @@ pub(super) fn warnings(layout: &Layout<'_>) -> Vec<String> {
     if let Some(level) = &header.consistency {
         warnings.push(format!("EDN does not name a promise: ask other checkers for `{level}`"));
     }
+    let mut marks = layout.events.iter().filter_map(|event| layout.marks(event)).flatten();
+    if marks.any(|mark| mark.as_str().is_some_and(|mark| mark.contains("replica"))) {
+        warnings
+            .push("other checkers do not know that the reads of replicas may be stale".to_owned());
+    }
     if history.left_out {
         warnings.push("the last line of the history may have been cut, and is left out".to_owned());
     }
