@@ -82,7 +82,7 @@ const HISTORIES: [(&str, &str, &str, &str); 27] = [
     (
         "causal",
         "",
-        r#"txn - [["w",1,1]] =; txn - [["w",2,1]] =; txn - [["r",1,null],["r",2,null]] [["r",1,1],["r",2,null]]"#,
+        r#"txn - [["w",1,1]] =; txn - [["w",2,1]] =; txn - [["r",1,null],["r",2,null]] [["r",1,1],["r",2,1]]"#,
         r#"[["r",1,null],["r",2,1]]"#,
     ),
     (
