@@ -70,37 +70,53 @@ struct Unwritten {
     values: BTreeMap<String, Vec<Datum>>,
     /// The keys that were read as null.
     empty: HashSet<String>,
+    /// The values that were read from a key before its first write was acknowledged.
+    early: HashSet<(String, Datum)>,
 }
 
 /// Finds the values that were read but never written. Because 0 is the most common initial value, it also counts if it
 /// was read before it was written.
 fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
     let (mut first_writes, mut reads, mut empty) = (HashMap::new(), Vec::new(), HashSet::new());
+    let mut first_commits: HashMap<_, &Operation> = HashMap::new();
     for operation in operations {
         let transaction = decode::transaction(DataType::Register, operation).ok()?;
         for (key, access) in transaction.accesses {
             let key = (operation.key.as_deref(), key);
             match access {
-                Access::Write(value) => _ = first_writes.entry((key, value)).or_insert(operation),
+                Access::Write(value) => {
+                    if answer(operation).is_some() {
+                        first_commits.entry(key.clone()).or_insert(operation);
+                    }
+                    first_writes.entry((key, value)).or_insert(operation);
+                }
                 Access::Read(None) => {}
                 Access::Read(Some(mut value)) => match value.pop() {
-                    Some(value) => reads.push(((key, value), operation)),
+                    Some(value) => {
+                        let is_late = first_commits.get(&key).is_some_and(|writer| {
+                            writer.index == operation.index || precedes(writer, operation)
+                        });
+                        reads.push(((key, value), operation, is_late));
+                    }
                     None => _ = empty.insert(key.1.into_owned()),
                 },
             }
         }
     }
     let (mut values, mut seen) = (BTreeMap::<String, Vec<Datum>>::new(), HashSet::new());
-    for (read, reader) in reads {
+    let mut early = HashSet::new();
+    for (read, reader, is_late) in reads {
         let writer = first_writes.get(&read);
         let ((_, key), value) = read;
-        if writer.is_none_or(|writer| value == ZERO && precedes(reader, writer))
-            && seen.insert((key.clone(), value.clone()))
-        {
+        if !writer.is_none_or(|writer| value == ZERO && precedes(reader, writer)) {
+            continue;
+        }
+        early.extend((!is_late).then(|| (key.to_string(), value.clone())));
+        if seen.insert((key.clone(), value.clone())) {
             values.entry(key.into_owned()).or_default().push(value);
         }
     }
-    Some(Unwritten { values, empty })
+    Some(Unwritten { values, empty, early })
 }
 
 /// Returns, for each key, the value that was read but never written. Returns `None` if a key has several such values.
@@ -117,14 +133,16 @@ fn to_json(value: &Datum) -> Option<Value> {
 }
 
 fn of_registers(history: &History) -> Option<Start> {
-    let Unwritten { values, empty } = unwritten(&history.operations)?;
+    let Unwritten { values, empty, early } = unwritten(&history.operations)?;
     let mut keys_with: HashMap<&Datum, usize> = HashMap::new();
     values.values().flatten().for_each(|value| *keys_with.entry(value).or_default() += 1);
     let mut chosen = BTreeMap::new();
     for (key, values) in &values {
         let value = values.iter().min_by_key(|one| (Reverse(keys_with[one]), **one != ZERO))?;
-        // Where keys start empty, a value that only one key shows is more likely an invention of the system.
-        let is_plausible = empty.is_empty() || *value == ZERO || keys_with[value] > 1;
+        // A value that only one key shows is more likely an invention of the system, if other keys start empty or if it
+        // appears only after a write.
+        let is_first = empty.is_empty() && early.contains(&(key.clone(), value.clone()));
+        let is_plausible = is_first || *value == ZERO || keys_with[value] > 1;
         if is_plausible && !empty.contains(key) && !history.header.initial_values.contains_key(key)
         {
             chosen.insert(key.clone(), to_json(value)?);

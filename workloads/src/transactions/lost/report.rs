@@ -77,7 +77,7 @@ impl LossReport<'_> {
         match loss.evidence {
             Evidence::FinalReads => "No final read shows it".to_owned(),
             Evidence::Overtaken(later) => format!(
-                "the later {} of {} was built on a version without it, and the last read of the key stems from that one",
+                "the later {} of {} was built on a version without it, and the last read of the key lacks it",
                 self.noun(),
                 self.findings.names.value_text(later)
             ),
