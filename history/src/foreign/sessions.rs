@@ -59,7 +59,6 @@ pub(super) fn read_isovista(text: &Text<'_>) -> Result<RecordedEvents, HistoryEr
 ///
 /// A setup transaction ran before all sessions began, which no order of events can say at every isolation level. So it
 /// is removed, and its value becomes the initial one. Without it keys start at 0, unless other transactions write 0.
-#[allow(dead_code)]
 pub(super) fn state_initial_value(history: &mut History) {
     let setup = setup(&history.operations);
     let writes_zero = |operation| accesses(operation).any(|one| one[0] == "w" && one[2] == 0);

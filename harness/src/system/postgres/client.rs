@@ -124,6 +124,11 @@ impl KvClient for PostgresClient {
         })
     }
 
+    fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
+        let transaction = Transaction::from_invocation(self.settings.workload, invocation)?;
+        transaction.writes().then_some(self.primary)
+    }
+
     /// A pinned client always reports its own node, also for a write that went to the primary.
     fn node(&self) -> Option<NodeId> {
         match self.settings.route {

@@ -91,7 +91,6 @@ pub(crate) struct Primary {
 }
 
 /// Returns the promise of the primary, if the plan is that of PostgreSQL with replicas that promise less.
-#[allow(dead_code)]
 pub(crate) fn primary(plan: &Plan) -> Option<Primary> {
     let system = [&FIXED_PRIMARY, &FAILOVER].into_iter().find(|one| one.name() == plan.system)?;
     let isolation = plan.isolation.filter(|isolation| *isolation > Isolation::ReadCommitted)?;
