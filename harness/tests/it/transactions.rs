@@ -44,7 +44,8 @@ fn the_promise_decides_the_exit_code() {
         ("strong-snapshot-isolation", 0),
         ("serializable", 1),
         ("strict-serializable", 1),
-        ("cursor-stability", 2),
+        ("update-serializable", 2),
+        ("strong-serializable", 1),
     ] {
         let left = place.harness(&format!("check h.jsonl --consistency {level}"));
         assert_eq!(left.code, code, "{level}: {left:?}");
@@ -91,6 +92,108 @@ fn sessions_without_times_are_read() {
     let left = place.harness("check h.txt");
     assert_eq!(left.code, 254, "{left:?}");
     assert!(left.stderr.contains("line 2"), "{left:?}");
+}
+
+#[test]
+fn isovista_files_have_a_start_value_a_setup_and_aborted_transactions() {
+    let place = Place::new();
+    for (text, flags, code, words) in [
+        ("r(1,0,0,1) w(1,7,0,1)", "", 0, ""),
+        ("r(1,0,0,1) w(1,7,0,1)", "--initial 5", 1, "unwritten-value"),
+        ("w(1,7,0,-1) w(1,8,0,1) r(1,8,1,2)", "", 0, ""),
+        ("w(1,7,4,-1) r(1,9,4,-1) w(1,8,4,1) r(1,7,1,2)", "--consistency read-committed", 1, "G1a"),
+        ("w(1,0,0,0) w(1,7,1,1) r(1,0,1,2)", "--consistency causal", 1, "not causal"),
+        ("w(1,0,0,0) w(1,7,1,1) r(1,0,2,2)", "--consistency causal", 0, ""),
+        ("w(1,1,0,0) w(2,1,0,0) w(1,7,1,1) r(1,1,1,2)", "", 1, "counts as the setup"),
+        ("w(1,1,0,0) w(2,2,0,0) w(1,7,1,1) r(1,1,1,2)", "", 0, ""),
+        ("w(1,1,0,0) w(2,1,0,0) r(1,0,1,1) r(1,1,1,2)", "", 0, ""),
+        ("w(1,7,0,-2)", "--format isovista", 254, ""),
+    ] {
+        place.file("h.txt", text.replace(' ', "\n") + "\n");
+        let left = place.harness(format!("check h.txt {flags}").trim_end());
+        assert!(left.code == code && left.stdout.contains(words), "{text} {flags}: {left:?}");
+    }
+}
+
+/// Returns a run folder of three nodes whose final reads lack the append of 5. `fault` is a line of its history.
+fn forgetful_run(nodes: &[u64], fault: &str) -> Place {
+    let mut steps = vec![
+        (1, r#"["append",10,5]"#, r#"["append",10,5]"#),
+        (1, r#"["append",10,6]"#, r#"["append",10,6]"#),
+        (1, r#"["append",1,1]"#, r#"["append",1,1]"#),
+        (1, r#"["r",1,null]"#, r#"["r",1,[1]]"#),
+    ];
+    steps.extend(nodes.iter().map(|node| (*node, r#"["r",10,null]"#, r#"["r",10,[6]]"#)));
+    let mut text = format!(
+        "{{\"history\":2,\"workload\":\"append\",\"consistency\":\"serializable\"}}\n{fault}"
+    );
+    for (process, (node, asked, answered)) in (1..).zip(steps) {
+        for (index, kind, value) in
+            [(2 * process, "invoke", asked), (2 * process + 1, "ok", answered)]
+        {
+            text += &format!(
+                "{{\"index\":{index},\"time\":{index},\"process\":{process},\"type\":\"{kind}\",\"f\":\"txn\",\
+                 \"value\":[{value}],\"node\":\"n{node}\"}}\n"
+            );
+        }
+    }
+    let place = killed(&text);
+    let plan = format!("{RUN}/plan.json");
+    place.file(&plan, place.read(&plan).replace("\"register\"", "\"append\""));
+    let phase = "{\"cluster\":1}\n{\"time\":10,\"type\":\"phase\",\"phase\":\"final-reads\"}\n";
+    place.file(&format!("{RUN}/cluster.jsonl"), phase);
+    place
+}
+
+#[test]
+fn a_lost_commit_is_a_violation_in_a_run_and_a_warning_in_a_file() {
+    let place = forgetful_run(&[1, 2, 3], "");
+    for path in [RUN.to_owned(), format!("{RUN}/counterexample.jsonl")] {
+        let left = place.harness(&format!("check {path}"));
+        assert_eq!(left.code, 1, "{left:?}");
+        assert!(left.stdout.contains("The acknowledged append of 5 to key 10 is lost"), "{left:?}");
+    }
+    let left = place.harness(&format!("check {RUN}/history.jsonl --json"));
+    assert_eq!(left.code, 0, "{left:?}");
+    assert!(
+        document(&left)["checks"][0]["warnings"].to_string().contains("seems lost"),
+        "{left:?}"
+    );
+}
+
+#[test]
+fn a_run_whose_final_reads_prove_nothing_neither_accuses_nor_passes() {
+    let unhealed = r#"{"index":0,"time":0,"process":"nemesis","type":"info","f":"partition","value":{"id":1,"phase":"start"}}"#;
+    for place in [forgetful_run(&[1, 2], ""), forgetful_run(&[1, 2, 3], &format!("{unhealed}\n"))] {
+        let check = &document(&place.harness(&format!("check {RUN} --json")))["checks"][0];
+        assert_eq!(check["verdict"], "unknown", "{check}");
+    }
+}
+
+#[test]
+fn writers_of_postgres_with_replicas_are_judged_at_the_level_of_the_primary() {
+    let history =
+        WRITE_SKEW.replace("\"history\":1", "\"history\":2,\"consistency\":\"read-atomic\"");
+    for (isolation, flags, verdict) in [
+        ("serializable", "", "invalid"),
+        ("serializable", " --consistency read-atomic", "valid"),
+        ("repeatable-read", "", "valid"),
+    ] {
+        let place = killed(&history);
+        let path = format!("{RUN}/plan.json");
+        let mut plan: Value = serde_json::from_str(&place.read(&path)).unwrap();
+        for (field, value) in [
+            ("system", "postgres"),
+            ("workload", "append"),
+            ("isolation", isolation),
+            ("consistency", "read-atomic"),
+        ] {
+            plan[field] = value.into();
+        }
+        place.file(&path, plan.to_string());
+        let check = &document(&place.harness(&format!("check {RUN} --json{flags}")))["checks"][0];
+        assert_eq!(check["verdict"], verdict, "{isolation}{flags}: {check}");
+    }
 }
 
 #[test]

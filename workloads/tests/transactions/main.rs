@@ -2,6 +2,8 @@
 //! the counterexamples. Also checks that the fast and the general history parser agree.
 
 mod levels;
+mod losses;
+mod notations;
 mod proofs;
 mod readers;
 mod recorded;
@@ -9,7 +11,7 @@ mod recorded;
 use checker::{Limits, Ruling};
 use history::{History, read_jsonl};
 use std::fmt::Write;
-use workloads::{IsolationJudgement, JudgeOptions, by_name};
+use workloads::{IsolationJudgement, JudgeOptions, TransactionVerdict, by_name};
 
 /// A transaction: its process, start and end, its request and its answer.
 type Txn = (u64, u64, u64, &'static str, &'static str);
@@ -37,10 +39,14 @@ fn history(workload: &str, header: &str, transactions: &[Txn]) -> History {
 }
 
 fn judge(history: &History) -> IsolationJudgement {
+    verdict(history).isolation
+}
+
+fn verdict(history: &History) -> TransactionVerdict {
     let (limits, stop) = (Limits::default(), &|| false);
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };
     let workload = by_name(&history.header.workload).expect("a workload");
-    workload.judge_isolation(history, &options).expect("transactions").expect("its operations")
+    workload.judge_transactions(history, &options).expect("transactions").expect("its operations")
 }
 
 /// Returns the ruling on a level in the table of all levels.

@@ -1,23 +1,24 @@
 //! The fast reader gives the same verdict as the general one, or leaves the file to the general
 //! reader.
 
-use crate::judge;
 use crate::recorded::{Recorded, Store};
+use crate::verdict;
 use checker::{Limits, Ruling};
 use history::{ForeignOptions, Format, History, read_foreign, read_jsonl};
-use workloads::{IsolationJudgement, JudgeOptions, StreamedTransactions};
+use workloads::{JudgeOptions, StreamedTransactions, TransactionVerdict};
 
-fn streamed(text: &str, format: Format) -> Option<(IsolationJudgement, History)> {
+fn streamed(text: &str, format: Format) -> Option<(TransactionVerdict, History)> {
     let transactions = StreamedTransactions::read(text.as_bytes(), format, None, None)?;
     let (limits, stop) = (Limits::default(), &|| false);
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };
-    transactions.judge(|| Some(text.as_bytes()), &options)
+    transactions.verdict(|| Some(text.as_bytes()), &options)
 }
 
 /// Formats the user-visible parts of a judgement.
-fn shown(judged: &IsolationJudgement, history: &History) -> String {
+fn shown(verdict: &TransactionVerdict, history: &History) -> String {
+    let judged = &verdict.isolation;
     let mut text = format!("{:?} {}\n", judged.judgement.ruling, judged.judgement.message);
-    text += &format!("{:#?}\n{:?}\n", judged.levels, judged.proofs);
+    text += &format!("{:#?}\n{:?}\n{:?}\n", judged.levels, judged.proofs, verdict.warnings);
     for violation in &judged.judgement.violations {
         let operations = history.operations.iter();
         let proof = operations.filter(|operation| violation.operations.contains(&operation.index));
@@ -29,13 +30,21 @@ fn shown(judged: &IsolationJudgement, history: &History) -> String {
 
 #[test]
 fn both_readers_agree() {
-    let mut rulings = [0; 3];
+    let (mut rulings, mut warned) = ([0; 3], 0);
     for seed in 0..400 {
         let store = if seed % 2 == 0 { Store::Faulty } else { Store::Correct };
         for workload in ["append", "rw-register"] {
             let recorded = Recorded::random(seed, workload, store, 20);
             let texts = [
                 (Format::Jsonl, recorded.jsonl()),
+                // Turns nanoseconds into seconds.
+                (
+                    Format::Jsonl,
+                    recorded
+                        .jsonl()
+                        .replace(",\"process", "000000000,\"process")
+                        .replace(":0000000000", ":0"),
+                ),
                 (Format::Edn, recorded.edn(true)),
                 (Format::Edn, recorded.edn(false)),
             ];
@@ -49,14 +58,15 @@ fn both_readers_agree() {
                     rulings[2] += 1;
                     continue;
                 };
-                let expected = judge(&history);
+                let expected = verdict(&history);
                 assert_eq!(shown(&judged, &part), shown(&expected, &history), "{seed}\n{text}");
-                rulings[usize::from(judged.judgement.ruling == Ruling::Valid)] += 1;
+                warned += judged.warnings.len();
+                rulings[usize::from(judged.isolation.judgement.ruling == Ruling::Valid)] += 1;
             }
         }
     }
     let [invalid, valid, left] = rulings;
-    assert!(invalid > 100 && valid > 100 && left < 200, "{rulings:?}");
+    assert!(invalid > 100 && valid > 100 && left < 200 && warned > 10, "{rulings:?} {warned}");
 }
 
 #[test]
@@ -69,6 +79,7 @@ fn unusual_files_are_left_to_the_general_reader() {
         ("an escaped key", text.replace("\"k1\"", "\"k\\u0031\"")),
         ("a list as a key", text.replace("\"k1\"", "[1]")),
         ("an index that does not grow", text.replace("\"index\":5,", "\"index\":4,")),
+        ("a final read", text.replace("null]", "\"final\"]")),
         ("another workload", text.replacen("append", "kv", 1)),
         ("an initial value", text.replacen("\"append\"", "\"append\",\"initial\":1", 1)),
     ];
@@ -91,6 +102,7 @@ fn files_of_other_recorders_are_streamed() {
         (Format::Jsonl, jsonl.replace(r#""f":"txn","#, "").replace(r#""n1""#, r#""n1","f":"txn""#)),
         (Format::Jsonl, jsonl.replace(r#""fail","#, r#""fail","error":"a \"b\"","#)),
         (Format::Jsonl, format!("{jsonl}{nemesis}\n")),
+        (Format::Edn, edn.replace(" nil]", "]")),
         (Format::Edn, format!("{{:type :invoke, :f :start, :process :nemesis}}\n{edn}")),
         (Format::Edn, format!("{{:type :info, :value {{1 #{{2}}}}, :process :nemesis}}\n{edn}")),
         (Format::Edn, edn.replace(":info, :f", &format!(":info, {exception}"))),
@@ -100,7 +112,7 @@ fn files_of_other_recorders_are_streamed() {
         let history =
             read_foreign(text.as_bytes(), &ForeignOptions::new(format)).expect("a history");
         let (judged, part) = streamed(&text, format).unwrap_or_else(|| panic!("declined:\n{text}"));
-        assert_eq!(judged.judgement.ruling, Ruling::Invalid);
-        assert_eq!(shown(&judged, &part), shown(&judge(&history), &history), "{text}");
+        assert_eq!(judged.isolation.judgement.ruling, Ruling::Invalid);
+        assert_eq!(shown(&judged, &part), shown(&verdict(&history), &history), "{text}");
     }
 }
