@@ -49,6 +49,23 @@ pub(super) fn with_reads(
     graph
 }
 
+/// Returns the graph for snapshot isolation in a store that commits in the order of processes and
+/// of real time, but whose snapshots may be of any age.
+pub(super) fn with_ordered_commits(
+    history: &History,
+    transactions: &[TxnId],
+    accesses: &Accesses,
+) -> Graph {
+    let strong = with_reads(history, transactions, Some(accesses), Level::StrongSnapshotIsolation);
+    let mut graph = Graph::new(transactions.to_vec(), transactions.len(), true);
+    // Both graphs begin with the edges from each start to its commit.
+    for edge in &strong.edges[graph.edges.len()..] {
+        let commit = strong.place(edge.to).filter(|_| edge.kind != Kind::Read);
+        graph.add(edge.from, commit.unwrap_or(edge.to), edge.kind, edge.key);
+    }
+    graph
+}
+
 /// Returns the index in `transactions` of the next transaction of a process.
 fn next_in_process(history: &History, transactions: &[TxnId], txn: TxnId) -> Option<u32> {
     let mut next = history.next_in_process[txn as usize];

@@ -183,16 +183,21 @@ impl Round<'_> {
             while let Some((_, latest, version)) = earlier.iter().max().copied() {
                 self.add(key.key, &key.versions[version as usize], &key.versions[index]);
                 earlier.retain(|(_, other, _)| {
-                    *other != latest && !self.clocks.reaches(self.graph.start(*other), latest)
+                    *other != latest && !self.clocks.reaches(self.first_vertex(*other), latest)
                 });
             }
         }
     }
 
+    /// Returns the earliest vertex of a transaction that the clocks track.
+    fn first_vertex(&self, place: u32) -> u32 {
+        if self.clocks.has_starts { self.graph.start(place) } else { place }
+    }
+
     /// Computes for each process the last commit whose version must precede this version.
     fn horizon(&self, version: &Version, horizon: &mut Vec<u32>) {
         // In its process, the commit of a transaction directly follows the start.
-        let to_commit = u32::from(self.graph.is_split);
+        let to_commit = u32::from(self.clocks.has_starts);
         horizon.clear();
         horizon.extend(self.clocks.of(version.writer).iter().map(|count| count + to_commit));
         for reader in &version.readers {
@@ -212,7 +217,7 @@ impl Round<'_> {
             let reads =
                 later.readers.iter().map(|reader| (earlier.writer, self.graph.start(*reader)));
             let mut paths =
-                [(self.graph.start(earlier.writer), later.writer)].into_iter().chain(reads);
+                [(self.first_vertex(earlier.writer), later.writer)].into_iter().chain(reads);
             if let Some(path) = paths.find(|(from, to)| self.clocks.reaches(*from, *to)) {
                 self.deductions.list.push(Deduction { path, known: self.known as u32 });
                 self.graph.add(from, to, kind, key);

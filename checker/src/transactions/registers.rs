@@ -23,9 +23,8 @@ use crate::{Budget, Halt};
 
 /// The steps for each operation within which the solver must confirm the guessed order.
 const GUESS_STEPS: u64 = 4;
-/// The steps for each operation that the solver gets without `deduction` if real time orders the
-/// transactions.
-const TIMED_STEPS: u64 = 50;
+/// The steps for each operation that [`Registers::has_ordered_commits`] gets.
+const ORDERED_COMMITS_STEPS: u64 = 200;
 
 /// Checks the levels of `findings`.
 pub(super) fn check(
@@ -99,8 +98,16 @@ impl<'a> Registers<'a> {
         })
     }
 
-    fn timed_steps(&self) -> u64 {
-        TIMED_STEPS * self.history.ops.len() as u64
+    /// Returns whether snapshot isolation is known to hold with the commits in the order of
+    /// processes and of real time. That is much faster to find than an arbitrary order, and true of
+    /// stores that serve old snapshots from replicas.
+    fn has_ordered_commits(&self, budget: &mut Budget<'_>) -> bool {
+        let graph = certain::with_ordered_commits(self.history, &self.transactions, &self.accesses);
+        let steps = ORDERED_COMMITS_STEPS * self.history.ops.len() as u64;
+        matches!(
+            budget.at_most(steps, |budget| deduction::decide(graph, &self.accesses, budget)),
+            Ok(None)
+        )
     }
 
     /// Decides a level within a number of steps. The proof of a violation may take further steps.
@@ -143,13 +150,16 @@ impl<'a> Registers<'a> {
     fn search(
         &self,
         level: Level,
-        mut graph: Graph,
+        graph: Graph,
         visibility: Visibility,
         budget: &mut Budget<'_>,
     ) -> Result<Option<Contradiction>, Halt> {
         let solve = |graph, budget: &mut Budget<'_>| {
             self.solver(graph, visibility, budget).map_or(Ok(None), |mut solver| solver.solve())
         };
+        if level == Level::SnapshotIsolation && self.has_ordered_commits(budget) {
+            return Ok(None);
+        }
         if visibility != Visibility::Everything || level.order() == Order::Any {
             if !self.has_times {
                 let sessions = self.graph(Level::StrongSessionReadCommitted);
@@ -161,11 +171,9 @@ impl<'a> Registers<'a> {
             }
             return solve(graph, budget);
         }
+        // Real time keeps the solver's choices local, and then it is faster without `deduction`.
         if self.has_times && level.order() == Order::RealTime {
-            match budget.at_most(self.timed_steps(), |budget| solve(graph, budget)) {
-                Err(Halt::Steps) => graph = self.graph(level),
-                decided => return decided,
-            }
+            return solve(graph, budget);
         }
         match deduction::decide(graph, &self.accesses, budget) {
             Err(Halt::Bytes) => solve(self.graph(level), budget),

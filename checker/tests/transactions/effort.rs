@@ -24,6 +24,17 @@ fn a_named_level_is_decided_with_and_without_times() {
     }
 }
 
+/// Snapshots of a replica may lack the earlier commits of their own session.
+#[test]
+fn old_snapshots_are_decided_with_and_without_times() {
+    let transactions = simulate(&Settings { lag: 200, ..SETTINGS }, false);
+    for history in [with_times(&transactions), without_times(&transactions)] {
+        let levels = [Level::SnapshotIsolation, Level::StrongSessionSnapshotIsolation];
+        let report = check(&history, &levels, Limits { steps: 5_000_000, ..LIMITS }, &|| false);
+        assert_eq!([0, 1].map(|one| report.levels[one].ruling), [Ruling::Valid, Ruling::Invalid]);
+    }
+}
+
 /// One read of the hottest key returns the value that its session read long before.
 #[test]
 fn a_stale_read_has_a_short_proof_without_times() {

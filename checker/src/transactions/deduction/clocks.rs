@@ -1,7 +1,7 @@
 //! Vector clocks, which tell in constant time whether a path leads from one vertex to another.
 
 use crate::transactions::dependencies::Kind;
-use crate::transactions::graph::Graph;
+use crate::transactions::graph::{Edge, Graph};
 use crate::transactions::history::NONE;
 use std::cmp::Reverse;
 
@@ -15,6 +15,8 @@ pub(super) struct Clocks {
     /// The number of vertices of each process.
     lengths: Vec<u32>,
     counts: Vec<u32>,
+    /// Whether the processes order the starts of their transactions, or only the commits.
+    pub(super) has_starts: bool,
 }
 
 impl Clocks {
@@ -24,9 +26,15 @@ impl Clocks {
         let next = |vertex: &u32| {
             graph.leaving(*vertex).find_map(|(_, edge)| is_process(edge.kind).then_some(edge.to))
         };
-        let mut processes: Vec<Vec<u32>> = (0..graph.transactions.len() as u32)
-            .map(|place| graph.start(place))
-            .filter(|start| !graph.entering(*start).any(|edge| is_process(edge.kind)))
+        let count = graph.transactions.len() as u32;
+        let joins_commits = |edge: &Edge| is_process(edge.kind) && edge.from.max(edge.to) < count;
+        let has_starts = graph.is_split && !graph.edges.iter().any(joins_commits);
+        // An edge of a process begins at a commit. The edge from a start to its commit is not one.
+        let mut processes: Vec<Vec<u32>> = (0..count)
+            .map(|place| if has_starts { graph.start(place) } else { place })
+            .filter(|first| {
+                !graph.entering(*first).any(|edge| is_process(edge.kind) && edge.from < count)
+            })
             .map(|first| std::iter::successors(Some(first), next).collect())
             .collect();
         processes.sort_by_key(|vertices| Reverse(vertices.len()));
@@ -38,7 +46,7 @@ impl Clocks {
             }
         }
         let lengths = processes.iter().map(|vertices| vertices.len() as u32).collect();
-        Self { spots, lengths, counts: Vec::new() }
+        Self { spots, lengths, counts: Vec::new(), has_starts }
     }
 
     /// Returns how many processes a clock tracks.

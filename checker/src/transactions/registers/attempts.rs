@@ -63,10 +63,8 @@ impl Attempts<'_> {
             let registers = self.registers;
             if !registers.has_times && registers.is_guess_right(budget) {
                 self.holds.push(strict);
-            } else if is_strict {
+            } else if is_strict || registers.has_times {
                 self.attempt(strict, u64::MAX, findings, budget);
-            } else if registers.has_times {
-                self.attempt(strict, registers.timed_steps(), findings, budget);
             }
         }
         let can_hold = |level: Level| asked.iter().any(|asked| level.implies(*asked));
