@@ -103,7 +103,7 @@ impl System for Maelstrom {
             return Err(refuse("it is not a file"));
         }
         if found.permissions().mode() & 0o111 == 0 {
-            let word = history::shell_word(&name.to_string());
+            let word = crate::terminal::summary::shell_path(&name.to_string());
             return Err(refuse("it is not executable").hint(format!("try `chmod +x {word}`")));
         }
         Ok(())
