@@ -7,6 +7,18 @@
 use checker::transactions::Level;
 use workloads::Workload;
 
+/// The models that are no isolation level themselves, and are judged by a level with sessions.
+const OTHER_SESSION_MODELS: [&str; 8] = [
+    "sequential",
+    "session-serializable",
+    "pram",
+    "writes-follow-reads",
+    "read-your-writes",
+    "monotonic-reads",
+    "monotonic-writes",
+    "eventual",
+];
+
 /// Returns whether a run judges the order within each process, and not merely as a part of real-time order.
 /// `consistency` is the stated promise. `is_store` says that the system is a store, which promises real-time order.
 pub(crate) fn judges_sessions(
@@ -29,8 +41,7 @@ fn has_sessions(model: &str) -> bool {
             level.implies(Level::StrongSessionReadUncommitted)
                 && !level.implies(Level::StrongReadUncommitted)
         }
-        // Most other models, such as `sequential` and `read-your-writes`, are judged by a level with sessions.
-        None => model != "linearizable",
+        None => OTHER_SESSION_MODELS.contains(&model),
     }
 }
 
@@ -47,6 +58,7 @@ mod tests {
             ("append", Some("strict-serializable"), false, false),
             ("append", Some("linearizable"), false, false),
             ("append", Some("snapshot-isolation"), false, false),
+            ("append", Some("consistent-view"), false, false),
             ("append", None, false, true),
             ("append", None, true, false),
             ("causal", None, true, true),

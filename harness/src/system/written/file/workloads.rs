@@ -62,8 +62,8 @@ fn functions(names: &[&str]) -> Vec<&'static str> {
 
 /// Parses the name of a consistency model.
 pub(super) fn consistency(word: Spanned<String>) -> Result<&'static str, FileError> {
-    let known = history::CONSISTENCY_MODELS;
-    known.into_iter().find(|name| name == word.get_ref()).ok_or_else(|| {
+    history::Header::consistency_model(word.get_ref()).ok_or_else(|| {
+        let known: Vec<&str> = history::Header::consistency_models().collect();
         let why = format!(
             "`consistency`: unknown `{}`; write one of {}",
             word.get_ref(),
