@@ -119,11 +119,10 @@ pub(super) fn line_of_event(mut raw: Vec<RawEvent>, format: Format, index: u64) 
     event.map(|event| event.line)
 }
 
-/// Renames the micro-operations `read` and `write` to `r` and `w`, if the first transaction has such names.
+/// Renames the micro-operations `read` and `write` to `r` and `w`, if the history begins with a transaction.
 fn spell_micro_operations(events: &mut [Event]) {
     let first = events.iter().find(|event| event.process != Process::Nemesis);
-    let is_long = |value: &Value| value[0][0] == "read" || value[0][0] == "write";
-    if !first.is_some_and(|first| raw::is_transaction(&first.value) && is_long(&first.value)) {
+    if !first.is_some_and(|first| raw::is_transaction(&first.value)) {
         return;
     }
     for event in events.iter_mut().filter(|event| raw::is_transaction(&event.value)) {

@@ -15,7 +15,7 @@ pub(super) enum RecordedProcess {
     Client(u64),
     /// A process with a name instead of a number.
     Nemesis,
-    /// A transaction without a process. Its completion directly follows its invocation.
+    /// An operation without a process. Its completion directly follows its invocation.
     Unnamed,
 }
 
@@ -53,9 +53,7 @@ impl RawEvent {
     pub(super) fn from_map(mut map: Map<String, Value>, line: u64) -> Result<Self, String> {
         let recorded = map.remove("process");
         let process = match &recorded {
-            None | Some(Value::Null) if map.get("value").is_some_and(is_transaction) => {
-                RecordedProcess::Unnamed
-            }
+            None | Some(Value::Null) if may_lack_process(&map) => RecordedProcess::Unnamed,
             None | Some(Value::Null) => return Err("an operation needs :process".to_owned()),
             Some(process) => parse_process(process)?,
         };
@@ -103,6 +101,14 @@ impl RawEvent {
             is_final: map.get("final?") == Some(&Value::Bool(true)),
         })
     }
+}
+
+/// Returns whether an event needs no process: it is a transaction, or may belong to a history of completions.
+fn may_lack_process(map: &Map<String, Value>) -> bool {
+    let name = |field: &str| map.get(field).and_then(Value::as_str);
+    map.get("value").is_some_and(is_transaction)
+        || matches!(name("type"), Some("ok" | "fail" | "info"))
+            && matches!(name("f"), Some("txn" | "transfer" | "read" | "generate"))
 }
 
 /// Returns whether a value is a list of micro-operations such as `[:append k v]`. A read may lack its result.

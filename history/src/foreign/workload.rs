@@ -113,12 +113,16 @@ fn of_named_transactions(events: &[Event], invoked: &BTreeSet<&str>) -> Option<&
     let steps = || arguments().filter_map(Value::as_array).flatten();
     let writes = || steps().filter(|step| step[0] == "w");
     let mut keys = HashSet::new();
+    let mut longer = arguments().filter_map(Value::as_array).filter(|steps| steps.len() > 1);
+    let writes_alone = longer.all(|steps| steps.iter().all(|step| step[0] != "w"));
     match (writes().next(), steps().any(|step| step[0] == "append")) {
         (None, true) => Some("append"),
         (Some(_), true) => None,
         (None, false) => steps().next().map(|_| "long-fork"),
-        // The long-fork test writes each key once, and does not promise real-time order.
-        _ if writes().all(|write| keys.insert(value_text(&write[1]))) => Some("long-fork"),
+        // The long-fork test writes each key once, in a transaction of one step, and does not promise real-time order.
+        _ if writes_alone && writes().all(|write| keys.insert(value_text(&write[1]))) => {
+            Some("long-fork")
+        }
         _ => Some("rw-register"),
     }
 }

@@ -32,6 +32,9 @@ fn completions_alone_are_concurrent_and_keep_the_order_of_their_process() {
     assert_ne!(history.operations[0].process, history.operations[1].process);
     let bank = "0\t:ok\t:transfer\t{:from 0, :to 1, :amount 1}\n1\t:ok\t:read\t[1 2]\n";
     assert_eq!(all_said(&read(Format::Txt, bank))[1], "1 read - null → ok [1,2]");
+    let unnamed = "{:type :ok, :f :transfer, :value {:from 0, :to 1, :amount 1}}\n\
+                   {:type :ok, :f :read, :value [1 2]}\n";
+    assert_eq!(all_said(&read(Format::Edn, unnamed))[1], "1 read - null → ok [1,2]");
     let register = "0\t:ok\t:write\t1\n1\t:ok\t:read\t1\n";
     assert!(refused(Format::Txt, register).contains("lists only completions"));
 }
@@ -44,6 +47,7 @@ fn lists_of_micro_operations_are_transactions_under_any_name() {
     for (operations, workload) in [
         (&[once, look][..], "long-fork"),
         (&[once, again, look], "rw-register"),
+        (&[("txn", "[[:r 2 nil] [:w 1 1]]", "nil"), look], "rw-register"),
         (&[("append", "[[:append 1 1]]", "nil"), ("read", "[[:r 1]]", "[[:r 1 [1]]]")], "append"),
         (&[("txn", "[[:write 1 1]]", "nil"), ("txn", "[[:read 1 nil]]", "nil")], "rw-register"),
         (&[("write", "[[:w 1 1]]", "nil"), ("read", "nil", "[[:w 1 1]]")], "register"),
@@ -90,4 +94,14 @@ fn an_assign_says_whether_it_seeks_to_the_beginning() {
     let text = "{:process 0, :type :invoke, :f :assign, :value [1], :seek-to-beginning? true}\n";
     let history = history::read_foreign(text.as_bytes(), &named(Format::Edn, "kafka")).unwrap();
     assert_eq!(all_said(&history), [r#"0 assign - {"from-beginning":[1]} → open"#]);
+}
+
+#[test]
+fn any_micro_operation_may_be_spelled_out() {
+    let text =
+        txt(&[("txn", "[[:append 1 1]]", "nil"), ("txn", "[[:read 1 nil]]", "[[:read 1 [1]]]")]);
+    assert_eq!(
+        all_said(&read(Format::Txt, &text))[1],
+        r#"0 txn - [["r",1,null]] → ok [["r",1,[1]]]"#
+    );
 }
