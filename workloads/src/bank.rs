@@ -41,6 +41,8 @@ pub(crate) enum Bank {
 struct Read<'a> {
     operation: &'a Operation,
     balances: Balances,
+    /// Whether the answer does not name the accounts.
+    is_positional: bool,
 }
 
 impl Read<'_> {
@@ -52,6 +54,24 @@ impl Read<'_> {
         self.balances.values().sum()
     }
 }
+
+/// What the transfers may have done to an account that they name.
+#[derive(Default)]
+struct Turnover {
+    received: i128,
+    sent: i128,
+    /// Whether one of the transfers was acknowledged.
+    is_acknowledged: bool,
+}
+
+impl Turnover {
+    /// Returns the greatest possible difference between two balances of the account.
+    fn range(&self) -> i128 {
+        self.received.max(self.sent)
+    }
+}
+
+type Turnovers = HashMap<String, Turnover>;
 
 impl Workload for Bank {
     fn name(&self) -> &'static str {
@@ -111,21 +131,31 @@ impl Workload for Bank {
         };
         let mut impossible = ImpossibleAnswers::default();
         let are_lists = reads::are_lists(&history.operations);
-        let (mut reads, mut turnover) = (Vec::new(), Balances::new());
+        let (mut reads, mut turnover) = (Vec::new(), Turnovers::new());
         for operation in &history.operations {
             match operation.f.as_str() {
                 "transfer" => {
                     let (from, to, amount) =
                         transfer(operation).map_err(|why| DecodeError::new(operation, why))?;
-                    let amount = amount.parse::<i64>().map_or(u64::MAX, i64::unsigned_abs);
-                    for account in [from, to].into_iter().filter(|_| !failed(operation)) {
-                        *turnover.entry(account).or_default() += i128::from(amount);
+                    let amount = amount.parse::<i64>().map_or(u64::MAX.into(), i128::from);
+                    let amount = if failed(operation) { 0 } else { amount };
+                    for (account, change) in [(from, -amount), (to, amount)] {
+                        let account = turnover.entry(account).or_default();
+                        account.received += change.max(0);
+                        account.sent -= change.min(0);
+                        account.is_acknowledged |= answer_and_end(operation).is_some();
                     }
                 }
                 "read" => {
                     let Some((answer, _)) = answer_and_end(operation) else { continue };
                     match balances(answer, are_lists) {
-                        Ok(balances) => reads.push(Read { operation, balances }),
+                        Ok(mut balances) => {
+                            let is_positional = reads::is_positional(answer);
+                            if let Some(initial) = initial.as_ref().filter(|_| is_positional) {
+                                balances = reads::named_after(balances, initial);
+                            }
+                            reads.push(Read { operation, balances, is_positional });
+                        }
                         Err(why) => impossible.record(operation, &why),
                     }
                 }
@@ -165,12 +195,12 @@ fn opening_balances(history: &History) -> Value {
 }
 
 impl Bank {
-    /// Judges the reads. `turnover` is the most money that transfers may have moved to and from each account.
+    /// Judges the reads.
     fn verdict(
         self,
         reads: &[Read<'_>],
         initial: Option<&Balances>,
-        turnover: &Balances,
+        turnover: &Turnovers,
     ) -> WorkloadVerdict {
         let mut findings = Vec::new();
         let all: Vec<&Read<'_>> = reads.iter().collect();
@@ -194,10 +224,19 @@ impl Bank {
         let shows_money = |read: &Read<'_>| {
             read.balances.values().any(|balance| *balance != 0 || self == Self::Overdraft)
         };
+        let is_used = |name: &String| turnover.get(name).is_some_and(|one| one.is_acknowledged);
+        let shows_used = |read: &Read<'_>| read.is_positional || read.balances.keys().any(is_used);
         let count = pluralized(reads.len(), "read");
         if !reads.is_empty() && !reads.iter().any(shows_money) {
             WorkloadVerdict::Unknown(
                 "no read shows an account with money: either all of it is lost, or the client reads the wrong place"
+                    .to_owned(),
+            )
+        } else if !reads.is_empty() && turnover.keys().any(is_used) && !reads.iter().any(shows_used)
+        {
+            WorkloadVerdict::Unknown(
+                "no read shows an account of an acknowledged transfer: either those accounts are lost, or reads and \
+                 transfers name them differently"
                     .to_owned(),
             )
         } else if optional.is_empty() {
@@ -216,7 +255,7 @@ impl Bank {
 fn optional_accounts<'a>(
     reads: &[&'a Read<'a>],
     initial: Option<&'a Balances>,
-    turnover: &Balances,
+    turnover: &Turnovers,
 ) -> BTreeSet<&'a String> {
     let total = initial.map(|initial| initial.values().sum());
     let (_, right) = different(reads, &|read| read.total(), total);
@@ -224,14 +263,16 @@ fn optional_accounts<'a>(
     let first = states().next();
     let are_alike = states().all(|state| first.is_some_and(|first| first.keys().eq(state.keys())));
     // A system that was given every account, and shows empty ones, has no reason to leave one out.
-    let lists_all =
-        initial.is_some_and(|initial| turnover.keys().all(|name| initial.contains_key(name)));
+    let is_initial = |name: &String| initial.is_some_and(|initial| initial.contains_key(name));
+    let lists_all = initial.is_some()
+        && turnover.iter().all(|(name, one)| one.range() == 0 || is_initial(name));
     let shows_empty = right.iter().flat_map(|read| read.balances.values()).any(|money| *money == 0);
     if are_alike || lists_all && shows_empty {
         return BTreeSet::new();
     }
-    let can_be_empty = |(name, balance): &(&String, &i128)| {
-        balance.abs() <= turnover.get(*name).copied().unwrap_or(0)
+    let can_be_empty = |(name, balance): &(&String, &i128)| match turnover.get(*name) {
+        Some(turnover) => balance.abs() <= turnover.range(),
+        None => **balance == 0 && is_initial(name),
     };
     states().flatten().filter(can_be_empty).map(|(name, _)| name).collect()
 }
@@ -412,6 +453,29 @@ mod tests {
         let message = |last| read("bank", &[&lines[..], &[shows(last)]].concat()).unwrap().message;
         assert_eq!(message(r#"{"1":15}"#), "1 read with a wrong total");
         assert!(message(r#"{"1":15,"9":5}"#).contains("or with an unknown one"));
+    }
+
+    #[test]
+    fn other_accounts_neither_appear_nor_vanish() {
+        let back = Ok("transfer", r#"{"from":2,"to":1,"amount":5}"#, "null");
+        for answer in [r#"{"1":10,"2":10,"8":0}"#, r#"{"2":20}"#] {
+            let judged = judge("bank", &[FIRST, TRANSFER, back, Ok("read", "null", answer)]);
+            assert!(judged.starts_with("invalid: 1 read without some account"), "{judged}");
+        }
+    }
+
+    #[test]
+    fn reads_of_other_accounts_than_the_transfers_do_not_pass() {
+        let judged = judge("bank", &[TRANSFER, Ok("read", "null", r#"{"8":20}"#)]);
+        assert!(judged.starts_with("unknown: no read shows an account of an"), "{judged}");
+    }
+
+    #[test]
+    fn positions_are_named_after_the_initial_accounts() {
+        let parse = |value: serde_json::Value| super::balances(&value, value.is_array()).unwrap();
+        let initial = parse(serde_json::json!({"9": 10, "10": 10}));
+        let named = super::reads::named_after(parse(serde_json::json!([5, 15])), &initial);
+        assert_eq!(named, parse(serde_json::json!({"9": 5, "10": 15})));
     }
 
     #[test]

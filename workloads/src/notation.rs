@@ -14,7 +14,7 @@ mod mismatch;
 pub use mismatch::misspelled_mismatches;
 
 use crate::decode::answer;
-use crate::promise::shortened;
+use crate::promise::{failed, precedes, shortened};
 use crate::{Alternatives, Datum, Workload};
 use forms::ExpectedForms;
 use history::{History, Operation, Outcome};
@@ -146,11 +146,29 @@ fn in_rows(history: &History) -> Option<Finding<'_>> {
     let of = |f: &'static str| history.operations.iter().filter(move |one| one.f == f);
     let is_row = |value: &Value| value[0].is_i64() && value.get(1).is_none();
     let (example, amount) = (of("read").rfind(|one| answer(one).is_some())?, of("add").nth(1)?);
-    let is_counter = of("read").filter_map(answer).all(is_row)
-        && of("add").all(|add| add.input.is_i64() && add.input == amount.input);
-    let what =
-        "every add has the same number and every read returns one, as in a counter".to_owned();
+    let rows = || of("read").filter_map(answer);
+    if !rows().all(is_row) || !of("add").all(|add| add.input.is_i64()) {
+        return None;
+    }
+    let added: HashSet<Option<i64>> = of("add").map(|add| add.input.as_i64()).collect();
+    // A set that has lost elements may show a sum by chance, but it shows only what was added.
+    let is_counter = of("add").all(|add| add.input == amount.input)
+        || rows().any(|row| !added.contains(&row[0].as_i64())) && may_be_sum(example, of("add"));
+    let what = "every read returns a list of one number, like the row of a counter".to_owned();
     is_counter.then_some(Finding { what, example, remainder: None })
+}
+
+/// Returns whether the row of a read is between the least and the greatest sum that the adds allow.
+fn may_be_sum<'a>(read: &Operation, adds: impl Iterator<Item = &'a Operation>) -> bool {
+    let (mut least, mut greatest) = (0, 0);
+    for add in adds.filter(|add| !failed(add) && !precedes(read, add)) {
+        let amount = i128::from(add.input.as_i64().unwrap_or_default());
+        let is_certain = answer(add).is_some() && precedes(add, read);
+        least += if is_certain { amount } else { amount.min(0) };
+        greatest += if is_certain { amount } else { amount.max(0) };
+    }
+    let shown = answer(read).and_then(|row| row[0].as_i64());
+    shown.is_some_and(|sum| (least..=greatest).contains(&i128::from(sum)))
 }
 
 /// Finds the functions of which no answer has the expected form, and at least one has another.
@@ -174,7 +192,7 @@ fn in_answers<'a>(history: &'a History, expected: &ExpectedForms) -> Option<Find
                 rest.operations.retain(|one| !is_doubtful(one));
                 Some(rest)
             }
-            "txn" => Some(without_answers(&rest, is_doubtful)),
+            "txn" if expected.has_transactions() => Some(without_answers(&rest, is_doubtful)),
             "write" if reads_arguments(&rest) => Some(without_answers(&rest, is_doubtful)),
             _ => None,
         });

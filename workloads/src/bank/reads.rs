@@ -50,6 +50,25 @@ pub(super) fn balances(value: &Value, is_list: bool) -> Result<Balances, String>
     Ok(balances)
 }
 
+/// Returns whether an answer lists balances without naming their accounts.
+pub(super) fn is_positional(answer: &Value) -> bool {
+    answer.as_array().is_some_and(|items| items.iter().any(|item| !item.is_array()))
+}
+
+/// Names the positions of a list after the initial accounts, in ascending order, if their counts agree.
+pub(super) fn named_after(positions: Balances, initial: &Balances) -> Balances {
+    if positions.len() != initial.len() {
+        return positions;
+    }
+    let ascending = |balances: &Balances| {
+        let mut names: Vec<String> = balances.keys().cloned().collect();
+        names.sort_by_key(|name| name.parse::<i64>().ok());
+        names
+    };
+    let balances = ascending(&positions).into_iter().map(|position| positions[&position]);
+    ascending(initial).into_iter().zip(balances).collect()
+}
+
 /// Returns the account and the balance of an item of a list.
 fn entry((position, item): (usize, &Value)) -> (String, &Value) {
     match item.as_array().map(Vec::as_slice) {

@@ -5,7 +5,7 @@ use crate::decode::{answer, unknown_function};
 use crate::promise::{ImpossibleAnswers, failed, process_and_node, truncated};
 use history::{Operation, value_text};
 use serde_json::Value;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 pub(super) const FUNCTIONS: &[&str] = &["send", "poll", "commit_offsets", "list_committed_offsets"];
 
@@ -71,6 +71,29 @@ impl<'a> LogOperations<'a> {
     }
 }
 
+/// The names by which polls and sends know the logs.
+struct LogNames<'a> {
+    polled: HashSet<&'a str>,
+    sent: HashSet<&'a str>,
+}
+
+impl<'a> LogNames<'a> {
+    fn new(operations: &'a [Operation]) -> Self {
+        let polls = operations.iter().filter(|one| one.f == "poll");
+        let polled = polls.filter_map(|poll| poll.input.as_object()).flat_map(|logs| logs.keys());
+        let sent = operations.iter().filter_map(|one| one.key.as_deref());
+        Self { polled: polled.map(String::as_str).collect(), sent: sent.collect() }
+    }
+
+    /// Returns the log of a send. With `--independent`, the key `"1"` keeps its quotes, but in the map of a poll it has
+    /// none. The quotes stay if they tell two logs apart.
+    fn of_send<'b>(&self, send: &'b Operation) -> &'b str {
+        let key = send.key.as_deref().unwrap_or_default();
+        let bare = key.strip_prefix('"').and_then(|key| key.strip_suffix('"'));
+        bare.filter(|bare| !self.polled.contains(key) && !self.sent.contains(*bare)).unwrap_or(key)
+    }
+}
+
 /// The operations on all logs.
 #[derive(Default)]
 pub(super) struct LogHistory<'a> {
@@ -83,17 +106,20 @@ pub(super) struct LogHistory<'a> {
 impl<'a> LogHistory<'a> {
     pub(super) fn decode(operations: &'a [Operation]) -> Result<Self, DecodeError> {
         let mut history = Self::default();
+        let names = LogNames::new(operations);
         for operation in operations {
-            history.add(operation).map_err(|problem| DecodeError::new(operation, problem))?;
+            history
+                .add(operation, &names)
+                .map_err(|problem| DecodeError::new(operation, problem))?;
         }
         Ok(history)
     }
 
-    fn add(&mut self, by: &'a Operation) -> Result<(), String> {
+    fn add(&mut self, by: &'a Operation, names: &LogNames<'_>) -> Result<(), String> {
         let asked =
             || offsets(&by.input).ok_or_else(|| format!("`{}` needs {{log: offset}}", by.f));
         match by.f.as_str() {
-            "send" => return self.add_send(by),
+            "send" => return self.add_send(by, names.of_send(by)),
             "poll" => {
                 if self.add_poll(by, asked()?).is_none() {
                     self.impossible.record(by, "is not of the form {log: [[offset, message]]}");
@@ -120,12 +146,11 @@ impl<'a> LogHistory<'a> {
 
     /// Returns the log with this name.
     pub(super) fn log(&mut self, name: &str) -> &mut LogOperations<'a> {
-        // With `--independent`, the key `"1"` keeps its quotes. In the map of a poll it has none.
-        self.logs.entry(name.trim_matches('"').to_owned()).or_default()
+        self.logs.entry(name.to_owned()).or_default()
     }
 
-    fn add_send(&mut self, by: &'a Operation) -> Result<(), String> {
-        let log = self.log(by.key.as_deref().unwrap_or_default());
+    fn add_send(&mut self, by: &'a Operation, name: &str) -> Result<(), String> {
+        let log = self.log(name);
         let message = log.record_send(&by.input, by)?;
         match answer(by).map(Value::as_i64) {
             Some(Some(offset)) => {

@@ -29,14 +29,16 @@ pub(super) fn has_steps(operation: &Operation) -> bool {
     operation.key.is_none() && matches!(operation.input[0][0].as_str(), Some("send" | "poll"))
 }
 
-/// Returns whether the answer has a step with a result for each step of the invocation.
+/// Returns whether the answer has a step with a result for each step of the invocation. A send that only repeats its
+/// message says nothing, because an offset in its place may be the same number.
 pub(super) fn has_expected_form(operation: &Operation) -> Option<bool> {
     let answer = answer(operation)?;
     let fits = |(at, step): (usize, &Value)| match step[0] == "poll" {
-        true => polled(&answer[at], operation).is_some(),
-        false => answer[at][0] == "send",
+        true => Some(polled(&answer[at], operation).is_some()),
+        false if answer[at] == *step => None,
+        false => Some(answer[at][0] == "send" && answer[at][2].get(1).is_some()),
     };
-    Some(operation.input.as_array()?.iter().enumerate().all(fits))
+    operation.input.as_array()?.iter().enumerate().filter_map(fits).min()
 }
 
 /// Where a consumer continues.

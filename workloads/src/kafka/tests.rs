@@ -124,3 +124,20 @@ fn a_poll_without_an_answer_may_have_taken_a_message() {
     ];
     assert!(judge("kafka", &lines).starts_with("unknown: no poll returned 1"));
 }
+
+#[test]
+fn the_quotes_of_a_key_count_only_if_they_tell_logs_apart() {
+    let logs = |keys: [&str; 2], asked| {
+        let lines = [Ok("send", "1", "0"), Ok("send", "2", "0"), Ok("poll", asked, "{}")];
+        let mut operations = crate::promise::tests::history("kafka", &lines).operations;
+        for (send, key) in operations.iter_mut().zip(keys) {
+            send.key = Some(key.into());
+        }
+        let decoded = super::decode::LogHistory::decode(&operations).expect("sends and a poll");
+        decoded.logs.keys().cloned().collect::<Vec<_>>()
+    };
+    let quoted = r#""7""#;
+    assert_eq!(logs([quoted, "b"], r#"{"7":0}"#), ["7", "b"]);
+    assert_eq!(logs([quoted, "b"], r#"{"\"7\"":0}"#), [quoted, "b"]);
+    assert_eq!(logs([quoted, "7"], r#"{"7":0}"#), [quoted, "7"]);
+}

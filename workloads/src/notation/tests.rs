@@ -50,6 +50,14 @@ fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess(
         ("bank", transfer, "read", "null", r#"[{"id":1,"balance":5}]"#, "[5]"),
         ("kafka", send, "poll", r#"{"":0}"#, r#"{"":[1]}"#, r#"{"":[[0,1]]}"#),
         ("kafka", steps, "poll", r#"[["poll"]]"#, r#"[["poll",[1]]]"#, r#"[["poll",{}]]"#),
+        (
+            "kafka",
+            Info("poll", r#"[["poll"]]"#),
+            "send",
+            r#"[["send",1,5]]"#,
+            r#"[["send",1,0]]"#,
+            r#"[["send",1,[0,5]]]"#,
+        ),
         ("append", append, "txn", read, r#"[["r",1,"1"]]"#, r#"[["r",1,[1]]]"#),
         ("append", append, "txn", read, "[[1]]", r#"[["r",1,[1]]]"#),
         ("rw-register", put, "txn", read, r#"[["r",1,[1]]]"#, r#"[["r",1,1]]"#),
@@ -92,6 +100,11 @@ fn a_counter_may_answer_with_a_row_and_an_acquire_with_its_argument() {
     let (add, read) = (Ok("add", "1", "1"), Ok("read", "null", "[2]"));
     assert!(guessed("set", &[add, add, read]).is_some());
     assert!(guessed("set", &[add, Ok("add", "2", "2"), read]).is_none());
+    let with_sum =
+        |first, sum| guessed("set", &[Ok("add", first, first), add, Ok("read", "null", sum)]);
+    assert!(with_sum("5", "[6]").is_some());
+    assert!(with_sum("5", "[7]").is_none(), "neither a set nor a counter gives this");
+    assert!(with_sum("0", "[1]").is_none(), "a set has lost 0");
     assert!(guessed("lock", &[Ok("acquire", r#""me""#, r#""me""#)]).is_none());
 }
 
