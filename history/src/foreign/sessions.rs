@@ -84,7 +84,8 @@ pub(super) fn state_initial_value(history: &mut History) {
 
 /// Returns the position of the setup transaction and its value. It is the first transaction, belongs to session 0, and
 /// only writes one value. Ordinary transactions write values other than 0 too, so then it must be alone in its session
-/// and write all keys, of which none is read as 0.
+/// and write all keys, of which none is read as 0. The value 1 never counts: it is the first write of every key if
+/// each key has a counter.
 fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
     let place = operations.iter().position(|operation| accesses(operation).next().is_some())?;
     let (first, rest) = operations[place..].split_first()?;
@@ -100,7 +101,7 @@ fn setup(operations: &[Operation]) -> Option<(usize, Value)> {
     };
     let is_setup = is_uniform
         && first.process == Process::Client(0)
-        && (*value == 0 || keys.len() > 1 && rest.iter().all(follows_setup));
+        && (*value == 0 || *value != 1 && keys.len() > 1 && rest.iter().all(follows_setup));
     is_setup.then(|| (place, value.clone()))
 }
 

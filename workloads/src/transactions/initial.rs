@@ -74,8 +74,8 @@ struct Unwritten {
     early: HashSet<(String, Datum)>,
 }
 
-/// Finds the values that were read but never written. Because 0 is the most common initial value, it also counts if it
-/// was read before it was written.
+/// Finds the values that were read but never written. A value that was read before it was written also counts if it is
+/// 0, the most common initial value, or if other reads show that the keys did not start empty.
 fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
     let (mut first_writes, mut reads, mut empty) = (HashMap::new(), Vec::new(), HashSet::new());
     let mut first_commits: HashMap<_, &Operation> = HashMap::new();
@@ -105,10 +105,13 @@ fn unwritten(operations: &[Operation]) -> Option<Unwritten> {
     }
     let (mut values, mut seen) = (BTreeMap::<String, Vec<Datum>>::new(), HashSet::new());
     let mut early = HashSet::new();
+    let starts_filled =
+        empty.is_empty() && reads.iter().any(|(read, ..)| !first_writes.contains_key(read));
     for (read, reader, is_late) in reads {
         let writer = first_writes.get(&read);
         let ((_, key), value) = read;
-        if !writer.is_none_or(|writer| value == ZERO && precedes(reader, writer)) {
+        if !writer.is_none_or(|writer| (value == ZERO || starts_filled) && precedes(reader, writer))
+        {
             continue;
         }
         early.extend((!is_late).then(|| (key.to_string(), value.clone())));

@@ -36,9 +36,8 @@ pub(super) fn judge_collected(
     let spares_replicas = collected.has_replica_reads && is_beyond_replicas(&to_check);
     let promises_durability = to_check.promise.necessary.is_some();
     let finals = if promises_durability { &collected.finals[..] } else { &[] };
-    let writes_follow_reads = promised.implies(Level::ReadCommitted);
     let Collected { transactions, clock, rewrites, .. } = collected;
-    let lost = Search { transactions, clock, finals, writes_follow_reads };
+    let lost = Search { transactions, clock, finals };
     let on_primary = spares_replicas
         .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
     let ((mut report, mut cases), losses) = match rewrites.is_empty() {
@@ -196,8 +195,8 @@ pub(super) fn judge_streamed<R: Read + Send>(
 ) -> Option<(TransactionVerdict, History)> {
     let to_check = LevelsToCheck::new(streamed.workload().default_promise(), &streamed.header);
     let StreamedTransactions { transactions, clock, .. } = streamed;
-    // The fast reader declines marked reads, and only these depend on `writes_follow_reads`.
-    let lost = Search { transactions, clock, finals: &[], writes_follow_reads: false };
+    // The fast reader declines marked reads.
+    let lost = Search { transactions, clock, finals: &[] };
     let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
     // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
     if is_ambiguous(&report, to_check.promise.sufficient)

@@ -66,9 +66,6 @@ pub(super) struct Search<'a> {
     pub(super) clock: &'a Clock,
     /// The transactions whose reads are final, in ascending order.
     pub(super) finals: &'a [TxnId],
-    /// Whether a write of a register comes after the version that its transaction read. Read uncommitted does not
-    /// promise that.
-    pub(super) writes_follow_reads: bool,
 }
 
 impl Search<'_> {

@@ -27,6 +27,8 @@ enum Habit {
     WritesFirst,
     ReadsFirst,
     OnlyReads,
+    /// Any other order. It needs stronger evidence: no answer with several micro-operations repeats its request.
+    Shuffled,
 }
 
 /// For each micro-operation of an answer, its position in the request.
@@ -50,7 +52,10 @@ impl Habit {
         };
         let habits = [Self::Reversed, Self::WritesFirst, Self::ReadsFirst, Self::OnlyReads];
         let best = habits.into_iter().filter_map(support).max_by_key(|(count, _)| *count);
-        best.map(|(_, habit)| habit)
+        let mut exchanges = history.operations.iter().filter_map(exchange);
+        let is_shuffled =
+            !exchanges.any(|(asked, answered)| asked.len() > 1 && repeats(asked, answered));
+        best.map(|(_, habit)| habit).or(is_shuffled.then_some(Self::Shuffled))
     }
 
     fn places(self, asked: &[Value], answered: &[Value]) -> Option<Places> {
@@ -60,6 +65,9 @@ impl Habit {
             Self::WritesFirst => places.sort_by_key(|place| is_read(&asked[*place])),
             Self::ReadsFirst => places.sort_by_key(|place| !is_read(&asked[*place])),
             Self::OnlyReads => places.retain(|place| is_read(&asked[*place])),
+            Self::Shuffled => {
+                return places_by(asked, answered, |micro| format!("{} {}", micro[0], micro[1]));
+            }
         }
         fits(asked, answered, &places).then_some(places)
     }
@@ -74,7 +82,7 @@ pub(super) fn reordered(history: &History) -> Option<Reordered> {
     let (mut changes, mut is_ambiguous) = (Vec::new(), false);
     for (position, operation) in history.operations.iter().enumerate() {
         let Some((asked, answered)) = exchange(operation) else { continue };
-        let by_key = places_by_key(asked, answered);
+        let by_key = places_by(asked, answered, |micro| micro[1].to_string());
         let Some(places) = habit.and_then(|habit| habit.places(asked, answered)).or(by_key.clone())
         else {
             continue;
@@ -114,13 +122,13 @@ fn exchange(operation: &Operation) -> Option<(&[Value], &[Value])> {
     asked.iter().all(Value::is_array).then_some((asked, answered))
 }
 
-/// Matches an answer that keeps the order of the accesses to each key.
-fn places_by_key(asked: &[Value], answered: &[Value]) -> Option<Places> {
+/// Matches an answer that keeps the order of the micro-operations within each group.
+fn places_by(asked: &[Value], answered: &[Value], group: fn(&Value) -> String) -> Option<Places> {
     let mut open: HashMap<String, VecDeque<usize>> = HashMap::new();
     for (place, micro) in asked.iter().enumerate() {
-        open.entry(micro[1].to_string()).or_default().push_back(place);
+        open.entry(group(micro)).or_default().push_back(place);
     }
-    let places = answered.iter().map(|micro| open.get_mut(&micro[1].to_string())?.pop_front());
+    let places = answered.iter().map(|micro| open.get_mut(&group(micro))?.pop_front());
     let places = places.collect::<Option<Places>>()?;
     (places.len() == asked.len() && fits(asked, answered, &places)).then_some(places)
 }

@@ -142,7 +142,7 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
             Ruling::Valid,
             "write of 2 to key x seems lost",
         ),
-        ("read-uncommitted", vec![update(10, 0), last(one)], Ruling::Valid, "seems lost"),
+        ("read-uncommitted", vec![update(10, 0), last(one)], Ruling::Invalid, "lost"),
         ("serializable", vec![(10, WRITE[1], ""), last(one)], Ruling::Valid, "seems lost"),
         ("serializable", vec![(10, WRITE[1], ""), last(two)], Ruling::Valid, ""),
         ("serializable", vec![(0, WRITE[1], ""), last(one)], Ruling::Valid, ""),

@@ -36,7 +36,13 @@ fn the_order_of_an_answer_is_a_notation_unless_it_decides_the_verdict() {
         (r#"[["w","y",2],["r","x",null]]"#, r#"[["w","x",2],["r","x",null]]"#);
     let in_order = (r#"[["w","z",3],["r","z",null]]"#, r#"[["w","z",3],["r","z",3]]"#);
     let only_read = (in_order.0, r#"[["r","z",3]]"#);
+    let sorted = (
+        r#"[["w","y",5],["w","x",2],["r","x",null],["r","y",null]]"#,
+        r#"[["r","x",1],["w","x",2],["r","y",null],["w","y",5]]"#,
+    );
     for (steps, expected, words) in [
+        (vec![sorted], Ruling::Unknown, "invocations, not"),
+        (vec![sorted, in_order], Ruling::Invalid, "answers"),
         (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#)], Ruling::Valid, ""),
         (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#), in_order], Ruling::Valid, ""),
         (vec![(other_key, r#"[["r","x",null],["w","y",2]]"#)], Ruling::Invalid, "G-single"),
@@ -87,6 +93,16 @@ fn an_unstated_start_does_not_bury_a_write_skew() {
         let stated = judge(&history(workload, r#","initial":null"#, &transactions));
         assert!(stated.judgement.message.contains("unwritten-value"), "{stated:?}");
     }
+}
+
+#[test]
+fn a_start_value_may_be_written_again() {
+    let steps = [
+        (r#"[["r","x"],["r","y"]]"#, r#"[["r","x",10],["r","y",20]]"#),
+        (r#"[["w","x",10]]"#, r#"[["w","x",10]]"#),
+    ];
+    let found = verdict(&serial("rw-register", "", &steps));
+    assert_eq!(found.warnings, [""; 0], "no anomaly remains if the keys held 10 and 20");
 }
 
 #[test]

@@ -80,9 +80,7 @@ impl<'a> Register<'a> {
     /// Returns for each visit whether what it wrote is certainly newer than `version`.
     fn newer_than(&self, version: Version) -> Vec<bool> {
         let count = self.visits.len();
-        let Some(version) = version.filter(|_| self.search.writes_follow_reads) else {
-            return vec![version.is_none(); count];
-        };
+        let Some(version) = version else { return vec![true; count] };
         let mut known: Vec<Option<bool>> = vec![None; count];
         known[version] = Some(true);
         for place in 0..count {
