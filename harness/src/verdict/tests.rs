@@ -430,6 +430,8 @@ fn a_node_must_answer_but_may_refuse() {
     assert_eq!(judge([Kind::Info; 3], "timeout"), mute);
     assert_eq!(judge([Kind::Fail; 3], "unreached"), mute);
     assert_eq!(judge([Kind::Fail; 3], "ConnectionRefusedError"), mute);
+    assert_eq!(judge([Kind::Fail; 3], "OSError"), mute);
+    assert_eq!(judge([Kind::Info; 3], "crash"), mute);
     assert_eq!(judge([Kind::Fail; 3], "not-leader"), None);
     assert_eq!(judge([Kind::Info; 3], "unknown-error"), None);
     assert_eq!(judge([Kind::Info, Kind::Ok, Kind::Ok], "timeout"), None);

@@ -115,9 +115,9 @@ pub fn of_body(operation: &KvOperation, body: &Value) -> Result<KvAnswer, Client
 
 /// Returns the row for the error code in `body`.
 fn row(body: &Value) -> Row {
-    let number = body.get("code").and_then(Value::as_i64);
-    let known = |row: &&Row| number.is_some() && row.number == number;
-    TABLE.iter().find(known).copied().unwrap_or(UNKNOWN)
+    // Go leaves out the code 0.
+    let number = body.get("code").and_then(Value::as_i64).unwrap_or(0);
+    TABLE.iter().find(|row| row.number == Some(number)).copied().unwrap_or(UNKNOWN)
 }
 
 /// Converts a node's error to a client error. Use only for operations where an error is never a

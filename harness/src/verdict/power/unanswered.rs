@@ -4,7 +4,7 @@
 //! a node from answering. After the last heal, each node is asked again and again, and must answer every function.
 
 use crate::event::Phase;
-use crate::system::maelstrom::answer::{CRASH, UNKNOWN};
+use crate::system::maelstrom::answer::UNKNOWN;
 use crate::verdict::Facts;
 use history::{NodeId, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,12 +14,13 @@ pub(super) const HINT: &str = "the node's log may say why; a node that cannot se
     and its client should report `fail`";
 
 /// Parts of errors that a client reports without having heard from a node, in lower case.
-const NOT_FROM_NODE: [&str; 11] = [
+const NOT_FROM_NODE: [&str; 12] = [
     "timeout",
     "timed",
     "deadline",
     "conn",
     "socket",
+    "oserror",
     "broken",
     "unreach",
     "not-sent",
@@ -61,9 +62,7 @@ fn is_answer(outcome: &Outcome) -> bool {
             !NOT_FROM_NODE.iter().any(|part| error.contains(part))
         }
         // Maelstrom nodes may refuse with error codes of their own, which are indefinite.
-        Outcome::Info { error, .. } => {
-            error.as_deref().is_some_and(|error| [CRASH.code, UNKNOWN.code].contains(&error))
-        }
+        Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN.code),
     }
 }
 
