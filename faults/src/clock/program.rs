@@ -144,6 +144,7 @@ fn contains(bytes: &[u8], wanted: &[u8]) -> bool {
 mod tests {
     use super::preloadable;
     use std::fs;
+    use std::io::Write;
     use std::path::{Path, PathBuf};
     use std::process::Command;
 
@@ -173,7 +174,11 @@ mod tests {
             Some(program) => {
                 assert!(preloadable(&program).unwrap_err().contains("is linked statically"));
             }
-            None => eprintln!("skipped: this C compiler links nothing statically"),
+            None => writeln!(
+                std::io::stderr().lock(),
+                "skipped: this C compiler links nothing statically"
+            )
+            .unwrap(),
         }
     }
 
@@ -182,7 +187,7 @@ mod tests {
     fn a_broken_program_is_no_panic() {
         let folder = tempfile::tempdir().unwrap();
         let Some(program) = compiled(folder.path(), &[]) else {
-            eprintln!("skipped: there is no C compiler");
+            writeln!(std::io::stderr().lock(), "skipped: there is no C compiler").unwrap();
             return;
         };
         let whole = fs::read(&program).unwrap();
@@ -209,7 +214,8 @@ mod tests {
         fs::write(&file, source).unwrap();
         let compile = Command::new("cc").arg("-o").args([&program, &file]).output();
         if !compile.is_ok_and(|output| output.status.success()) {
-            eprintln!("skipped: there is no C compiler called cc");
+            writeln!(std::io::stderr().lock(), "skipped: there is no C compiler called cc")
+                .unwrap();
             return;
         }
         assert!(preloadable(&program).unwrap_err().contains("is a Go program"));
