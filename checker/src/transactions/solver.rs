@@ -83,6 +83,8 @@ pub(super) struct Solver<'a, 'b> {
     visibility: Visibility,
     assumptions: Vec<Assumption>,
     reasons: Reasons,
+    /// Whether an assumption was withdrawn while the current key was examined.
+    has_backtracked: bool,
     budget: &'a mut Budget<'b>,
 }
 
@@ -98,7 +100,15 @@ impl<'a, 'b> Solver<'a, 'b> {
     ) -> Option<Self> {
         let order = OrderedGraph::new(graph, |vertex| ranks[vertex as usize])?;
         let (assumptions, reasons) = (Vec::new(), Reasons::default());
-        Some(Self { order, accesses, visibility, assumptions, reasons, budget })
+        Some(Self {
+            order,
+            accesses,
+            visibility,
+            assumptions,
+            reasons,
+            has_backtracked: false,
+            budget,
+        })
     }
 
     /// Returns the graph, with the edges that the solver added.
@@ -112,16 +122,14 @@ impl<'a, 'b> Solver<'a, 'b> {
         let mut queue: VecDeque<usize> = (0..keys.len()).collect();
         let mut is_queued = vec![true; keys.len()];
         while let Some(place) = queue.pop_front() {
-            let choices = self.conflicts(&keys[place])?;
-            // A choice that leads to backtracking stays unresolved, even if its transactions do not
-            // move. So a key is done only when it has no conflicts.
-            is_queued[place] = !choices.is_empty();
-            queue.extend(is_queued[place].then_some(place));
-            for choice in choices {
+            for choice in self.conflicts(&keys[place])? {
                 if let Some(contradiction) = self.choose(&choice)? {
                     return Ok(Some(contradiction));
                 }
             }
+            // A choice that leads to backtracking stays unresolved, even if its transactions do not move.
+            is_queued[place] = std::mem::take(&mut self.has_backtracked);
+            queue.extend(is_queued[place].then_some(place));
             // Transactions that moved may conflict with other accesses to their keys.
             for vertex in std::mem::take(&mut self.order.moved) {
                 let Some(moved) = self.order.graph.place(vertex) else { continue };
@@ -283,6 +291,7 @@ impl<'a, 'b> Solver<'a, 'b> {
         let mut reason = self.reasons.trace(reason);
         self.budget.spend(reason.path.len() as u64)?;
         while let Some(wrong) = reason.assumptions.pop() {
+            self.has_backtracked = true;
             let Assumption { edges, otherwise } = self.assumptions.swap_remove(wrong);
             self.assumptions.truncate(wrong);
             self.order.graph.truncate(edges);
