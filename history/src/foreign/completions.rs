@@ -5,12 +5,20 @@
 //! counts. A workload whose promise is about real time cannot be judged from it.
 
 use super::raw::{self, RawEvent, RecordedProcess};
-use crate::{Kind, Nanos};
+use crate::{History, Kind, Nanos};
 use serde_json::Value;
 
 /// The warning for a history that lists only completions.
 pub(super) const WARNING: &str = "the file lists only completions, so it has no real time: \
     operations of different processes count as concurrent";
+
+impl History {
+    /// Returns whether the file listed only completions, as hand-written examples and excerpts do.
+    #[must_use]
+    pub fn lists_only_completions(&self) -> bool {
+        self.warnings.iter().any(|warning| warning == WARNING)
+    }
+}
 
 /// Returns whether the history has operations, and the invocation of each is missing.
 pub(super) fn lacks_invocations(events: &[RawEvent]) -> bool {

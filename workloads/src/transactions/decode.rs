@@ -94,7 +94,7 @@ enum Micro<'a> {
 }
 
 /// Returns the name of the micro-operation that writes.
-fn write_function(data_type: DataType) -> &'static str {
+pub(super) fn write_function(data_type: DataType) -> &'static str {
     match data_type {
         DataType::List => "append",
         DataType::Register => "w",

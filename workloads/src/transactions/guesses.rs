@@ -1,10 +1,12 @@
-//! Judges a history whose file leaves something open: the order of micro-operations, or the initial values.
+//! Judges a history whose file leaves something open: the order of micro-operations, the initial values, or the
+//! writers that an excerpt lacks.
 //!
 //! A guess never accuses and never hides. If a history is invalid under one reading only, the verdict is unknown. If it
 //! is invalid under all of them, the verdict shows the anomaly that remains under the most plausible one.
 
 use super::Transactions;
 use super::collect::{Collected, collect};
+use super::cut;
 use super::findings::TransactionVerdict;
 use super::initial::{self, Start};
 use super::judge::judge_collected;
@@ -61,12 +63,14 @@ fn judge_from_any_start(
     let data_type = workload.data_type();
     let (plain, may_start_otherwise) = judge_collected(workload, history, &collected, options)?;
     drop(collected);
-    if !may_start_otherwise || plain.isolation.judgement.ruling != Ruling::Invalid {
+    if plain.isolation.judgement.ruling != Ruling::Invalid {
         return Ok(plain);
     }
-    let Some(Start { history, assumption }) = initial::start(data_type, history) else {
-        return Ok(plain);
-    };
+    let start = may_start_otherwise.then(|| initial::start(data_type, history)).flatten();
+    if let Some(whole) = cut::with_writers(data_type, history, start.as_ref()) {
+        return judge_excerpt(workload, &whole, options);
+    }
+    let Some(Start { history, assumption }) = start else { return Ok(plain) };
     let (mut verdict, _) =
         judge_collected(workload, &history, &collect(data_type, &history)?, options)?;
     match (verdict.isolation.judgement.ruling, data_type) {
@@ -84,9 +88,32 @@ fn judge_from_any_start(
     Ok(verdict)
 }
 
+/// Judges an excerpt whose missing writers were supplied. It is never valid, because the system may have invented the
+/// values.
+fn judge_excerpt(
+    workload: Transactions,
+    whole: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<TransactionVerdict, DecodeError> {
+    let collected = collect(workload.data_type(), whole)?;
+    let (mut verdict, _) = judge_collected(workload, whole, &collected, options)?;
+    if verdict.isolation.judgement.ruling == Ruling::Invalid {
+        let warning = "some values were read that no transaction in the file wrote; the verdict assumes that the file \
+                       is an excerpt, and that their writers were left out";
+        verdict.warnings.push(warning.to_owned());
+    } else {
+        let message = "some values were read that no transaction in the file wrote; no violation is known if the file \
+                       is an excerpt, but if it is complete, pass `--initial null` (then it is invalid)";
+        verdict.isolation.leave_undecided(message.to_owned());
+    }
+    Ok(verdict)
+}
+
 /// Returns the histories that [`judge`] may have judged in place of this one, the most likely first.
 pub(super) fn readings(data_type: DataType, history: &History) -> Vec<History> {
     let ordered = reordered(history).map(|found| found.as_answered.unwrap_or(found.as_asked));
-    let start = initial::start(data_type, ordered.as_ref().unwrap_or(history));
-    start.map(|start| start.history).into_iter().chain(ordered).collect()
+    let history = ordered.as_ref().unwrap_or(history);
+    let start = initial::start(data_type, history);
+    let whole = cut::with_writers(data_type, history, start.as_ref());
+    whole.or(start.map(|start| start.history)).into_iter().chain(ordered).collect()
 }

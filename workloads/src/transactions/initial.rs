@@ -131,7 +131,7 @@ pub(crate) fn unwritten_values(operations: &[Operation]) -> Option<BTreeMap<Stri
     unwritten(operations)?.values.into_iter().map(only).collect()
 }
 
-fn to_json(value: &Datum) -> Option<Value> {
+pub(super) fn to_json(value: &Datum) -> Option<Value> {
     serde_json::from_str(&value.to_string()).ok()
 }
 

@@ -15,6 +15,7 @@
 //! | `judge`, `findings` | does the history satisfy the promised level, and which levels does it satisfy? |
 //! | `lost` | has the system forgotten an acknowledged write? |
 //! | `guesses`, `order`, `initial` | what if the file leaves the order of micro-operations or the initial values open? |
+//! | `cut` | what if the file is an excerpt that lacks some writers? |
 //! | `explain` | why is a level violated, in the operations of the history? |
 //! | `excerpt` | which part of the history proves a violation on its own? |
 //!
@@ -22,6 +23,7 @@
 //! supports only strict serializability.
 
 mod collect;
+mod cut;
 mod decode;
 mod excerpt;
 mod explain;

@@ -125,3 +125,32 @@ fn an_invented_value_is_not_taken_for_the_start() {
         assert_eq!(judge(&serial("append", "", &[(both, answer)])).judgement.ruling, expected);
     }
 }
+
+#[test]
+fn an_excerpt_may_lack_the_writers_of_what_it_reads() {
+    let skew = [
+        "[:r :a [4 6]] [:append :b 1]",
+        "[:r :b [9]] [:append :a 2]",
+        "[:r :a [4 6 2]] [:r :b [9 1]]",
+    ];
+    let lost = ["[:r :a 10] [:w :a 1]", "[:r :a 10] [:w :a 2]", "[:r :a 30]"];
+    let skew_from_start = ["[:r :a 10] [:w :b 1]", "[:r :b 10] [:w :a 2]"];
+    for (transactions, expected) in [
+        (&skew[..], Ruling::Invalid),
+        (&skew[..1], Ruling::Unknown),
+        (&lost[..], Ruling::Invalid),
+        (&lost[..2], Ruling::Invalid),
+        (&lost[1..], Ruling::Unknown),
+        (&skew_from_start[..], Ruling::Invalid),
+    ] {
+        let lines = transactions.iter().map(|steps| format!("{{:type :ok, :value [{steps}]}}\n"));
+        let text = lines.collect::<Vec<_>>().concat();
+        let options = history::ForeignOptions::new(history::Format::Edn);
+        let mut excerpt = history::read_foreign(text.as_bytes(), &options).unwrap();
+        let judged = judge(&excerpt).judgement;
+        assert_eq!(judged.ruling, expected, "{text}{judged:?}");
+        assert!(!judged.message.contains("unwritten-value"), "{text}{judged:?}");
+        excerpt.initial_assumed = false;
+        assert_eq!(judge(&excerpt).judgement.ruling, Ruling::Invalid, "{text}");
+    }
+}

@@ -1,0 +1,76 @@
+//! Supplies the writers that were cut from an excerpt.
+//!
+//! A file that lists only completions is often a few transactions from a long history. They read values whose writers
+//! are not in the file. Each such value gets a writer of unknown outcome in a process of its own. That is the weakest
+//! assumption, so an anomaly that remains is also in the whole history.
+
+use super::decode::{self, Access};
+use super::initial::{Start, to_json};
+use super::marks::micros;
+use crate::Datum;
+use checker::transactions::DataType;
+use history::{History, Operation, Outcome, Process};
+use serde_json::json;
+use std::collections::HashSet;
+
+/// Returns the history with a writer for each value that lacks one. Returns `None` if the history cannot be an excerpt,
+/// or if `start` explains all those values.
+pub(super) fn with_writers(
+    data_type: DataType,
+    history: &History,
+    start: Option<&Start>,
+) -> Option<History> {
+    if !history.initial_assumed || !history.lists_only_completions() {
+        return None;
+    }
+    if missing_writers(data_type, start.map_or(history, |start| &start.history))?.is_empty() {
+        return None;
+    }
+    let mut whole = history.clone();
+    whole.operations.extend(missing_writers(data_type, history)?);
+    Some(whole)
+}
+
+/// Returns a transaction for each value that was read, but is neither written nor the initial value.
+fn missing_writers(data_type: DataType, history: &History) -> Option<Vec<Operation>> {
+    let (mut known, mut reads, mut last_process) = (HashSet::new(), Vec::new(), 0);
+    for operation in &history.operations {
+        if let Process::Client(number) = operation.process {
+            last_process = last_process.max(number);
+        }
+        let accesses = decode::transaction(data_type, operation).ok()?.accesses;
+        for ((key, access), micro) in accesses.into_iter().zip(micros(&operation.input)) {
+            let initial = Datum::from_json(history.header.initial_of(Some(&*key)));
+            let key = (operation.key.as_deref(), key);
+            match access {
+                Access::Write(value) => _ = known.insert((key, value)),
+                Access::Read(values) => {
+                    let values = values.into_iter().flatten();
+                    let values = values.filter(|value| initial.as_ref() != Some(value));
+                    reads.extend(values.map(|value| (key.clone(), value, operation, &micro[1])));
+                }
+            }
+        }
+    }
+    reads.retain(|(key, value, ..)| known.insert((key.clone(), value.clone())));
+    // Each operation is an invocation and a completion with consecutive indexes.
+    let last_index = history.operations.last()?.index + 1;
+    let mut writers = Vec::new();
+    for (number, (_, value, reader, key)) in (1..).zip(reads) {
+        let value = to_json(&value)?;
+        writers.push(Operation {
+            index: last_index + number,
+            process: Process::Client(last_process + number),
+            f: "txn".into(),
+            key: reader.key.clone(),
+            input: json!([[decode::write_function(data_type), key, value]]),
+            node: None,
+            invoked: reader.invoked,
+            start: reader.start,
+            end: None,
+            outcome: Outcome::Info { index: None, time: None, error: None },
+            unusual: None,
+        });
+    }
+    Some(writers)
+}
