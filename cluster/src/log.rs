@@ -7,8 +7,11 @@
 //! Only events that explain a run are logged (role changes, elections, recovery, connections,
 //! failures), never single operations. A line that cannot be written is dropped, so that logging
 //! never stops a node.
+//!
+//! Messages quote paths and the answers of other nodes. Characters that a terminal or GitHub's runner
+//! would act on are therefore written as `\u001b`.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::io::{self, Write};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,9 +47,24 @@ pub fn line(level: Level, message: fmt::Arguments<'_>) {
         Level::Warn => "warn ",
         Level::Error => "error",
     };
-    let text = format!("{milliseconds:>8} {word} {message}\n");
+    let text = format!("{milliseconds:>8} {word} {}\n", escape(&message.to_string()));
     // If stderr fails, there is nowhere to report it.
     drop(io::stderr().write_all(text.as_bytes()));
+}
+
+/// Escapes control characters, line breaks, changes of the writing direction, and `##[`, which begins
+/// a workflow command anywhere in a line.
+fn escape(message: &str) -> String {
+    let mut escaped = String::with_capacity(message.len());
+    for c in message.chars() {
+        let is_layout = matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if c.is_control() || is_layout || (c == '[' && escaped.ends_with("##")) {
+            let _ = write!(escaped, "\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
 }
 
 /// Logs normal operation.
@@ -60,3 +78,15 @@ macro_rules! warning {
 }
 
 pub(crate) use {info, warning};
+
+#[cfg(test)]
+mod tests {
+    use super::escape;
+
+    #[test]
+    fn a_message_stays_one_line_of_text() {
+        assert_eq!(escape("a\x1b[31m\n::error::x"), r"a\u001b[31m\u000a::error::x");
+        assert_eq!(escape("###[error]\u{9b}\u{202e}"), r"###\u005berror]\u009b\u202e");
+        assert_eq!(escape("dätä at [::1]:80"), "dätä at [::1]:80");
+    }
+}

@@ -24,7 +24,7 @@ use crate::log::{info, warning};
 use crate::raft::{NodeId, Role, Term};
 use crate::wal::Disk;
 
-/// The maximum number of different refusals that are remembered, so that each is logged once.
+/// The maximum number of different warnings that are remembered, so that each is logged once.
 const LOGGED_MAX: usize = 64;
 
 /// Greets other nodes and checks their greetings. Clones share the same state.
@@ -42,6 +42,8 @@ struct Inner {
     identities: Identities,
     /// Empty until the founders are known.
     founders: OnceLock<NodeIds>,
+    /// The founders in the settings, if the data directory can neither confirm nor refute them.
+    assumed: Option<NodeIds>,
     stage: Mutex<Stage>,
     logged: Mutex<BTreeSet<String>>,
 }
@@ -55,9 +57,11 @@ impl Admission {
         founders: &Founders,
     ) -> Admission {
         let Config { id, cluster, join: joins, .. } = *config;
+        let assumed = matches!(founders, Founders::Assumed(_)).then(|| founders.voters());
         let founders = founders.known().cloned().map(OnceLock::from).unwrap_or_default();
         let (stage, logged) = (Mutex::new(Stage::Active), Mutex::default());
-        let inner = Inner { id, cluster, joins, disk, identities, founders, stage, logged };
+        let inner =
+            Inner { id, cluster, joins, disk, identities, founders, assumed, stage, logged };
         Admission { inner: Arc::new(inner) }
     }
 
@@ -117,14 +121,27 @@ impl Admission {
 
     /// Checks a message on a call that was admitted earlier. A node that does not know the founders
     /// learns them from the first leader that it hears, and from then on refuses other clusters.
+    ///
+    /// If the leader contradicts the assumed founders, the node stores nothing: the leader may have
+    /// taken its founders from wrong flags during an upgrade.
     pub(super) async fn hear(&self, caller: &Greeting, is_from_leader: bool) -> Result<(), Status> {
         if is_from_leader
             && self.founders().is_none()
             && let Some(theirs) = caller.founders.clone()
         {
-            let inner = Arc::clone(&self.inner);
-            let learned = tokio::task::spawn_blocking(move || inner.learn(theirs)).await;
-            learned.map_err(|error| Status::internal(error.to_string()))?;
+            if let Some(assumed) = self.inner.assumed.as_ref().filter(|own| **own != theirs) {
+                self.warn_once(&format!(
+                    "node {}, which leads, says that the cluster was founded by {}, but the flags \
+                     of this node name {}: check `--peer` of both",
+                    caller.from,
+                    list(&theirs),
+                    list(assumed)
+                ));
+            } else {
+                let inner = Arc::clone(&self.inner);
+                let learned = tokio::task::spawn_blocking(move || inner.learn(theirs)).await;
+                learned.map_err(|error| Status::internal(error.to_string()))?;
+            }
         }
         let checked = caller.check_founders(self.inner.id, self.founders());
         checked.map_err(|refusal| self.refuse(&refusal))
@@ -132,15 +149,18 @@ impl Admission {
 
     /// Logs a refusal once, and returns it as the answer to the caller.
     fn refuse(&self, refusal: &Refusal) -> Status {
-        let message = refusal.to_string();
+        self.warn_once(&format!("refused a call: {refusal}"));
+        Status::failed_precondition(refusal.to_string())
+    }
+
+    fn warn_once(&self, message: &str) {
         let mut logged = self.inner.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.len() >= LOGGED_MAX {
             logged.clear();
         }
-        if logged.insert(message.clone()) {
-            warning!("refused a call: {message}");
+        if logged.insert(message.to_owned()) {
+            warning!("{message}");
         }
-        Status::failed_precondition(message)
     }
 }
 

@@ -1,8 +1,8 @@
 //! Opens the files of a node.
 //!
-//! A first start creates the identity, then the log, then the founders. The node serves only after
+//! A first start creates the log, then the identity, then the founders. The node serves only after
 //! that, so a crash in between leaves a directory that has promised nothing. A start under the wrong
-//! id fails at the log, before it can store founders.
+//! id fails at the log, before it can store an identity or founders.
 
 use std::sync::Arc;
 
@@ -36,12 +36,13 @@ impl DataDirectory {
         files: &SnapshotFiles,
     ) -> Result<DataDirectory, NodeError> {
         let stored = founders::read(&**disk, config.cluster)?;
-        let identities = Identities::open(Arc::clone(disk))?;
         let (snapshot, store) = files.load()?.unzip();
         let (wal, contents, report) =
             Wal::open(Arc::clone(disk), config.id, config.segment_size, config.bugs)?;
         log_recovery(snapshot.as_ref(), &contents, &report);
         let recovered = recovered(&**disk, snapshot, contents)?;
+        let stored = founders::mark_if_assumed(config, &**disk, stored, &recovered)?;
+        let identities = Identities::open(Arc::clone(disk))?;
         let heard = identities.of_members().into_keys().collect();
         let founders = founders::settle(config, &**disk, &stored, &recovered, &heard)?;
         Ok(DataDirectory { identities, founders, wal, recovered, store })

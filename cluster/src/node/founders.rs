@@ -12,7 +12,9 @@
 //! Only ids are stored, so addresses may change at every start.
 //!
 //! Directories of older versions have no such file. [`infer`] finds their founders where the other
-//! files show them. Otherwise the node learns them from a leader, like a node that joins.
+//! files show them. Otherwise the node learns them from a leader, like a node that joins. The oldest
+//! directories have no identity either, and show only whether the node may have run alone
+//! ([`mark_if_assumed`]).
 //!
 //! ```text
 //! founders = "RAFTFNDR" format:u32 count:u32 cluster:u64 id:u64* crc:u32      see `record`
@@ -31,6 +33,9 @@ use crate::raft::{Configuration, NodeId, Payload, Recovered};
 use crate::wal::{self, Disk, WalError};
 
 const FILE: RecordFile = RecordFile { name: "founders", magic: b"RAFTFNDR", width: 1 };
+/// An empty file in a directory that had a log before it had an identity. Its node may have had
+/// peers, although it knows the identity of none.
+const ASSUMED_MARK: &str = "founders-assumed";
 
 /// A set of nodes.
 pub(super) type NodeIds = BTreeSet<NodeId>;
@@ -38,8 +43,10 @@ pub(super) type NodeIds = BTreeSet<NodeId>;
 /// What a data directory says about its founders, before the node opens the other files.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Stored {
-    /// No node has run in the directory.
+    /// The directory is new, or a version without identities wrote it.
     Nothing,
+    /// The directory has the file [`ASSUMED_MARK`], and no founders.
+    Marked,
     /// The directory has an identity but no founders. An older version wrote it, or the first start
     /// was interrupted.
     OnlyIdentity,
@@ -86,6 +93,9 @@ pub(super) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
     let names = disk.names()?;
     let has_identity = names.iter().any(|name| name == identity::FILE.name);
     let Some((theirs, ids)) = FILE.read(disk)? else {
+        if names.iter().any(|name| name == ASSUMED_MARK) {
+            return Ok(Stored::Marked);
+        }
         return Ok(if has_identity { Stored::OnlyIdentity } else { Stored::Nothing });
     };
     let place = disk.place();
@@ -111,6 +121,33 @@ pub(super) fn save(disk: &dyn Disk, cluster: u64, founders: &NodeIds) -> io::Res
     FILE.write(disk, cluster, founders.iter().copied())
 }
 
+/// Marks a directory that has data but shows no founders and has no identity. Must be called before
+/// the identity is created. Without the mark, the directory would then look like that of a node
+/// that has always run alone.
+///
+/// # Errors
+/// Returns an error if the disk fails, or if the settings name no peers although the node had some.
+pub(super) fn mark_if_assumed(
+    config: &Config,
+    disk: &dyn Disk,
+    stored: Stored,
+    recovered: &Recovered,
+) -> Result<Stored, NodeError> {
+    if stored != Stored::Nothing || is_blank(recovered) || from_log(recovered).is_some() {
+        return Ok(stored);
+    }
+    if is_alone(config) {
+        // A node that runs alone has voted for itself in its last term.
+        if recovered.hard_state.vote == Some(config.id) {
+            return Ok(stored);
+        }
+        return Err(refusal(disk, &needs_peers(config.id)));
+    }
+    disk.create_empty(ASSUMED_MARK)?.sync()?;
+    disk.sync()?;
+    Ok(Stored::Marked)
+}
+
 /// Decides with which founders the node starts, and stores them if they are new. `heard` are the
 /// members whose identities the directory holds.
 ///
@@ -124,11 +161,12 @@ pub(super) fn settle(
     heard: &NodeIds,
 ) -> Result<Founders, NodeError> {
     let place = disk.place();
-    let refuse = |problem| NodeError::Config(format!("the data directory {place} {problem}"));
+    let refuse = |problem: String| refusal(disk, &problem);
     let founders = match stored {
         Stored::Founders(ids) if ids.is_empty() => Founders::Unknown,
         Stored::Founders(ids) => Founders::Known(ids.clone()),
-        Stored::OnlyIdentity => infer(config, recovered, heard).map_err(refuse)?,
+        Stored::Marked if heard.is_empty() => assume(config, recovered).map_err(refuse)?,
+        Stored::Marked | Stored::OnlyIdentity => infer(config, recovered, heard).map_err(refuse)?,
         Stored::Nothing => from_log(recovered).unwrap_or_else(|| from_settings(config)),
     };
     if let Some(advice) = compare(config, &founders, recovered).map_err(refuse)? {
@@ -150,6 +188,33 @@ pub(super) fn settle(
         warning!("{message}");
     }
     Ok(founders)
+}
+
+/// Returns the error for a refused start. `problem` continues a sentence about the directory.
+fn refusal(disk: &dyn Disk, problem: &str) -> NodeError {
+    NodeError::Config(format!("the data directory {} {problem}", disk.place()))
+}
+
+fn needs_peers(id: NodeId) -> String {
+    format!("belongs to a node with peers: start node {id} with `--peer` for every other founder")
+}
+
+/// Finds the founders of a marked directory whose node has heard no member.
+fn assume(config: &Config, recovered: &Recovered) -> Result<Founders, String> {
+    if let Some(founders) = from_log(recovered) {
+        return Ok(founders);
+    }
+    if !is_alone(config) {
+        return Ok(if config.join { Founders::Unknown } else { Founders::Assumed(named(config)) });
+    }
+    let problem = needs_peers(config.id);
+    if recovered.hard_state.vote != Some(config.id) {
+        return Err(problem);
+    }
+    Err(format!(
+        "{problem}. If it has always run alone, and an earlier start had wrong flags, delete the \
+         file `{ASSUMED_MARK}`"
+    ))
 }
 
 /// Returns the founders that the settings name.
@@ -234,9 +299,10 @@ fn compare(
         } else {
             format!("with `{}` and no other `--peer`", peers.join(" "))
         };
+        let way_out = undo_upgrade(&first, &named, recovered).unwrap_or_default();
         return Err(format!(
             "belongs to a cluster founded by {}, but the flags {flags}: start node {id} {remedy}. \
-             `--dial` gives the address of a node that joins later. {or_delete}",
+             `--dial` gives the address of a node that joins later. {way_out}{or_delete}",
             list(&first)
         ));
     }
@@ -245,6 +311,28 @@ fn compare(
          `--peer` for each other member, and no `--join`",
         list(&members)
     )))
+}
+
+/// Returns advice for the case that an upgrade has stored too few founders, if following it is safe.
+///
+/// Any two majorities overlap if their sets differ by one node, so no committed entry is lost. A
+/// sole founder has run as a cluster of its own, and a configuration would override the flags.
+fn undo_upgrade(stored: &NodeIds, named: &NodeIds, recovered: &Recovered) -> Option<String> {
+    let omitted = named.difference(stored).next()?;
+    let has_one_more = named.is_superset(stored) && named.len() == stored.len() + 1;
+    let has_only_entries = !is_blank(recovered) && configurations(recovered).next().is_none();
+    (has_one_more && stored.len() > 1 && has_only_entries).then(|| {
+        format!(
+            "If node {omitted} is a founder that the first start after an upgrade omitted, keep the \
+             flags and delete only the file `{}`. ",
+            FILE.name
+        )
+    })
+}
+
+/// Checks whether the settings describe a cluster of one node.
+fn is_alone(config: &Config) -> bool {
+    !config.join && named(config).len() == 1
 }
 
 /// Returns this node and its peers in the settings.

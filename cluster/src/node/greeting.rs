@@ -60,6 +60,12 @@ pub(super) enum Refusal {
     )]
     OtherFounders { caller: (NodeId, NodeIds), callee: (NodeId, NodeIds) },
     #[error(
+        "node {callee} has founded a cluster alone, and node {caller} belongs to another one: check \
+         `--peer` and `--data` of both. If the first start of node {callee} was wrong, copy out what \
+         clients wrote to it, and start it with an empty data directory"
+    )]
+    FoundedAlone { caller: NodeId, callee: NodeId },
+    #[error(
         "node {by} knows node {node} with another data directory: check `--data` and the addresses \
          of both. If that directory is lost, remove node {node} from the cluster, and let it join \
          under a new id"
@@ -99,6 +105,12 @@ impl Greeting {
         let agree = |id: &NodeId| Some(self.identities.get(id)? == caller.identities.get(id)?);
         if agree(&id) == Some(false) {
             return Err(Refusal::OtherDirectory { node: id, by: from });
+        }
+        // A sole founder adds the first other member itself, and that member learns the founders
+        // before it answers. So a caller that knows neither them nor this node has another leader.
+        let has_only_run_alone = self.founders == Some([id].into()) && self.identities.len() == 1;
+        if has_only_run_alone && caller.founders.is_none() && agree(&id).is_none() {
+            return Err(Refusal::FoundedAlone { caller: from, callee: id });
         }
         if self.defers_to(caller) {
             return Ok(());
@@ -159,6 +171,18 @@ mod tests {
         let message = with(Some([1, 2].into())).unwrap_err().to_string();
         assert!(message.contains("by nodes 1, 2, and node 2 to one founded by nodes 1, 2, 3"));
         assert!(with(Some([1, 2, 3, 4].into())).is_err());
+    }
+
+    #[test]
+    fn a_node_that_has_only_run_alone_refuses_a_caller_that_knows_nothing_of_it() {
+        let sole =
+            |identities| Greeting { founders: Some([2].into()), ..node(2, Active, identities) };
+        let unsure = |identities| Greeting { founders: None, ..node(1, Active, identities) };
+        let (alone, stranger) = (sole(&[(2, 20)]), unsure(&[(1, 10)]));
+        assert_eq!(alone.check(&stranger), Err(Refusal::FoundedAlone { caller: 1, callee: 2 }));
+        assert_eq!(alone.check(&unsure(&[(1, 10), (2, 20)])), Ok(()));
+        assert_eq!(sole(&[(2, 20), (3, 30)]).check(&stranger), Ok(()));
+        assert_eq!(alone.check(&Greeting { founders: Some([2].into()), ..stranger }), Ok(()));
     }
 
     #[test]

@@ -446,7 +446,7 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let (most, passed) = (Arc::new(AtomicU64::new(size / 4 * 3)), Arc::new(AtomicU64::new(0)));
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };
-    let (founders, identities, stage) = (None, [].into(), greeting::Stage::Leading);
+    let (founders, identities, stage) = (Some([1].into()), [].into(), greeting::Stage::Leading);
     let greeting = greeting::Greeting { cluster: 1, from: 9, to: 1, founders, identities, stage };
     let foreign = greeting::Greeting { cluster: 2, ..greeting.clone() };
     let refused = transfer(node.peer, &foreign, offer, files.clone(), limiter.clone(), 256 << 10);

@@ -2,6 +2,7 @@
 
 mod random;
 mod testbed;
+mod upgrades;
 
 use std::time::Duration;
 

@@ -181,3 +181,17 @@ fn an_older_directory_opens_on_a_full_disk_but_a_new_one_does_not() {
     assert_eq!(settled(Stored::OnlyIdentity, voted(2, &[])), Some(known(&[1, 2])));
     assert_eq!(settled(Stored::Nothing, Recovered::default()), None);
 }
+
+#[test]
+fn deleting_the_founders_is_advised_only_if_all_majorities_overlap() {
+    let advises = |stored: &[NodeId], peers: &[NodeId], state: &Recovered| {
+        let message = compare(&founder(1, peers), &known(stored), state).unwrap_err();
+        message.contains("the file `founders`")
+    };
+    let state = voted(2, &[]);
+    assert!(advises(&[1, 2], &[2, 3], &state));
+    assert!(!advises(&[1, 2, 3], &[2, 3, 4, 5], &state));
+    assert!(!advises(&[1, 2], &[3, 4], &state));
+    assert!(!advises(&[1], &[2], &state));
+    assert!(!advises(&[1, 2], &[2, 3], &with_snapshot(Configuration::of([1, 2]))));
+}
