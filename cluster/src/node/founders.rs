@@ -274,6 +274,9 @@ fn compare(
     }
     let or_delete = if is_blank(recovered) {
         "If its first start was wrong, delete the directory: it holds no data"
+    } else if members.len() == 1 {
+        "If its first start was wrong, copy out what clients wrote to this node, and start it with an \
+         empty directory"
     } else {
         "If the node is meant for another cluster, it needs another directory: check `--data`"
     };

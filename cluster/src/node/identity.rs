@@ -85,6 +85,12 @@ impl Identities {
         self.inner.known().identities.clone()
     }
 
+    /// Checks whether `id` is a member with an unknown identity.
+    pub(super) fn lacks(&self, id: NodeId) -> bool {
+        let known = self.inner.known();
+        known.members.contains(&id) && !known.identities.contains_key(&id)
+    }
+
     /// Takes over the identities that another node knows, in place of those that this node has
     /// seen. They are persisted, on another thread, before this returns.
     pub(super) async fn adopt(&self, mut theirs: BTreeMap<NodeId, u64>) {

@@ -44,6 +44,9 @@ pub(super) enum NoticeKind {
 pub(super) enum Notice {
     /// Another node has sent this notice.
     Received { from: NodeId, kind: NoticeKind },
+    /// The first message of a member has arrived. This node's own `Hello` may have come too early,
+    /// before that member counted this node as one.
+    FirstContact { from: NodeId },
     /// A message came from a node whose ID is registered with a different data directory.
     IdentityMismatch { from: NodeId, identity: u64 },
     /// This node has refused a call for its ID from another cluster (`admission`).
@@ -58,6 +61,10 @@ impl Driver {
         match notice {
             Notice::IdentityMismatch { from, identity } => {
                 self.transport.send_notice(from, NoticeKind::Stranger { identity });
+                Ok(())
+            }
+            Notice::FirstContact { from } => {
+                self.transport.send_notice(from, NoticeKind::Hello);
                 Ok(())
             }
             Notice::Refused { from, replaced_says_leader } => {

@@ -22,7 +22,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use tokio::time::sleep;
 
-use super::testbed::{Testbed, attempt};
+use super::testbed::{Testbed, attempt, until};
 use super::{downgrade, found, patient};
 use crate::nodes::{Answer, print_uncaptured, read, write};
 
@@ -203,6 +203,8 @@ impl Operator {
         self.start(4, Start::Right).await;
         let address = self.testbed.peer_address(4).to_string();
         self.testbed.change(Change::AddLearner(AddLearner { id: 4, address })).await;
+        let has_joined = async || self.testbed.status(4).await.members.contains(&1).then_some(());
+        until("node 4 knows the members", has_joined).await;
         self.testbed.change(Change::Promote(4)).await;
         self.testbed.until_acquainted(OWN, &[1, 2, 3, 4]).await;
     }

@@ -43,6 +43,7 @@ impl Peer for PeerService {
                     if let Some(greeting) = &greeting {
                         admission.hear(greeting, is_from_leader(&received)).await?;
                     }
+                    let is_first = admission.identities().lacks(from);
                     if !admission.identities().accepts(from, identity).await {
                         if !complained {
                             warning!("dropped: node {from} has lost its data directory");
@@ -52,6 +53,9 @@ impl Peer for PeerService {
                         // same sender causes another one.
                         notices.try_send(Notice::IdentityMismatch { from, identity }).ok();
                         continue;
+                    }
+                    if is_first {
+                        notices.send(Notice::FirstContact { from }).await.ok();
                     }
                     if let Some(address) = listens.take() {
                         addresses.report(from, address);
