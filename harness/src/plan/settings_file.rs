@@ -17,7 +17,8 @@ pub(crate) fn read_settings(path: &Path) -> Result<String, String> {
     }
     let plain = history::to_plain(&bytes).map_err(|e| e.to_string())?;
     let text = str::from_utf8(&plain).map_err(|_| "it is not UTF-8; save it in that encoding")?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    // TOML keeps the carriage returns in a string of several lines, which may be a shell script.
+    Ok(text.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
 }
 
 /// Returns the line number of the byte at `offset`.
