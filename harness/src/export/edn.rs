@@ -113,8 +113,9 @@ impl<'a> Layout<'a> {
         let history = self.history;
         let mut settings = serde_json::json!(history.header);
         // The fast reader for transactions knows only the lines and their values, and is used unless `by-time` is set.
-        let needs_more =
-            self.invents_order || self.events.iter().any(|one| self.marks(one).is_some());
+        let needs_more = self.invents_order
+            || history.lists_only_completions()
+            || self.events.iter().any(|one| self.marks(one).is_some());
         let by_time = history.order == Order::Time && (needs_more || !self.has_transactions);
         let flags = [
             ("by-time", by_time),
@@ -122,6 +123,7 @@ impl<'a> Layout<'a> {
             ("workload-assumed", history.workload_assumed),
             ("initial-assumed", history.initial_assumed),
             ("nil-reads-unknown", history.null_reads_are_unknown),
+            ("completions-only", history.lists_only_completions()),
             ("cut", history.left_out),
         ];
         for (name, _) in flags.into_iter().filter(|(_, is_set)| *is_set) {

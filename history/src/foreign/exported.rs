@@ -9,6 +9,7 @@
 //! | `:independent true` | each value is a pair of a key and a value |
 //! | `:workload-assumed true`, `:initial-assumed true` | the original did not state this part of the header |
 //! | `:nil-reads-unknown true` | a read of nil has an unknown answer |
+//! | `:completions-only true` | the original listed no invocations, so it may be an excerpt |
 //! | `:cut true` | the last line of the original was left out |
 //!
 //! The conventions of other tools do not apply to such a file: names, keys and errors mean what they mean in the
@@ -44,7 +45,7 @@ pub(super) fn read(
     let order = if is_set("by-time") { Order::Time } else { Order::Position };
     let (has_pairs, nil_reads_unknown) = (is_set("independent"), is_set("nil-reads-unknown"));
     let assumed = (is_set("workload-assumed"), is_set("initial-assumed"));
-    let left_out = is_set("cut");
+    let (left_out, has_only_completions) = (is_set("cut"), is_set("completions-only"));
     let header: Header = serde_json::from_value(settings.into()).map_err(|error| {
         HistoryError::Event { line: 1, column: 1, problem: format!("in :harness, {error}") }
     })?;
@@ -60,6 +61,7 @@ pub(super) fn read(
     (history.workload_assumed, history.initial_assumed) = assumed;
     history.null_reads_are_unknown = nil_reads_unknown;
     history.left_out = left_out;
+    history.warnings.extend(has_only_completions.then(|| super::completions::WARNING.to_owned()));
     super::override_header(&mut history, options);
     Ok(history)
 }

@@ -34,7 +34,9 @@ fn completions_alone_are_concurrent_and_keep_the_order_of_their_process() {
     assert_eq!(all_said(&read(Format::Txt, bank))[1], "1 read - null → ok [1,2]");
     let unnamed = "{:type :ok, :f :transfer, :value {:from 0, :to 1, :amount 1}}\n\
                    {:type :ok, :f :read, :value [1 2]}\n";
-    assert_eq!(all_said(&read(Format::Edn, unnamed))[1], "1 read - null → ok [1,2]");
+    let history = read(Format::Edn, unnamed);
+    assert_ne!(history.operations[0].process, history.operations[1].process);
+    assert!(all_said(&history)[1].ends_with(" read - null → ok [1,2]"));
     let register = "0\t:ok\t:write\t1\n1\t:ok\t:read\t1\n";
     assert!(refused(Format::Txt, register).contains("lists only completions"));
 }

@@ -198,6 +198,9 @@ fn what_the_original_left_open_stays_open() {
     let export = edn(&read_again(text, false), None).expect("an export");
     assert_eq!(verdict(read_again(&export.text, false)), Ruling::Unknown);
     assert_eq!(export.warnings, [""; 0]);
+    let excerpt = "{:process 0, :type :ok, :f :txn, :value [[:r :x [1 2]] [:append :x 3]]}\n";
+    let export = edn(&read_again(excerpt, false), None).expect("an export");
+    assert_eq!(verdict(read_again(&export.text, false)), Ruling::Unknown);
 }
 
 #[test]
