@@ -98,7 +98,7 @@ impl Names<'_> {
             }
             (Reason::Overwrite { key, read, written }, Basis::Supposed) => {
                 let (read, written) = (self.content(*key, read), (self.value)(*key, *written));
-                format!("If {read} was written before {written}: {fact}.")
+                format!("If {read} was written to {} before {written}: {fact}.", (self.key)(*key))
             }
             (Reason::Overwrite { key, read, .. }, Basis::Follows(cause)) => {
                 let (read, writer) = (self.content(*key, read), (self.transaction)(cause.from));

@@ -137,9 +137,9 @@ fn both_orders_of_two_writes_are_refuted() {
     assert_eq!(
         found,
         [
-            "G-single-item: If 1 was written before 2: T4 read x as 1, so it came before T2, which wrote 2. \
+            "G-single-item: If 1 was written to x before 2: T4 read x as 1, so it came before T2, which wrote 2. \
           T2 wrote 2 to z, and T4 read it. In that case, T4 would have come before itself. \
-          If 2 was written before 1: T3 read x as 2, so it came before T1, which wrote 1. \
+          If 2 was written to x before 1: T3 read x as 2, so it came before T1, which wrote 1. \
           T1 wrote 1 to y, and T3 read it. In that case, T3 would have come before itself. \
           Every order of the writes is one of these cases."
         ]

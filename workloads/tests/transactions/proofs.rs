@@ -57,8 +57,8 @@ fn the_order_of_two_writes_to_a_register_has_a_reason() {
     );
     // Process order suffices here, but leaves both orders of the writes open.
     let cases = sentences([0, 1]);
-    assert!(cases[1].starts_with("If 5 was written before 6: T4 read x as 5"), "{cases:#?}");
-    assert!(cases[3].starts_with("If 6 was written before 5: T3 read x as 6"), "{cases:#?}");
+    assert!(cases[1].starts_with("If 5 was written to x before 6: T4 read x as 5"), "{cases:#?}");
+    assert!(cases[3].starts_with("If 6 was written to x before 5: T3 read x as 6"), "{cases:#?}");
 }
 
 /// Every violation in random histories of a faulty store is found again when its counterexample is judged

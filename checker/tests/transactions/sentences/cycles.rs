@@ -58,10 +58,11 @@ fn read_step(
     level: Level,
     supposed: &mut Vec<Order>,
 ) -> Option<Step> {
-    if let Some([earlier, later, rest]) = fields("If * was written before *: *", sentence) {
+    if let Some([earlier, key, later, rest]) = fields("If * was written to * before *: *", sentence)
+    {
         let step = fact(part, rest)?;
         supposed.push(
-            step.order.filter(|order| (order.1, order.2) == (number(earlier), number(later)))?,
+            step.order.filter(|order| *order == (number(key), number(earlier), number(later)))?,
         );
         return Some(step);
     }

@@ -67,9 +67,9 @@ mod tests {
     fn numeric_keys_are_called_keys_in_every_case() {
         assert_eq!(
             with_key_words(
-                "If 1 was written before 2: T3 read 1 as 1. T1 wrote 5 to 12, and T2 read 5 before."
+                "If 1 was written to 1 before 2: T3 read 1 as 1. T1 wrote 5 to 12, and T2 read 5 before."
             ),
-            "If 1 was written before 2: T3 read key 1 as 1. T1 wrote 5 to key 12, and T2 read 5 before."
+            "If 1 was written to key 1 before 2: T3 read key 1 as 1. T1 wrote 5 to key 12, and T2 read 5 before."
         );
     }
 }
