@@ -3,8 +3,30 @@
 //! A client needs [`kv_client::KvClient`] (or [`admin_client::AdminClient`]), [`Request`] and
 //! [`Response`]. `docs/cluster.md` says which answers prove that an operation did or did not take
 //! effect.
+//!
+//! The generated code is checked in, because a protobuf compiler takes long to build.
+//! `proto/generate/src/main.rs` says how to update it.
 
 #![allow(missing_docs, unreachable_pub, unused_qualifications)]
 #![allow(clippy::all, clippy::too_many_lines)]
 
-tonic::include_proto!("cluster.v1");
+include!("../proto/generated/cluster.v1.rs");
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_generated_code_is_current() {
+        let sources = concat!(
+            include_str!("../proto/kv.proto"),
+            include_str!("../proto/peer.proto"),
+            include_str!("../proto/admin.proto"),
+        );
+        let checksum = crc32c::crc32c(sources.as_bytes());
+        let expected = format!("// Checksum of the .proto files: {checksum:08x}\n");
+        assert!(
+            include_str!("../proto/generated/cluster.v1.rs").starts_with(&expected),
+            "a .proto file has changed: run \
+             `cargo run --locked --manifest-path cluster/proto/generate/Cargo.toml`"
+        );
+    }
+}
