@@ -1,7 +1,8 @@
 //! Runs all scripts in `testdata/raft` and compares their output.
 //!
-//! `UPDATE_GOLDEN=1 cargo test -p cluster --test raft golden` replaces the expected output in the
-//! scripts by the current one. Review the difference before you commit it.
+//! `INSTA_UPDATE=always cargo test -p cluster golden` replaces the expected output in the scripts by
+//! the current one. Review the difference before you commit it. This file reads that variable
+//! itself: `insta` cannot keep an output between the commands of a script.
 
 use crate::script::Script;
 use std::fs;
@@ -37,7 +38,7 @@ fn scripts() -> Vec<PathBuf> {
 
 #[test]
 fn every_script_prints_what_it_says() {
-    let update = std::env::var_os("UPDATE_GOLDEN").is_some();
+    let update = std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always");
     let mut different = Vec::new();
     for path in scripts() {
         let text = fs::read_to_string(&path).expect("the script can be read");
