@@ -2,7 +2,7 @@
 //! benchmark does the same with eight threads that share one lock. Figures are in docs/results.md.
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use harness::recorder::Recorder;
+use harness::records::recorder::Recorder;
 use history::{Header, NodeId};
 use std::hint::black_box;
 use std::time::{Duration, Instant};

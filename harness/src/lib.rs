@@ -1,44 +1,31 @@
-//! The harness as a library: everything from the command line to the verdict.
+//! Tests whether a distributed system keeps its promises while things break.
 //!
-//! `args → Plan → Deployment → {clients, nemesis, observer} → History → Verdict → Report`. Each step produces a value
-//! that is also a file in the run folder ([`results`]), so `check` and `run --replay` can start from disk. The binary
-//! only parses arguments, calls the command and turns its outcome into an exit code ([`exit`]).
+//! A run goes `request → plan → deployment → clients and faults → history → verdict → report`. Each step is also a
+//! file in the run folder, so `harness check` and `harness run --replay` can start from disk.
+//!
+//! Each part of this crate uses only the parts above it:
+//!
+//! | part | answers |
+//! |---|---|
+//! | [`values`] | what is a verdict, a failure, a seed |
+//! | [`records`] | what does a run write down, and where |
+//! | [`systems`] | what is under test: how its nodes start, how its clients talk, what it claims |
+//! | [`deployment`] | how are nodes launched, and how is their traffic carried |
+//! | [`plans`] | what will a run do |
+//! | [`verdicts`] | did the system keep its promises |
+//! | [`output`] | how is that shown |
+//! | [`engine`] | how does a plan become a verdict |
+//! | [`commands`] | what does each command of the program do |
 
-mod batch;
-pub mod check;
-pub mod cli;
-pub mod client;
-pub mod deploy;
-pub mod disk;
-pub mod drawing;
-pub mod duration;
-pub mod event;
-pub mod exit;
-pub mod export;
-pub mod fatal_error;
-pub mod generate;
-pub mod guardian;
-mod histogram;
-pub mod hunt;
-mod junit;
-pub mod list;
-pub mod manual;
-pub mod night;
-pub mod node;
-pub mod observer;
-pub mod plan;
-pub mod recorder;
-pub mod report;
-pub mod results;
-pub mod run;
-pub mod seed;
-pub mod series;
-pub mod serve;
-pub mod shrink;
-pub mod simulate;
-pub mod stall;
-pub mod system;
-pub mod terminal;
-mod text;
-pub mod verdict;
-pub mod worker;
+pub mod commands;
+pub mod deployment;
+pub mod engine;
+pub mod output;
+pub mod plans;
+pub mod records;
+mod released;
+pub mod systems;
+pub mod values;
+pub mod verdicts;
+
+pub use released::*;

@@ -21,6 +21,9 @@ fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
         fs::read_dir(folder).into_iter().flatten().flatten().map(|e| e.path()).collect();
     entries.sort();
     for path in entries {
+        if path.ends_with("generated") || path.ends_with("target") {
+            continue;
+        }
         if path.is_dir() {
             walk(&path, found);
         } else if path.extension().is_some_and(|e| e == "rs") {
@@ -91,12 +94,12 @@ fn the_raft_core_is_pure() {
 }
 
 #[test]
-fn only_the_reference_system_and_the_node_verb_name_the_cluster() {
+fn only_the_reference_system_and_the_node_command_name_the_cluster() {
     forbid(
         "harness/src",
         &["cluster::"],
-        &["harness/src/system/reference", "harness/src/node"],
-        "the harness knows its cluster as bytes on a socket; go through harness::system",
+        &["harness/src/systems/reference", "harness/src/commands/node"],
+        "the harness knows its cluster as bytes on a socket; go through harness::systems",
     );
     for folder in ["history", "checker", "workloads", "faults"] {
         let path = root().join(folder).join("Cargo.toml");
@@ -139,20 +142,20 @@ fn only_terminal_prints() {
             "stdout().write",
             "stderr().write",
         ],
-        &["harness/src/terminal/output.rs"],
+        &["harness/src/output/terminal/output.rs"],
         "only terminal prints; send an event or return an error",
     );
 }
 
 #[test]
-fn only_results_names_the_files_of_a_run_folder() {
+fn only_records_names_the_files_of_a_run_folder() {
     let files =
         ["history.jsonl\"", "plan.json\"", "verdict.json\"", "faults.jsonl\"", "cluster.jsonl\""];
     forbid(
         "harness/src",
         &files,
-        &["harness/src/results"],
-        "only results builds paths of a run folder; ask RunFolder",
+        &["harness/src/records"],
+        "only records builds paths of a run folder; ask RunFolder",
     );
 }
 
@@ -168,7 +171,7 @@ fn only_the_recorder_stamps_time() {
     forbid(
         "harness/src",
         &["CLOCK_MONOTONIC"],
-        &["harness/src/recorder"],
+        &["harness/src/records/recorder"],
         "the recorder's clock is the only one that a history knows",
     );
 }
@@ -200,6 +203,69 @@ fn no_catch_all_modules() {
             for name in ["util", "utils", "common", "helpers", "misc"] {
                 assert!(!parts.contains(&name), "{path}: name the module after what it holds");
             }
+        }
+    }
+}
+
+/// The parts of `harness`. Each may use only those before it, so they form no circle.
+const PARTS: [&str; 11] = [
+    "values",
+    "records",
+    "systems",
+    "deployment",
+    "plans",
+    "verdicts",
+    "output",
+    "engine",
+    "commands",
+    "testing",
+    "released",
+];
+
+#[test]
+fn the_parts_of_the_harness_depend_in_one_direction() {
+    let mut entries: Vec<String> = fs::read_dir(root().join("harness/src"))
+        .expect("the sources")
+        .flatten()
+        .map(|entry| entry.file_name().to_string_lossy().into_owned())
+        .collect();
+    entries.retain(|name| !PARTS.contains(&name.as_str()) && name != "lib.rs" && name != "main.rs");
+    assert!(entries.is_empty(), "{entries:?} must be in one of the parts");
+    for (index, part) in PARTS.iter().enumerate() {
+        let later: Vec<String> =
+            PARTS[index + 1..].iter().map(|later| format!("crate::{later}")).collect();
+        let mut words: Vec<&str> = later.iter().map(String::as_str).collect();
+        // A grouped import would hide the name of a part.
+        words.extend((*part != "released").then_some("crate::{"));
+        let why = format!("`{part}` may only use the parts before it in {PARTS:?}");
+        forbid(&format!("harness/src/{part}"), &words, &[], &why);
+    }
+}
+
+#[test]
+fn shared_code_names_no_system() {
+    let names = ["etcd", "Etcd", "maelstrom", "Maelstrom", "postgres", "Postgres", "reference::"];
+    let own = ["etcd", "maelstrom", "postgres", "reference", "registry.rs", "mod.rs"]
+        .map(|own| format!("harness/src/systems/{own}"));
+    let why = "what is special about a system belongs in its folder; state it in its `Profile`";
+    // Commands and the released paths may name systems.
+    for part in PARTS.iter().filter(|part| !["commands", "released"].contains(part)) {
+        forbid(&format!("harness/src/{part}"), &names, &own.each_ref().map(String::as_str), why);
+    }
+}
+
+#[test]
+fn folders_stay_small() {
+    for name in CRATES {
+        let files = sources(&format!("{name}/src"));
+        let folders = files.iter().filter_map(|(path, _)| Path::new(path).parent());
+        for folder in folders.collect::<std::collections::BTreeSet<_>>() {
+            let entries = fs::read_dir(root().join(folder)).expect("a folder").count();
+            assert!(
+                entries <= 20,
+                "{} has {entries} entries; group them (limit 20)",
+                folder.display()
+            );
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Tests deployments of the reference cluster with real processes, proxies and clients.
 
+#![allow(deprecated, reason = "these tests also hold the released interface")]
+
 use faults::message::MessageRule;
 use faults::{Link, Messages, ProcessState};
 use harness::deploy::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
-use harness::guardian::{ExitStatus, Guardian, evidence};
-use harness::results::ExitCause;
+use harness::deployment::supervisor::{ExitStatus, Supervisor, evidence};
+use harness::records::ExitCause;
 use harness::system::{
     self, ClientObservers, ClientSettings, NodeSettings, NodeStatus, Role, Route, Selection,
 };
@@ -60,10 +62,10 @@ fn executable() -> PathBuf {
 }
 
 pub(crate) fn start(settings: Settings) -> Result<Deployment, DeployError> {
-    let guardian = Guardian::start(&executable())?;
+    let supervisor = Supervisor::start(&executable())?;
     let begin = Instant::now();
     let clock = move || Nanos(u64::try_from(begin.elapsed().as_nanos()).unwrap());
-    Deployment::start(guardian, settings, Arc::new(clock))
+    Deployment::start(supervisor, settings, Arc::new(clock))
 }
 
 fn cluster(nodes: u16) -> Cluster {
@@ -298,8 +300,8 @@ fn a_node_that_cannot_start_is_named_with_the_end_of_its_log() {
     assert_eq!(*node, NodeId(3));
     assert!(reason.starts_with("exited before it was ready"), "{reason}");
     assert!(log_lines.iter().any(|line| line.contains("Not a directory")), "{log_lines:?}");
-    let failure = harness::exit::Failure::from(error);
-    assert_eq!(failure.exit, harness::exit::Exit::Error);
+    let failure = harness::values::exit::Failure::from(error);
+    assert_eq!(failure.exit, harness::values::exit::Exit::Error);
     assert!(failure.message.starts_with("n3 exited before it was ready"), "{failure}");
     assert!(!failure.details.is_empty() && !failure.hints.is_empty());
 }

@@ -66,7 +66,7 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
     assert!(!std::fs::read_to_string("/proc/self/mounts").unwrap().contains("nodes/n1/data"));
 }
 
-/// The files of the old node are on a disk that only the guardian and the nodes can see, and must be removed there.
+/// The files of the old node are on a disk that only the supervisor and the nodes can see, and must be removed there.
 #[test]
 fn a_node_is_replaced_on_a_disk_of_ours_and_finds_nothing_of_its_predecessor() {
     if !there_are_disks() {
@@ -113,14 +113,14 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     await_that(|| std::fs::read_to_string(results.join("history.jsonl")).is_ok_and(start));
     let record = std::fs::read(results.join("deployment.json")).unwrap();
     let record: Value = serde_json::from_slice(&record).unwrap();
-    let guardian = record["guardian_pid"].as_u64().unwrap();
+    let supervisor = record["guardian_pid"].as_u64().unwrap();
     let root = place.directory.path().display().to_string();
-    let mounts = std::fs::read_to_string(format!("/proc/{guardian}/mounts")).unwrap();
+    let mounts = std::fs::read_to_string(format!("/proc/{supervisor}/mounts")).unwrap();
     assert_eq!(mounts.lines().filter(|line| line.contains(&root)).count(), 3, "{mounts}");
-    assert!(who_sees(&root) >= 5, "guardian, disks and nodes");
+    assert!(who_sees(&root) >= 5, "supervisor, disks and nodes");
     harness.kill().unwrap();
     harness.wait().unwrap();
-    await_that(|| who_sees(&root) == 0 && !Path::new(&format!("/proc/{guardian}")).exists());
+    await_that(|| who_sees(&root) == 0 && !Path::new(&format!("/proc/{supervisor}")).exists());
 }
 
 /// Returns how many processes have a mount below `folder`.

@@ -2,8 +2,8 @@
 //! project. They are read from the folder in `HISTORIES`, or from `../shared/histories` beside the workspace.
 
 use crate::command::Place;
-use harness::check::{self, CheckOptions};
-use harness::verdict::{Ruling, VerdictDocument};
+use harness::verdicts::judging::{self, CheckOptions};
+use harness::verdicts::{Verdict, VerdictDocument};
 use serde_json::json;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ pub(crate) fn say(text: &str) {
 }
 
 fn judged(path: &Path, search: &CheckOptions) -> VerdictDocument {
-    match check::judge_file(path, search) {
+    match judging::judge_file(path, search) {
         Ok(judged) => judged.document,
         Err(failure) => panic!("{}: {failure}", path.display()),
     }
@@ -46,7 +46,7 @@ fn the_logs_of_etcd() {
     let all: Vec<(&str, &str)> = verdicts.lines().filter_map(|line| line.split_once(',')).collect();
     assert_eq!(all.len(), 52);
     let search = CheckOptions::default();
-    let read = |name: &str| match check::CheckInput::from_file(&folder.join(name), &search) {
+    let read = |name: &str| match judging::CheckInput::from_file(&folder.join(name), &search) {
         Ok(recorded) => recorded,
         Err(failure) => panic!("{name}: {failure}"),
     };
@@ -57,11 +57,11 @@ fn the_logs_of_etcd() {
     for _ in 0..10 {
         let mut seconds = 0.0;
         for (name, legal, recorded) in &all {
-            let document = match check::judge(recorded, &search) {
+            let document = match judging::judge(recorded, &search) {
                 Ok((document, _)) => document,
                 Err(failure) => panic!("{name}: {failure}"),
             };
-            let expected = if *legal == "true" { Ruling::Valid } else { Ruling::Invalid };
+            let expected = if *legal == "true" { Verdict::Valid } else { Verdict::Invalid };
             assert_eq!(document.verdict, expected, "{name}");
             assert!(document.checks[0].violations.iter().all(|proof| proof.exact), "{name}");
             seconds += document.seconds.check;
@@ -83,12 +83,12 @@ fn the_files_of_knossos() {
         initial: Some(json!(0)),
         ..CheckOptions::default()
     };
-    for (kind, expected) in [("good", Ruling::Valid), ("bad", Ruling::Invalid)] {
+    for (kind, expected) in [("good", Verdict::Valid), ("bad", Verdict::Invalid)] {
         let files = files(&folder.join(kind));
         assert!(files.len() >= 4, "{kind}");
         for path in files {
             let nothing = NOTHING_SUCCEEDED.iter().any(|name| path.ends_with(name));
-            let expected = if nothing { Ruling::Unknown } else { expected };
+            let expected = if nothing { Verdict::Unknown } else { expected };
             assert_eq!(judged(&path, &search).verdict, expected, "{}", path.display());
         }
     }

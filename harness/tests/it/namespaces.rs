@@ -1,11 +1,13 @@
 //! Tests systems whose nodes each have one address for all callers, in separate network namespaces or in a shared
 //! network. The nodes are those of the reference cluster, configured to listen on such addresses.
 
+#![allow(deprecated, reason = "these tests also hold the released interface")]
+
 use crate::deployment::{Cluster, eventually, paths, read, start, write};
 use faults::netns::probe;
 use faults::{Heal, Link, NetworkPlan, Power};
 use harness::deploy::{DeployError, Settings};
-use harness::guardian::evidence;
+use harness::deployment::supervisor::evidence;
 use harness::system::reference::Reference;
 use harness::system::{
     Addressing, ClientFactory, ClientObservers, ClientSettings, FaultTolerance, MarkCount,
@@ -28,7 +30,7 @@ const PEERS: u16 = 2380;
 const CLIENTS: u16 = 2379;
 const NOBODY: u32 = 65534;
 const PATIENCE: Duration = Duration::from_secs(20);
-/// How long the processes of a run may outlive a killed harness or guardian.
+/// How long the processes of a run may outlive a killed harness or supervisor.
 const GONE_LIMIT: Duration = Duration::from_secs(5);
 /// The environment variable that makes a copy of this test program act as a harness.
 const STAND_IN: &str = "NAMESPACES_TEST_STAND_IN";
@@ -221,11 +223,11 @@ async fn is_cut_and_asked_past_the_cut(cluster: &Cluster) {
     assert_eq!(eventually(&mut *pinned, read("k")).await, KvAnswer::Value(Some(2)));
     assert!(deployment.audit().unwrap() > 0);
 
-    // The kernel kills the nodes when the guardian ends.
+    // The kernel kills the nodes when the supervisor ends.
     let nodes: Vec<i32> =
         deployment.nodes().into_iter().map(|node| cluster.process(node)).collect();
-    let guardian = deployment.record().guardian_pid.unwrap();
-    kill(Pid::from_raw(i32::try_from(guardian).unwrap()), Signal::SIGKILL).unwrap();
+    let supervisor = deployment.record().guardian_pid.unwrap();
+    kill(Pid::from_raw(i32::try_from(supervisor).unwrap()), Signal::SIGKILL).unwrap();
     let deadline = Instant::now() + GONE_LIMIT;
     let lives = |pid: &i32| evidence::thread_states(*pid).iter().any(|state| *state != 'Z');
     while nodes.iter().any(lives) {

@@ -2,19 +2,19 @@
 
 use crate::check::{history, read_after_two_writes};
 use crate::command::{Left, Place};
-use harness::check::error_document;
-use harness::cli::RunArgs;
-use harness::exit::Failure;
-use harness::plan::Plan;
-use harness::seed::Seed;
-use harness::verdict::VerdictDocument;
+use harness::plans::Plan;
+use harness::plans::Request;
+use harness::values::exit::Failure;
+use harness::values::seed::Seed;
+use harness::verdicts::VerdictDocument;
+use harness::verdicts::judging::error_document;
 
 pub(crate) const RUN: &str = "results/20261120-152419-register-7";
 
 #[derive(clap::Parser)]
 struct Words {
     #[command(flatten)]
-    run: RunArgs,
+    run: Request,
 }
 
 fn plan(faults: &str) -> String {
@@ -147,7 +147,7 @@ fn observations_after_the_check_do_not_change_a_second_verdict() {
 /// Returns a run folder whose verdict says that something other than the system failed.
 fn failed(history: &str) -> Place {
     let place = killed(history);
-    let failure = Failure::environment("no message from the guardian");
+    let failure = Failure::environment("no message from the supervisor");
     let document = error_document("20261120-152419-register-7", &failure);
     place.file(&format!("{RUN}/verdict.json"), serde_json::to_string(&document).unwrap());
     place
@@ -171,7 +171,7 @@ fn a_failed_run_does_not_become_valid() {
     for _ in 0..2 {
         let left = place.harness(&format!("check {RUN}"));
         assert_eq!(left.code, 255, "{left:?}");
-        assert!(left.stdout.contains("no message from the guardian"), "{}", left.stdout);
+        assert!(left.stdout.contains("no message from the supervisor"), "{}", left.stdout);
     }
 }
 

@@ -1,0 +1,74 @@
+//! The command line of one `harness run`. Runs are described in this form, so that a user can repeat each by hand.
+
+use crate::commands::cli::{self, Cli, Command, RunArgs};
+use crate::plans::Plan;
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use history::shell_word;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The flags of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct RunCommand {
+    /// The value of each flag, keyed by the flag's name without leading dashes. A switch has no value.
+    pub(crate) flags: BTreeMap<String, Option<String>>,
+    /// The arguments for the nodes, which follow `--`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) arguments: Vec<String>,
+}
+
+impl RunCommand {
+    pub(crate) fn with(mut self, flag: &str, value: impl ToString) -> Self {
+        self.flags.insert(flag.to_owned(), Some(value.to_string()));
+        self
+    }
+
+    /// Turns a switch on or off.
+    pub(crate) fn with_switch(mut self, flag: &str, is_on: bool) -> Self {
+        match is_on {
+            true => self.flags.insert(flag.to_owned(), None),
+            false => self.flags.remove(flag),
+        };
+        self
+    }
+
+    pub(crate) fn value(&self, flag: &str) -> Option<&str> {
+        self.flags.get(flag)?.as_deref()
+    }
+
+    /// Returns the arguments of `harness`, starting with `run`.
+    pub(crate) fn words(&self) -> Vec<String> {
+        let mut words = vec!["run".to_owned()];
+        words.extend(self.flags.iter().map(|(flag, value)| match value {
+            Some(value) => format!("--{flag}={value}"),
+            None => format!("--{flag}"),
+        }));
+        words.extend((!self.arguments.is_empty()).then(|| "--".to_owned()));
+        words.extend(self.arguments.iter().cloned());
+        words
+    }
+
+    /// Parses the flags. The result does not depend on the machine.
+    pub(crate) fn parse(&self) -> Result<RunArgs, Failure> {
+        let words = std::iter::once("harness".to_owned()).chain(self.words());
+        match cli::parse(words.map(Into::into))? {
+            Ok(Cli { command: Command::Run(args) }) => Ok(*args),
+            _ => Err(Failure::usage(format!("`{self}` starts no run"))),
+        }
+    }
+
+    /// Resolves the flags to a plan. Fails if this machine cannot execute the run.
+    pub(crate) fn resolve(&self) -> Result<Plan, Failure> {
+        let args = self.parse()?;
+        Plan::resolve(&args.request, args.request.seed.unwrap_or(Seed(1)))
+    }
+}
+
+impl fmt::Display for RunCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let words: Vec<String> = self.words().iter().map(|word| shell_word(word)).collect();
+        write!(f, "harness {}", words.join(" "))
+    }
+}

@@ -1,0 +1,160 @@
+//! The flags of the commands that start many runs: `nightly`, `merge`, `hunt` and `shrink`.
+
+use super::text;
+use super::values::{OutputArgs, budget};
+use crate::values::duration;
+use crate::values::seed::Seed;
+use clap::{Args, value_parser};
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::time::Duration;
+
+const NIGHTLY_EXAMPLES: &str = "\
+Examples:
+  harness nightly plan.toml                     all runs; the same command resumes them
+  harness nightly plan.toml --shard 3/8         the third of eight parts
+  harness merge downloads/                      join the parts on one page";
+
+const NIGHT_CODES: &str = "\
+Exit codes: 0 valid, 1 invalid, 2 unknown or incomplete, 130 interrupted, 254 unusable input, 255 nothing was judged.
+`harness help ci` describes the plan.";
+
+/// The largest number of shards.
+const MAX_SHARDS: usize = 1_000;
+
+/// One shard of a night.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// The shard number, from 1 to `count`.
+    pub number: usize,
+    /// The total number of shards.
+    pub count: usize,
+}
+
+impl Shard {
+    /// An unsharded night.
+    pub const SINGLE: Self = Self { number: 1, count: 1 };
+}
+
+fn shard(text: &str) -> Result<Shard, String> {
+    let numbers = text.split_once('/').and_then(|(a, b)| Some((a.parse().ok()?, b.parse().ok()?)));
+    match numbers {
+        Some((number, count @ 1..=MAX_SHARDS)) if number <= count => {
+            Ok(Shard { number: if number == 0 { count } else { number }, count })
+        }
+        _ => {
+            Err(format!("write a part and the number of parts (at most {MAX_SHARDS}), such as 3/8"))
+        }
+    }
+}
+
+/// `harness nightly`.
+#[derive(Clone, Debug, Args)]
+#[command(before_help = NIGHTLY_EXAMPLES, after_help = NIGHT_CODES, help_template = text::TEMPLATE)]
+pub struct NightlyArgs {
+    /// The systems, workloads and faults to run
+    #[arg(value_name = "PLAN.toml")]
+    pub plan: PathBuf,
+    /// Run only this part; count from 1 to N or from 0 to N-1, all with the same `--seed`
+    #[arg(long, value_name = "I/N", default_value = "1/1", value_parser = shard)]
+    pub shard: Shard,
+    /// The flags that `nightly` and `hunt` share.
+    #[command(flatten)]
+    pub night: NightArgs,
+}
+
+/// How the runs of `nightly` and `hunt` are executed.
+#[derive(Clone, Debug, Args)]
+pub struct NightArgs {
+    /// The seed of the first run of each combination
+    #[arg(long, value_name = "SEED", default_value = "1")]
+    pub seed: Seed,
+    /// Runs at a time; each needs half a core to one core
+    #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
+    pub jobs: u16,
+    /// The folder for this night and the earlier ones
+    #[arg(long, value_name = "DIR", default_value = "results/nights")]
+    pub results: PathBuf,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// `harness merge`.
+#[derive(Clone, Debug, Args)]
+#[command(before_help = NIGHTLY_EXAMPLES, after_help = NIGHT_CODES, help_template = text::TEMPLATE)]
+pub struct MergeArgs {
+    /// The folders of the shards, or folders that contain them
+    #[arg(value_name = "DIR", required = true)]
+    pub shards: Vec<PathBuf>,
+    /// The folder for this night and the earlier ones
+    #[arg(long, value_name = "DIR", default_value = "results/nights")]
+    pub results: PathBuf,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// `harness hunt`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = "Examples:\n  harness hunt --bugs local-read,double-vote --seeds 5 --jobs 2",
+    mut_arg("results", |flag| flag.default_value("results/hunts").help("The folder for the runs")),
+    after_help = "The column `triggered` counts the runs in which the bug changed what a node did.\n\
+        Exit codes: 0 every bug was found, 1 the correct cluster was judged invalid, 2 a bug was missed or a correct run is undecided.",
+    help_template = text::TEMPLATE,
+)]
+pub struct HuntArgs {
+    /// Seeded bugs, separated by commas; `harness list bugs` [default: all]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',')]
+    pub bugs: Vec<String>,
+    /// Runs for each bug, and for the correct cluster
+    #[arg(long, value_name = "N", default_value = "10", value_parser = value_parser!(u64).range(1..=1_000))]
+    pub seeds: u64,
+    /// Faults to inject, as for `harness run`
+    #[arg(long, value_name = "NAMES", default_value = "all")]
+    pub faults: String,
+    /// How long a run looks for its bug
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
+    pub time: Duration,
+    /// The flags that `nightly` and `hunt` share.
+    #[command(flatten)]
+    pub night: NightArgs,
+}
+
+/// `harness shrink`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = "Examples:\n  harness shrink results/latest --jobs 2",
+    after_help = "Writes shrunk.toml and shrunk.md into the run folder.\n\
+        Exit codes: 0 the schedule failed in at least 9 of 10 runs, 2 it did not, 254 the run cannot be shrunk.",
+    help_template = text::TEMPLATE,
+)]
+pub struct ShrinkArgs {
+    /// The folder of an invalid run
+    #[arg(value_name = "RUN")]
+    pub run: PathBuf,
+    /// Time for the search; the ten runs that confirm its result come on top
+    #[arg(long, value_name = "DURATION", default_value = "20m", value_parser = budget)]
+    pub budget: Duration,
+    /// Runs at a time; each needs half a core to one core
+    #[arg(long, short, value_name = "N", default_value = "1", value_parser = value_parser!(u16).range(1..=256))]
+    pub jobs: u16,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Shard, shard};
+
+    #[test]
+    fn shards_are_counted_from_zero_or_from_one() {
+        assert_eq!(shard("3/8"), Ok(Shard { number: 3, count: 8 }));
+        assert_eq!(shard("0/8"), shard("8/8"));
+        for bad in ["9/8", "0/0", "3", "-1/2", "1/1001"] {
+            assert!(shard(bad).is_err(), "{bad}");
+        }
+    }
+}

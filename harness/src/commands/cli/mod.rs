@@ -1,0 +1,317 @@
+//! The command line: commands, flags and their help texts.
+//!
+//! Arguments are handled in two steps. This module parses them one by one, and [`crate::plans`] decides what they mean
+//! together. Every invalid argument becomes a [`Failure`](crate::values::exit::Failure) with one sentence, often a hint, and
+//! exit code 254.
+
+mod batch;
+mod parse;
+mod report;
+mod text;
+mod values;
+
+pub use batch::{HuntArgs, MergeArgs, NightArgs, NightlyArgs, Shard, ShrinkArgs};
+pub(crate) use parse::parse;
+pub use report::{ReportArgs, ReportKind, ServeArgs};
+pub use values::{FormatArg, OutputArgs};
+
+use crate::plans::{Request, check_range, consistency};
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use clap::{Args, Parser, Subcommand, ValueEnum};
+use std::path::PathBuf;
+use std::time::Duration;
+use values::{budget, bytes, format, json_value};
+
+/// Tests a distributed system by breaking it and judging what its clients saw.
+#[derive(Debug, Parser)]
+#[command(
+    name = "harness",
+    version,
+    about = "Breaks a real cluster on purpose and judges what its clients saw",
+    before_help = text::EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+    disable_help_subcommand = true,
+)]
+pub(crate) struct Cli {
+    /// What to do.
+    #[command(subcommand)]
+    pub(crate) command: Command,
+}
+
+/// What to do.
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Start a cluster, inject faults and check what its clients saw
+    Run(Box<RunArgs>),
+    /// Check recorded histories, or a run again
+    Check(CheckArgs),
+    /// List workloads, faults, systems, bugs or runs
+    List(ListArgs),
+    /// Reduce a failed run to a few faults that fail again and again
+    Shrink(ShrinkArgs),
+    /// Execute a plan of many runs, and group their failures on one page
+    Nightly(NightlyArgs),
+    /// Join the shards of a night
+    Merge(MergeArgs),
+    /// Measure how often and how fast the seeded bugs are found
+    Hunt(HuntArgs),
+    /// Simulate the reference cluster with faults, reproducibly from a seed
+    Simulate(SimulateArgs),
+    /// Write the page of a run or history, or export it
+    Report(ReportArgs),
+    /// List the runs of a folder in a browser
+    Serve(ServeArgs),
+    /// Show a page of the manual, or the help of a command
+    Help(HelpArgs),
+    /// Print shell completions or the man page
+    Generate(GenerateArgs),
+    /// Run one node of the reference cluster
+    Node(crate::commands::node::Args),
+    /// Read, write, watch, lock and measure a running cluster
+    Client(crate::commands::client::ClientArgs),
+    /// Run one Maelstrom node, and carry its messages; started by a deployment
+    #[command(hide = true)]
+    Maelstrom(crate::systems::maelstrom::bridge::Args),
+    /// Run one PostgreSQL server; started by a deployment
+    #[command(hide = true)]
+    Postgres(crate::systems::postgres::node::Args),
+    /// Own the processes of one run; started by `run` itself
+    #[command(hide = true, name = "guardian")]
+    Supervisor(crate::deployment::supervisor::Args),
+    /// Be the disks under the nodes of one run; started by its supervisor
+    #[command(hide = true)]
+    Disk(crate::deployment::disk_server::Args),
+}
+
+/// `harness run`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = text::RUN_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+pub(crate) struct RunArgs {
+    /// What the run does.
+    #[command(flatten)]
+    pub(crate) request: Request,
+    /// Repeat the plan of an earlier run; timing will differ
+    #[arg(long, value_name = "RUN", conflicts_with_all = FIXED_BY_PLAN)]
+    pub(crate) replay: Option<PathBuf>,
+    /// Number of runs, one after the other, each with the next seed
+    #[arg(long, value_name = "N", conflicts_with = "until_failure")]
+    pub(crate) count: Option<u64>,
+    /// Repeat until a run is invalid
+    #[arg(long)]
+    pub(crate) until_failure: bool,
+    /// End a run as soon as a violation is found
+    #[arg(long)]
+    pub(crate) fail_fast: bool,
+    /// Plant violations into a valid history, and count those caught
+    #[arg(long)]
+    pub(crate) prove: bool,
+    /// The folder for run folders
+    #[arg(long, value_name = "DIR", default_value = "results")]
+    pub(crate) results: PathBuf,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+}
+
+impl RunArgs {
+    /// Checks that `--count` is in its range.
+    pub(crate) fn check_count(&self) -> Result<(), Failure> {
+        check_range("--count", self.count.unwrap_or(1), &(1..=100_000))
+    }
+}
+
+/// The flags that conflict with `--replay`, because the plan already fixes their values.
+const FIXED_BY_PLAN: [&str; 22] = [
+    "schedule",
+    "system",
+    "bin",
+    "arguments",
+    "heartbeat",
+    "election",
+    "pre_vote",
+    "workload",
+    "isolation",
+    "consistency",
+    "faults",
+    "nodes",
+    "clients",
+    "rate",
+    "time",
+    "seed",
+    "bug",
+    "keys",
+    "attempt",
+    "slow_node",
+    "snapshot_every",
+    "lease_drift",
+];
+
+/// `harness check`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = text::CHECK_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+pub struct CheckArgs {
+    /// Histories (also as .gz, or `-` for standard input) or folders of runs
+    ///
+    /// With several, each gets a few lines, followed by a summary. An unreadable one does not stop the others.
+    /// The exit code is the worst of all.
+    #[arg(value_name = "FILE|RUN", required = true)]
+    pub paths: Vec<PathBuf>,
+    /// Check as a history of this workload, whatever its header says; `harness list workloads`
+    #[arg(long, value_name = "NAME")]
+    pub workload: Option<String>,
+    /// The format of the history
+    ///
+    /// auto (look at it), jsonl (ours), edn (Jepsen's history.edn), txt (its history.txt), log (old `INFO jepsen.util`
+    /// lines), porcupine (its key-value logs), elle (elle-cli's JSON), awdit, isovista (their text of
+    /// registers)
+    #[arg(long, value_name = "FORMAT", default_value = "auto", value_parser = format)]
+    pub format: FormatArg,
+    /// Read each value as a pair of a key and a value, as Jepsen's `independent` writes them
+    #[arg(long)]
+    pub independent: bool,
+    /// The value of a key that was never written, as JSON, instead of the header's
+    #[arg(long, value_name = "VALUE", value_parser = json_value)]
+    pub initial: Option<serde_json::Value>,
+    /// What the system promises, instead of the header's, such as `serializable`
+    ///
+    /// Transactions are judged by this level; without it, by strict serializability, and a table shows the other
+    /// levels. Other workloads are unknown if they are not linearizable and promise less.
+    #[arg(long, value_name = "LEVEL", value_parser = consistency)]
+    pub consistency: Option<String>,
+    /// Treat every failed compare-and-set as a mismatch: the value was another one
+    #[arg(long)]
+    pub cas_fail_observes: bool,
+    /// Time limit for each history; keys that are undecided by then are unknown
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = budget)]
+    pub budget: Duration,
+    /// Memory limit for the whole process, the history included
+    #[arg(long, value_name = "SIZE", default_value = "2GiB", value_parser = bytes)]
+    pub memory: u64,
+    /// Write a legal order of each key's operations to this file, if the history is valid
+    #[arg(long, value_name = "FILE")]
+    pub certificate: Option<PathBuf>,
+    /// If the history is valid, plant violations into copies and count how many are caught
+    #[arg(long)]
+    pub prove: bool,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// `harness list`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct ListArgs {
+    /// What to list
+    #[arg(value_name = "WHAT")]
+    pub what: ListTopic,
+    /// The folder with the run folders
+    #[arg(long, value_name = "DIR", default_value = "results")]
+    pub results: PathBuf,
+}
+
+/// `harness help`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct HelpArgs {
+    /// A page, such as `guide`, or a command; without it, all pages are listed
+    #[arg(value_name = "TOPIC")]
+    pub topic: Option<String>,
+}
+
+/// `harness generate`.
+#[derive(Clone, Debug, Args)]
+#[command(help_template = text::TEMPLATE)]
+pub struct GenerateArgs {
+    /// What to print
+    #[arg(value_name = "WHAT")]
+    pub what: GeneratedFile,
+}
+
+/// What `harness generate` prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum GeneratedFile {
+    /// Completions for Bash
+    Bash,
+    /// Completions for Zsh
+    Zsh,
+    /// Completions for fish
+    Fish,
+    /// The man page
+    Man,
+}
+
+/// `harness simulate`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    before_help = text::SIMULATE_EXAMPLES,
+    after_help = text::SEE_HELP,
+    after_long_help = text::exit_codes_and_files(),
+    help_template = text::TEMPLATE,
+)]
+pub struct SimulateArgs {
+    /// Fixes every event of the run
+    #[arg(long, value_name = "SEED")]
+    pub seed: Seed,
+    /// Number of nodes, 3 to 7
+    #[arg(long, value_name = "N", default_value = "5")]
+    pub nodes: u64,
+    /// Length of the run in simulated seconds, at least 10
+    #[arg(long, value_name = "N", default_value = "600")]
+    pub seconds: u64,
+    /// Start every node with a seeded bug; `harness list bugs`
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// The flags that control the output.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+/// What can be listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum ListTopic {
+    /// What clients can do
+    Workloads,
+    /// What can go wrong
+    Faults,
+    /// What can be tested
+    Systems,
+    /// Bugs that a system can be started with
+    Bugs,
+    /// Runs so far
+    Runs,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Cli, bytes};
+    use clap::CommandFactory;
+
+    #[test]
+    fn the_command_is_well_formed() {
+        Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn sizes() {
+        assert_eq!(bytes("2GiB"), Ok(2 << 30));
+        assert_eq!(bytes("512MiB"), Ok(512 << 20));
+        assert_eq!(bytes("7"), Ok(7));
+        for bad in ["", "GiB", "0", "2GB", "-1", "99999999999GiB"] {
+            assert!(bytes(bad).is_err(), "{bad}");
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! `harness client bench`: measures throughput and latency.
+//!
+//! Each client has its own connection to the leader, and sends its next operation when the last one is answered. Rounds
+//! alternate between the clusters, so that a change in the speed of the machine affects both. The table shows the round
+//! with the median throughput. Only successful operations count.
+
+use super::args::BenchArgs;
+use super::endpoints::Endpoints;
+use crate::output::terminal::{to_stderr, to_stdout};
+use crate::systems::Role;
+use crate::values::exit::{Exit, Failure};
+use crate::values::histogram::Histogram;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use workloads::{Guard, KvClient, KvOperation, StoreStep};
+
+const ROUNDS: usize = 3;
+const KEYS: u64 = 10_000;
+/// The stride between a client's keys. It is prime, so every client visits every key.
+const KEY_STEP: u64 = 7919;
+
+/// What clients do in a round.
+#[derive(Clone, Copy)]
+enum BenchOperation {
+    Write,
+    Read,
+    /// One condition, two reads and two writes.
+    Transaction,
+}
+
+const OPERATIONS: [(&str, BenchOperation); 3] = [
+    ("write", BenchOperation::Write),
+    ("read", BenchOperation::Read),
+    ("transaction", BenchOperation::Transaction),
+];
+
+impl BenchOperation {
+    /// Returns whether the operation succeeded.
+    async fn perform(self, client: &mut dyn KvClient, number: u64, timeout: Duration) -> bool {
+        let key = |offset| format!("bench/{}", (number + offset) % KEYS);
+        let operation = match self {
+            Self::Write => KvOperation::Write { key: key(0), value: number.cast_signed() },
+            Self::Read => KvOperation::Read { key: key(0) },
+            Self::Transaction => {
+                let write = |offset| StoreStep::Write(key(offset), number.to_string());
+                let steps =
+                    vec![StoreStep::Read(key(0)), StoreStep::Read(key(1)), write(0), write(1)];
+                let store = client.store(timeout).expect("the system is a store");
+                let guards = vec![Guard::Absent("bench/absent".to_owned())];
+                return matches!(store.transact(guards, steps).await, Ok(Some(_)));
+            }
+        };
+        client.call(&operation, timeout).await.is_ok()
+    }
+}
+
+#[derive(Default)]
+struct BenchRound {
+    latencies: Histogram,
+    errors: u64,
+    per_second: f64,
+}
+
+/// A cluster with its connected clients.
+struct BenchTarget {
+    leader: Endpoints,
+    clients: Vec<Box<dyn KvClient>>,
+}
+
+impl BenchTarget {
+    async fn connect(endpoints: &Endpoints, clients: u16) -> Result<Self, Failure> {
+        for address in &endpoints.addresses {
+            let status = endpoints.system.probe(None, *address).status(endpoints.attempt()).await;
+            if status.is_ok_and(|status| status.role == Role::Leader) {
+                let leader = Endpoints { addresses: vec![*address], ..endpoints.clone() };
+                let mut target =
+                    Self { clients: (0..clients).map(|_| leader.client()).collect(), leader };
+                // Warm up: each client writes once to open its connection and its session.
+                target.round(BenchOperation::Write, Duration::ZERO).await?;
+                return Ok(target);
+            }
+        }
+        Err(endpoints.failure(&format!("no leader of `{}` was found", endpoints.system.name())))
+    }
+
+    async fn round(
+        &mut self,
+        operation: BenchOperation,
+        time: Duration,
+    ) -> Result<BenchRound, Failure> {
+        let (start, timeout) = (Instant::now(), self.leader.timeout);
+        let shared = Arc::new(Mutex::new(BenchRound::default()));
+        let mut tasks = JoinSet::new();
+        for (mut number, mut client) in (0..).step_by(2).zip(self.clients.drain(..)) {
+            let shared = Arc::clone(&shared);
+            tasks.spawn(async move {
+                loop {
+                    number += KEY_STEP;
+                    let sent = Instant::now();
+                    let is_ok = operation.perform(client.as_mut(), number, timeout).await;
+                    let mut round = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                    match is_ok {
+                        true => round.latencies.add(sent.elapsed()),
+                        false => round.errors += 1,
+                    }
+                    if start.elapsed() >= time {
+                        return client;
+                    }
+                }
+            });
+        }
+        self.clients = tasks.join_all().await;
+        let round = std::mem::take(&mut *shared.lock().unwrap_or_else(PoisonError::into_inner));
+        match round.latencies.count() {
+            0 => Err(self.leader.failure("no operation succeeded")),
+            ok => Ok(BenchRound { per_second: ok as f64 / start.elapsed().as_secs_f64(), ..round }),
+        }
+    }
+}
+
+/// Benchmarks the cluster, and etcd too if its addresses were given. Prints each operation's rows as soon as they are
+/// measured.
+pub(super) async fn compare(endpoints: &Endpoints, args: BenchArgs) -> Result<Exit, Failure> {
+    let BenchArgs { etcd, clients, time } = args;
+    to_stderr(&format!(
+        "{clients} clients, {ROUNDS} rounds of {} for each row\n",
+        crate::values::duration::text(time)
+    ));
+    let mut targets = vec![BenchTarget::connect(endpoints, clients).await?];
+    if !etcd.is_empty() {
+        targets.push(
+            BenchTarget::connect(&Endpoints::new("etcd", etcd, endpoints.timeout)?, clients)
+                .await?,
+        );
+    }
+    to_stdout("operation    system     per second    p50 ms    p99 ms  errors\n")?;
+    for (name, operation) in OPERATIONS {
+        let mut results: Vec<Vec<BenchRound>> = targets.iter().map(|_| Vec::new()).collect();
+        for turn in (0..targets.len()).cycle().take(ROUNDS * targets.len()) {
+            results[turn].push(targets[turn].round(operation, time).await?);
+        }
+        for (target, rounds) in targets.iter().zip(&mut results) {
+            rounds.sort_by(|a, b| a.per_second.total_cmp(&b.per_second));
+            let BenchRound { latencies, per_second, .. } = &rounds[ROUNDS / 2];
+            let [p50, p99] = [0.5, 0.99].map(|q| latencies.quantile(q).as_secs_f64() * 1e3);
+            let errors: u64 = rounds.iter().map(|round| round.errors).sum();
+            let system = target.leader.system.name();
+            to_stdout(&format!(
+                "{name:<13}{system:<11}{per_second:>10.0}{p50:>10.2}{p99:>10.2}{errors:>8}\n"
+            ))?;
+        }
+        if let [ours, theirs] = &results[..] {
+            let ratio = ours[ROUNDS / 2].per_second / theirs[ROUNDS / 2].per_second;
+            to_stdout(&format!("{name:<13}{:<11}{ratio:>10.2}\n", "ratio"))?;
+        }
+    }
+    Ok(Exit::Valid)
+}

@@ -1,0 +1,133 @@
+//! Creates clients for a running cluster, and formats their answers and errors.
+
+use crate::systems::{self, ClientObservers, ClientSettings, Route, System};
+use crate::values::exit::{Exit, Failure};
+use history::NodeId;
+use std::net::SocketAddr;
+use std::time::Duration;
+use workloads::{ClientError, ErrorClass, KvClient, Store, StoreEntry, StoreFuture};
+
+/// The first placeholder node ID. The real IDs are unknown, so each address gets a placeholder. No placeholder
+/// matches the leader ID that a node reports, so a client tries the nodes in turn.
+const FIRST_PLACEHOLDER: u16 = 60_000;
+
+/// A running cluster.
+#[derive(Clone)]
+pub(super) struct Endpoints {
+    pub(super) system: &'static dyn System,
+    pub(super) addresses: Vec<SocketAddr>,
+    /// The time limit of one operation.
+    pub(super) timeout: Duration,
+}
+
+impl Endpoints {
+    pub(super) fn new(
+        name: &str,
+        addresses: Vec<SocketAddr>,
+        timeout: Duration,
+    ) -> Result<Self, Failure> {
+        let stores =
+            || systems::all().iter().copied().filter(|system| system.profile().clients.is_store);
+        let system = stores().find(|system| system.name() == name).ok_or_else(|| {
+            Failure::unknown_name(
+                "system",
+                name,
+                "--system",
+                &stores().map(<dyn System>::name).collect::<Vec<_>>(),
+            )
+        })?;
+        Ok(Self { system, addresses, timeout })
+    }
+
+    /// Returns the timeout of one attempt, which leaves time to try other nodes if one is paused.
+    pub(super) fn attempt(&self) -> Duration {
+        self.timeout / 3
+    }
+
+    /// Creates a client. If there is only one address, that node forwards requests to the leader.
+    pub(super) fn client(&self) -> Box<dyn KvClient> {
+        let settings = ClientSettings {
+            route: if self.addresses.len() == 1 {
+                Route::Node(NodeId(FIRST_PLACEHOLDER))
+            } else {
+                Route::Leader
+            },
+            addresses: (FIRST_PLACEHOLDER..=u16::MAX)
+                .map(NodeId)
+                .zip(self.addresses.iter().copied())
+                .collect(),
+            attempt: self.attempt(),
+            lease_reads: false,
+            first: 0,
+            workload: "kv",
+        };
+        self.system.client(&settings, &ClientObservers::discarding())
+    }
+
+    /// Returns the error for a cluster that does not answer.
+    pub(super) fn failure(&self, message: &str) -> Failure {
+        let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
+        Failure::environment(format!("{message} at {}", addresses.join(", "))).hint(
+            "a majority of the nodes must run; `harness help tutorial` shows how to start them",
+        )
+    }
+}
+
+/// A client with user-facing error messages.
+pub(super) struct ShellClient<'a> {
+    endpoints: &'a Endpoints,
+    client: Box<dyn KvClient>,
+}
+
+impl<'a> ShellClient<'a> {
+    pub(super) fn new(endpoints: &'a Endpoints) -> Self {
+        Self { endpoints, client: endpoints.client() }
+    }
+
+    /// Returns the store for the next operation.
+    pub(super) fn store(&mut self) -> &mut dyn Store {
+        self.client.store(self.endpoints.timeout).expect("the system is a store")
+    }
+
+    /// Makes a read-only call.
+    pub(super) async fn read<T>(
+        &mut self,
+        call: impl FnOnce(&mut dyn Store) -> StoreFuture<'_, T>,
+    ) -> Result<T, Failure> {
+        let answer = call(self.store()).await;
+        answer.map_err(|error| self.failure(&ClientError { class: ErrorClass::Definite, ..error }))
+    }
+
+    /// Makes a mutating call. If its outcome is unknown, the error says so.
+    pub(super) async fn change<T>(
+        &mut self,
+        call: impl FnOnce(&mut dyn Store) -> StoreFuture<'_, T>,
+    ) -> Result<T, Failure> {
+        let answer = call(self.store()).await;
+        answer.map_err(|error| self.failure(&error))
+    }
+
+    fn failure(&self, error: &ClientError) -> Failure {
+        let failure = match (error.class, error.code) {
+            (ErrorClass::Indefinite, _) => {
+                let failure =
+                    self.endpoints.failure("the change may or may not have happened: no answer");
+                Failure { exit: Exit::Unknown, ..failure }
+            }
+            (_, "too-large" | "malformed") => Failure::usage("the request was refused"),
+            _ => self.endpoints.failure("not done: no leader answered"),
+        };
+        failure.details([error.to_string()])
+    }
+}
+
+/// Formats a key or a change as one line, with control characters escaped.
+pub(super) fn entry_line(entry: &StoreEntry) -> String {
+    let (key, revision) = (entry.key.escape_debug(), entry.revision);
+    match entry.created {
+        0 if entry.value.is_empty() && revision > 0 => {
+            format!("{key} deleted  (revision {revision})\n")
+        }
+        _ => format!("{key} = {}  (revision {revision})\n", entry.value.escape_debug()),
+    }
+}

@@ -1,0 +1,123 @@
+//! The commands that run until interrupted: `watch` and `lock`.
+
+use super::endpoints::{ShellClient, entry_line};
+use crate::output::terminal::{to_stderr, to_stdout};
+use crate::values::exit::{Exit, Failure};
+use nix::poll::{PollFd, PollFlags, poll};
+use std::os::fd::AsFd;
+use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep, timeout_at};
+use workloads::{COMPACTED, StoreStep};
+
+/// The retry interval for acquiring a lock or resuming a watch.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Prints changes. After an error, resumes after the last revision that was printed.
+pub(super) async fn watch(
+    client: &mut ShellClient<'_>,
+    prefix: &str,
+    from: Option<u64>,
+) -> Result<Exit, Failure> {
+    let mut from = match from {
+        Some(from) => from,
+        None => {
+            // Any read returns the current revision.
+            let read = vec![StoreStep::Read(format!("{prefix}/"))];
+            client
+                .read(|store| store.transact(Vec::new(), read))
+                .await?
+                .map_or(0, |now| now.revision)
+                + 1
+        }
+    };
+    to_stderr(&format!("watching from revision {from}; Ctrl-C ends\n"));
+    let mut was_answered = true;
+    while !is_output_closed() {
+        match client.store().watch(prefix.to_owned(), from).await {
+            Ok(batch) => {
+                to_stdout(&batch.changes.iter().map(entry_line).collect::<String>())?;
+                (from, was_answered) = (batch.through.saturating_add(1), true);
+            }
+            Err(error) if error.code == COMPACTED => {
+                let failure =
+                    Failure::environment(format!("revision {from} is too old to be watched"));
+                return Err(failure.details([error.message]).hint("use a later `--from`, or none"));
+            }
+            Err(error) => {
+                if std::mem::take(&mut was_answered) {
+                    to_stderr(&format!(
+                        "no answer ({}); trying to resume at revision {from}\n",
+                        error.code
+                    ));
+                }
+                sleep(PAUSE).await;
+            }
+        }
+    }
+    Ok(Exit::Valid)
+}
+
+/// Returns whether standard output is a broken pipe, as in `watch | head`.
+fn is_output_closed() -> bool {
+    let output = std::io::stdout();
+    poll(&mut [PollFd::new(output.as_fd(), PollFlags::empty())], 0_u8) == Ok(1)
+}
+
+/// Acquires a lock and holds it until a signal arrives or the lease ends.
+pub(super) async fn lock(
+    client: &mut ShellClient<'_>,
+    name: &str,
+    ttl: Duration,
+) -> Result<Exit, Failure> {
+    let listen = |kind| {
+        signal(kind).map_err(|e| Failure::environment(format!("cannot handle signals: {e}")))
+    };
+    let (mut interrupt, mut terminate) =
+        (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let start = Instant::now();
+    let lease =
+        client.change(|store| store.grant(ttl.as_millis().try_into().unwrap_or(u32::MAX))).await?;
+    tokio::select! {
+        held = hold(client, name, lease, ttl, start) => {
+            held?;
+            to_stderr(&format!("lost the lease for {}: it was not renewed in time\n", name.escape_debug()));
+            return Ok(Exit::Invalid);
+        }
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+    client.change(|store| store.revoke(lease)).await.map(|()| Exit::Valid)
+}
+
+/// Waits for the lock and renews its lease. Returns once the lease may have expired.
+async fn hold(
+    client: &mut ShellClient<'_>,
+    name: &str,
+    lease: u64,
+    ttl: Duration,
+    mut renewed: Instant,
+) -> Result<(), Failure> {
+    let (mut token, mut is_first) = (None, true);
+    loop {
+        if token.is_none() {
+            token = client.change(|store| store.acquire(name.to_owned(), lease)).await?;
+            match token {
+                Some(token) => {
+                    to_stdout(&format!("holding {} with token {token}\n", name.escape_debug()))?
+                }
+                None if std::mem::take(&mut is_first) => {
+                    to_stderr("another client holds the lock; waiting\n")
+                }
+                None => {}
+            }
+        }
+        sleep(if token.is_some() { ttl / 4 } else { PAUSE.min(ttl / 4) }).await;
+        let asked = Instant::now();
+        match timeout_at(renewed + ttl, client.store().renew(lease)).await {
+            Ok(Ok(true)) => renewed = asked,
+            Ok(Err(_)) if asked < renewed + ttl => {}
+            _ => return Ok(()),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! `harness help`: shows a page of `docs/` or the help of a command. The pages are embedded in the binary.
+
+use crate::commands::cli::{Cli, HelpArgs};
+use crate::output::terminal;
+use crate::values::exit::{Exit, Failure};
+use clap::CommandFactory;
+
+/// One page of the manual.
+struct Page {
+    name: &'static str,
+    about: &'static str,
+    text: &'static str,
+}
+
+/// Builds the list of pages from file names and short descriptions.
+macro_rules! pages {
+    ($($name:literal: $about:literal;)+) => {
+        [$(Page { name: $name, about: $about, text: include_str!(concat!("../../../docs/", $name, ".md")) }),+]
+    };
+}
+
+/// All pages, in reading order for a new user.
+const PAGES: [Page; 10] = pages! {
+    "guide": "a run from start to report, shrinking a failure, exit codes";
+    "ci": "GitHub, GitLab and cron; nights of many runs";
+    "faults": "what can go wrong, and how to write a schedule";
+    "histories": "formats, workloads and the promises that are judged";
+    "systems": "etcd, Maelstrom nodes and a system of your own";
+    "results": "the files of a run; speed, bugs found, false alarms";
+    "checker": "how a history is decided, and why to believe it";
+    "tutorial": "three Raft nodes to play with";
+    "cluster": "the reference cluster: Raft, client protocol, disk";
+    "architecture": "crates, data flow, and two paths through the code";
+};
+
+/// Prints the page or the help that `args` names.
+pub(super) fn execute(args: &HelpArgs) -> Result<Exit, Failure> {
+    terminal::to_stdout(&help(args.topic.as_deref())?)?;
+    Ok(Exit::Valid)
+}
+
+/// Returns the manual page or command help named `topic`. Without a topic, returns the general help
+/// and a list of the manual's pages.
+///
+/// # Errors
+/// When there is neither a page nor a command of that name.
+pub fn help(topic: Option<&str>) -> Result<String, Failure> {
+    let mut cli = Cli::command();
+    let Some(topic) = topic else {
+        let rows = PAGES.map(|page| format!("  {:<14}{}\n", page.name, page.about));
+        let help = cli.render_help();
+        return Ok(format!(
+            "{help}\nPages of the manual, for `harness help PAGE`:\n{}",
+            rows.concat()
+        ));
+    };
+    if let Some(page) = PAGES.iter().find(|page| page.name == topic) {
+        return Ok(page.text.to_owned());
+    }
+    let commands = cli.get_subcommands_mut();
+    if let Some(command) = commands.into_iter().find(|command| command.get_name() == topic) {
+        let mut command = command.clone().bin_name(format!("harness {topic}"));
+        return Ok(command.render_long_help().to_string());
+    }
+    let shown = cli.get_subcommands().filter(|command| !command.is_hide_set());
+    let known: Vec<&str> =
+        PAGES.iter().map(|page| page.name).chain(shown.map(clap::Command::get_name)).collect();
+    Err(Failure::unknown_name("topic", topic, "harness help", &known))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{PAGES, help};
+
+    #[test]
+    fn pages_and_commands_are_found_by_name() {
+        assert!(help(Some("systems")).unwrap().starts_with("# Systems"));
+        assert!(help(Some("run")).unwrap().contains("Usage: harness run"));
+        let list = help(None).unwrap();
+        assert!(PAGES.iter().all(|page| list.contains(page.about)), "{list}");
+        let failure = help(Some("system")).unwrap_err();
+        assert_eq!(failure.hints[0], "did you mean `systems`?");
+    }
+}

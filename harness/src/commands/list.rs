@@ -1,0 +1,81 @@
+//! `harness list`: the available workloads, faults, systems and bugs, and the runs so far.
+
+use crate::commands::cli::{ListArgs, ListTopic};
+use crate::output::terminal::style::Style;
+use crate::output::terminal::{self, listing, status};
+use crate::records::{RunFolder, list_runs};
+use crate::systems;
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::VerdictDocument;
+use faults::Fault;
+use std::path::Path;
+
+/// Prints the list that `args` names.
+pub(super) fn execute(args: &ListArgs) -> Result<Exit, Failure> {
+    let rows = rows(args.what, &args.results)?;
+    terminal::to_stdout(&listing::render(&rows, &Style::stdout()))?;
+    Ok(Exit::Valid)
+}
+
+/// Returns the rows of a list: a name, and one sentence about it.
+///
+/// # Errors
+/// When the results folder cannot be read.
+pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Failure> {
+    let named = |name: &str, about: &str| (name.to_owned(), about.to_owned());
+    Ok(match what {
+        ListTopic::Workloads => {
+            workloads::all().iter().map(|one| named(one.name(), one.about())).collect()
+        }
+        ListTopic::Faults => {
+            let here = |one: &&dyn Fault| (one.name().to_owned(), about_fault(*one));
+            faults::registry::all().iter().map(here).collect()
+        }
+        ListTopic::Systems => {
+            let own = named("FILE.toml", "yours, described in a file: `harness help systems`");
+            systems::all()
+                .iter()
+                .map(|one| named(one.name(), &one.profile().about))
+                .chain([own])
+                .collect()
+        }
+        ListTopic::Bugs => systems::all()
+            .iter()
+            .flat_map(|one| &one.profile().bugs)
+            .map(|bug| named(bug.name, bug.about))
+            .collect(),
+        ListTopic::Runs => {
+            let runs = list_runs(results).map_err(|e| Failure::usage(e.to_string()))?;
+            runs.iter().map(|run| (run.name(), about(run))).collect()
+        }
+    })
+}
+
+/// Describes a fault: its effect, its requirements, whether this machine meets them, and why `all`
+/// excludes it, if it does.
+fn about_fault(fault: &dyn Fault) -> String {
+    let mut about = fault.about().to_owned();
+    if let Some(needs) = fault.needs() {
+        let here =
+            fault.machine().map_or_else(|why| format!("not here: {why}"), |()| "here".to_owned());
+        about.push_str(&format!(" [needs {needs}: {here}]"));
+    }
+    if let Some(why) = fault.left_out_of_all() {
+        about.push_str(&format!(" [not part of `all`: {why}]"));
+    }
+    about
+}
+
+/// Describes a run: its verdict and the number of its operations.
+fn about(run: &RunFolder) -> String {
+    let read = std::fs::read(run.verdict()).ok();
+    let document = read.and_then(|bytes| serde_json::from_slice::<VerdictDocument>(&bytes).ok());
+    match document {
+        None => "no verdict".to_owned(),
+        Some(document) if document.provisional => "not finished".to_owned(),
+        Some(document) => {
+            let operations = status::count(document.totals().total(), "operation");
+            format!("{:<7}  {operations}", document.verdict.to_string())
+        }
+    }
+}

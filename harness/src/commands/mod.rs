@@ -1,0 +1,70 @@
+//! The commands of the `harness` program. Each is the module of its name, with a function `execute`.
+//!
+//! `cli` declares the commands and their flags, and [`main`] calls the one that was typed. `batch` starts many runs
+//! for `nightly`, `hunt` and `shrink`. The hidden commands are helper processes of a run, so their code is beside the
+//! code that starts them.
+
+mod batch;
+pub(crate) mod check;
+pub(crate) mod cli;
+pub mod client;
+pub mod generate;
+pub mod help;
+pub mod hunt;
+pub mod list;
+pub(crate) mod merge;
+pub(crate) mod nightly;
+pub mod node;
+pub mod report;
+pub(crate) mod run;
+pub mod serve;
+pub mod shrink;
+pub mod simulate;
+
+use crate::deployment::{disk_server, supervisor};
+use crate::output::terminal;
+use crate::systems::{maelstrom, postgres};
+use crate::values::exit::{Exit, Failure};
+use cli::Command;
+
+/// Executes the command line of this process, and prints the failure if there is one.
+#[must_use]
+pub fn main() -> Exit {
+    terminal::protect_colours();
+    terminal::install_panic_hook();
+    let outcome = std::panic::catch_unwind(|| match cli::parse(std::env::args_os())? {
+        Ok(cli) => execute(cli.command),
+        Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
+    });
+    match outcome {
+        Ok(Ok(exit)) => exit,
+        Ok(Err(failure)) => {
+            terminal::failure(&failure);
+            failure.exit
+        }
+        Err(_) => Exit::Error,
+    }
+}
+
+fn execute(command: Command) -> Result<Exit, Failure> {
+    match command {
+        Command::Run(args) => run::execute(&args),
+        Command::Check(args) => check::execute(&args),
+        Command::List(args) => list::execute(&args),
+        Command::Shrink(args) => shrink::execute(&args),
+        Command::Nightly(args) => nightly::execute(&args),
+        Command::Merge(args) => merge::execute(&args),
+        Command::Hunt(args) => hunt::execute(&args),
+        Command::Simulate(args) => simulate::execute(&args),
+        Command::Report(args) => report::execute(&args),
+        Command::Serve(args) => serve::execute(&args),
+        Command::Help(args) => help::execute(&args),
+        Command::Generate(args) => generate::execute(&args),
+        Command::Node(args) => node::execute(args),
+        Command::Client(args) => client::execute(args),
+        Command::Maelstrom(args) => maelstrom::bridge::execute(&args),
+        Command::Postgres(args) => postgres::node::execute(&args),
+        Command::Supervisor(args) => supervisor::execute(args),
+        Command::Disk(args) => disk_server::execute(args),
+    }
+}

@@ -1,0 +1,74 @@
+//! `harness nightly`: executes a batch of runs (a night), and summarizes it on one page.
+//!
+//! `plan_file` reads a plan, and `plan` distributes its runs across the shards. `runner` executes the runs of one shard
+//! and appends a `record` of each to a `journal`, from which a killed night resumes. `harness merge` joins the journals of
+//! several shards. `summary` is computed from journals alone, with the failures grouped by `causes`, and `html` and
+//! `formats` render it.
+//!
+//! Nothing here talks to another machine: a CI service starts the shards and collects their folders.
+
+mod causes;
+mod formats;
+mod html;
+pub(crate) mod journal;
+pub(crate) mod plan;
+mod plan_file;
+pub(crate) mod record;
+pub(crate) mod runner;
+mod summary;
+
+#[cfg(test)]
+mod tests;
+
+use crate::commands::cli::{NightlyArgs, OutputArgs};
+use crate::engine::Signals;
+use crate::output::terminal::{self, style::Style};
+use crate::records::write_text;
+use crate::values::exit::{Exit, Failure};
+use journal::NightJournal;
+use std::path::Path;
+use summary::NightSummary;
+
+/// The file name of a night's summary page.
+const PAGE: &str = "index.html";
+
+/// Executes a plan or resumes it, and writes the page of the night.
+///
+/// # Errors
+/// When the plan is unusable, or the night's folder cannot be written.
+pub fn execute(args: &NightlyArgs) -> Result<Exit, Failure> {
+    let plan = plan_file::read(&args.plan)?;
+    let signals = Signals::listen()?;
+    let journal = runner::run(plan, args.shard, &args.night, &signals)?;
+    let exit = publish(&journal, &args.night.results, args.night.output)?;
+    Ok(if signals.any() && exit != Exit::Invalid { Exit::Interrupted } else { exit })
+}
+
+/// Writes the summary of a night in all formats, and prints it.
+pub(super) fn publish(
+    journal: &NightJournal,
+    results: &Path,
+    output: OutputArgs,
+) -> Result<Exit, Failure> {
+    let earlier = journal.earlier_nights(results);
+    let summary = NightSummary::new(journal, &earlier);
+    let json = format!("{:#}\n", serde_json::json!(summary));
+    let mut exit = Exit::from(summary.verdict);
+    for (name, text) in [
+        (PAGE, &html::page(&summary)),
+        ("summary.md", &formats::markdown(&summary)),
+        ("junit.xml", &formats::junit(&summary)),
+        ("night.json", &json),
+    ] {
+        // A file that cannot be written must not hide a violation.
+        if let Err(error) = write_text(&journal.folder.join(name), text) {
+            terminal::failure(&error.into());
+            exit = exit.worse(Exit::Error);
+        }
+    }
+    let text = match output.json {
+        true => json,
+        false => formats::terminal(&summary, &journal.folder, PAGE, &Style::stdout()),
+    };
+    Ok(terminal::print(&text, exit))
+}

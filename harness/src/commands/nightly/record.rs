@@ -1,0 +1,88 @@
+//! The record that a night keeps of each run. The summary page needs nothing else, so run folders may be deleted.
+
+use super::plan::RunId;
+use crate::commands::batch::{RunCommand, Symptom, failure_time, symptoms};
+use crate::records::RunFolder;
+use crate::verdicts::judging::{read_cluster_events, read_plan};
+use crate::verdicts::{Verdict, VerdictDocument, explanation};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// The result of one run.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RunRecord {
+    #[serde(flatten)]
+    pub(crate) id: RunId,
+    pub(crate) seed: String,
+    /// The name of the run folder; empty if the run did not start.
+    pub(crate) folder: String,
+    /// The system name plus the flags that select a variant of it, such as `postgres serializable`.
+    pub(crate) system: String,
+    pub(crate) verdict: Verdict,
+    pub(crate) headline: String,
+    pub(crate) symptoms: Vec<Symptom>,
+    /// The classes of the faults before the violation, the most recent first.
+    pub(crate) suspects: Vec<String>,
+    /// The time from the start of the nodes to the last event.
+    pub(crate) seconds: f64,
+    /// How long the system needed to serve clients after the last fault.
+    pub(crate) recovery_seconds: Option<f64>,
+    pub(crate) operations: u64,
+    pub(crate) leader_changes: u64,
+    pub(crate) effective_faults: u64,
+    /// The classes of the faults that had an effect.
+    pub(crate) effective_classes: BTreeSet<String>,
+    /// Whether a seeded bug changed the behaviour of a node.
+    pub(crate) is_bug_triggered: bool,
+}
+
+impl RunRecord {
+    /// Summarizes a run whose folder is in `runs`.
+    pub(crate) fn new(
+        id: RunId,
+        command: &RunCommand,
+        document: &VerdictDocument,
+        runs: &Path,
+    ) -> Self {
+        let folder = RunFolder::open(&runs.join(&document.run)).ok();
+        let invalid = folder.filter(|_| document.verdict == Verdict::Invalid);
+        let plan = invalid.as_ref().and_then(|folder| read_plan(folder).ok());
+        let recovery = document.checks.iter().find(|check| check.name == "recovery");
+        let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
+        Self {
+            id,
+            seed: command.value("seed").unwrap_or_default().to_owned(),
+            folder: document.run.clone(),
+            system: system(command),
+            verdict: document.verdict,
+            headline: explanation::headline(document),
+            symptoms: symptoms(document, plan.as_ref().map_or("", |plan| &plan.workload)),
+            suspects: invalid.map(|folder| suspects(&folder, document)).unwrap_or_default(),
+            seconds: document.seconds.run,
+            recovery_seconds: recovery.and_then(|check| check.facts.get("seconds")?.as_f64()),
+            operations: document.totals().total(),
+            leader_changes: document.coverage.leader_changes,
+            effective_faults: effective.clone().map(|(_, class)| class.effective).sum(),
+            effective_classes: effective.map(|(name, _)| name.clone()).collect(),
+            is_bug_triggered: document.coverage.marks.values().any(|mark| mark.triggered > 0),
+        }
+    }
+}
+
+fn system(command: &RunCommand) -> String {
+    let mut words = vec![command.value("system").unwrap_or("reference")];
+    words.extend(["bin", "isolation", "bug"].iter().filter_map(|flag| command.value(flag)));
+    words.extend(command.arguments.iter().map(String::as_str));
+    words.join(" ")
+}
+
+fn suspects(folder: &RunFolder, document: &VerdictDocument) -> Vec<String> {
+    let (mut receipts, observations) = read_cluster_events(folder);
+    let failed = failure_time(document, &observations);
+    receipts.retain(|receipt| failed.is_none_or(|failed| receipt.injected <= failed));
+    receipts.sort_by_key(|receipt| receipt.injected);
+    let mut seen = BTreeSet::new();
+    let classes = receipts.into_iter().rev().map(|receipt| receipt.fault);
+    classes.filter(|class| seen.insert(class.clone())).collect()
+}

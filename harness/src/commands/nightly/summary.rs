@@ -1,0 +1,213 @@
+//! The verdict of a night, and everything that its page shows. This is also the content of `night.json`.
+
+use super::causes::{CauseRow, group};
+use super::journal::{FORMAT, NightJournal};
+use super::record::RunRecord;
+use crate::commands::cli::Shard;
+use crate::output::terminal::status::count;
+use crate::verdicts::Verdict;
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+#[derive(Serialize)]
+pub(super) struct NightSummary<'a> {
+    pub(super) format: u32,
+    pub(super) name: String,
+    pub(super) verdict: Verdict,
+    pub(super) totals: NightTotals<'a>,
+    /// How many planned runs did not take place.
+    pub(super) not_run: usize,
+    /// Why parts of the plan were not tested. A night with a gap is not valid.
+    pub(super) gaps: Vec<String>,
+    pub(super) causes: Vec<CauseRow<'a>>,
+    /// The violations of the previous night that did not recur.
+    pub(super) gone: Vec<CauseRow<'a>>,
+    /// The earlier nights, the newest first.
+    pub(super) earlier: Vec<NightTotals<'a>>,
+    pub(super) combinations: Vec<CombinationRuns<'a>>,
+}
+
+/// The figures by which nights are compared.
+#[derive(Serialize)]
+pub(super) struct NightTotals<'a> {
+    pub(super) started: &'a str,
+    pub(super) valid: u64,
+    pub(super) invalid: u64,
+    pub(super) unknown: u64,
+    pub(super) error: u64,
+    pub(super) operations: u64,
+    pub(super) effective_faults: u64,
+    pub(super) effective_classes: BTreeSet<&'a String>,
+    pub(super) leader_changes: u64,
+    pub(super) recovery_median_seconds: Option<f64>,
+    pub(super) recovery_max_seconds: Option<f64>,
+}
+
+/// The runs of one command, by seed.
+#[derive(Serialize)]
+pub(super) struct CombinationRuns<'a> {
+    pub(super) command: String,
+    pub(super) runs: Vec<&'a RunRecord>,
+}
+
+impl<'a> NightTotals<'a> {
+    fn new(journal: &'a NightJournal) -> Self {
+        let runs = &journal.runs;
+        let with = |verdict| runs.iter().filter(|run| run.verdict == verdict).count() as u64;
+        let mut recoveries: Vec<f64> = runs.iter().filter_map(|run| run.recovery_seconds).collect();
+        recoveries.sort_by(f64::total_cmp);
+        Self {
+            started: &journal.header.started,
+            valid: with(Verdict::Valid),
+            invalid: with(Verdict::Invalid),
+            unknown: with(Verdict::Unknown),
+            error: with(Verdict::Error),
+            operations: runs.iter().map(|run| run.operations).sum(),
+            effective_faults: runs.iter().map(|run| run.effective_faults).sum(),
+            effective_classes: runs.iter().flat_map(|run| &run.effective_classes).collect(),
+            leader_changes: runs.iter().map(|run| run.leader_changes).sum(),
+            recovery_median_seconds: recoveries.get(recoveries.len() / 2).copied(),
+            recovery_max_seconds: recoveries.last().copied(),
+        }
+    }
+
+    pub(super) fn runs(&self) -> u64 {
+        self.valid + self.invalid + self.unknown + self.error
+    }
+
+    /// Formats the start time as `2026-01-31 02:17`.
+    pub(super) fn minute(&self) -> String {
+        self.started.replace('T', " ").chars().take(16).collect()
+    }
+}
+
+impl<'a> NightSummary<'a> {
+    /// Summarizes a night. `earlier` is sorted newest first.
+    pub(super) fn new(journal: &'a NightJournal, earlier: &'a [NightJournal]) -> Self {
+        let (plan, shard) = (&journal.header.plan, journal.header.shard);
+        let (totals, planned) = (NightTotals::new(journal), plan.runs(shard));
+        let commands = plan.combinations.iter().map(|one| one.command.to_string());
+        let mut combinations: Vec<_> =
+            commands.map(|command| CombinationRuns { command, runs: Vec::new() }).collect();
+        journal.runs.iter().for_each(|run| combinations[run.id.combination].runs.push(run));
+        combinations.iter_mut().for_each(|one| one.runs.sort_by_key(|run| run.id));
+        let mut gaps: Vec<String> = journal.gaps.iter().cloned().collect();
+        if !journal.has_ended {
+            gaps.push(format!(
+                "the night was interrupted; the same command with `--seed {}` resumes it",
+                journal.header.seed
+            ));
+        }
+        let firsts = planned.iter().filter(|run| run.repetition == 0);
+        let untested = firsts.filter(|run| combinations[run.combination].runs.is_empty()).count();
+        if untested > 0 {
+            gaps.push(format!("{} of the plan had no run", count(untested as u64, "combination")));
+        }
+        combinations.retain(|one| !one.runs.is_empty());
+        let mut gone = earlier.first().map(|night| group(&night.runs, &[])).unwrap_or_default();
+        gone.retain(|row| {
+            gaps.is_empty()
+                && journal
+                    .runs
+                    .iter()
+                    .any(|run| run.system == row.cause.system && run.verdict != Verdict::Error)
+        });
+        gone.retain(|row| row.cause.verdict == Verdict::Invalid && !row.appears_in(&journal.runs));
+        Self {
+            format: FORMAT,
+            name: match shard {
+                Shard::SINGLE => plan.name.clone(),
+                Shard { number, count } => format!("{}, shard {number}/{count}", plan.name),
+            },
+            verdict: match &totals {
+                NightTotals { invalid: 1.., .. } => Verdict::Invalid,
+                NightTotals { valid: 0, unknown: 0, .. } => Verdict::Error,
+                NightTotals { unknown: 0, error: 0, .. } if gaps.is_empty() => Verdict::Valid,
+                _ => Verdict::Unknown,
+            },
+            totals,
+            not_run: planned.len().saturating_sub(journal.runs.len()),
+            gaps,
+            causes: group(&journal.runs, earlier),
+            gone,
+            earlier: earlier.iter().map(NightTotals::new).collect(),
+            combinations,
+        }
+    }
+
+    /// Splits the causes into those of invalid runs and those of undecided runs.
+    pub(super) fn split_causes(&self) -> (&[CauseRow<'a>], &[CauseRow<'a>]) {
+        self.causes
+            .split_at(self.causes.partition_point(|row| row.cause.verdict == Verdict::Invalid))
+    }
+
+    pub(super) fn headline(&self) -> String {
+        let (violations, _) = self.split_causes();
+        let new = violations.iter().filter(|row| row.first_seen.is_none()).count();
+        match self.verdict {
+            Verdict::Invalid => {
+                format!("{} of failure, {new} new", count(violations.len() as u64, "cause"))
+            }
+            Verdict::Valid => "No violation was found".to_owned(),
+            Verdict::Unknown => "No violation was found, but not everything was tested".to_owned(),
+            Verdict::Error => "No run could be judged".to_owned(),
+        }
+    }
+
+    /// Returns a line such as `12 runs · 10 valid · 2 invalid`.
+    pub(super) fn counts(&self) -> String {
+        let NightTotals { valid, invalid, unknown, error, .. } = self.totals;
+        let parts = [
+            (valid, "valid"),
+            (invalid, "invalid"),
+            (unknown, "unknown"),
+            (error, "with an error"),
+            (
+                self.not_run as u64,
+                if self.gaps.is_empty() { "left out by the time budget" } else { "not run" },
+            ),
+        ];
+        let parts = parts
+            .iter()
+            .filter(|(number, _)| *number > 0)
+            .map(|(number, word)| format!(" · {number} {word}"));
+        count(self.totals.runs(), "run") + &parts.collect::<String>()
+    }
+
+    /// Returns the trend table, one row per night, starting with this one. Each cell holds its text and the value for
+    /// its bar.
+    pub(super) fn trend(&self) -> Vec<[(String, f64); TREND_COLUMNS.len()]> {
+        let number = |value: u64| (crate::output::terminal::status::thousands(value), value as f64);
+        let time = |seconds: Option<f64>| match seconds {
+            Some(seconds) => (crate::values::text::duration((seconds * 1e9) as u64), seconds),
+            None => ("–".to_owned(), 0.0),
+        };
+        let row = |night: &NightTotals<'_>| {
+            [
+                (night.minute(), 0.0),
+                number(night.runs()),
+                number(night.invalid),
+                number(night.operations),
+                number(night.effective_faults),
+                number(night.effective_classes.len() as u64),
+                number(night.leader_changes),
+                time(night.recovery_median_seconds),
+                time(night.recovery_max_seconds),
+            ]
+        };
+        std::iter::once(&self.totals).chain(&self.earlier).map(row).collect()
+    }
+}
+
+/// The headings of [`NightSummary::trend`].
+pub(super) const TREND_COLUMNS: [&str; 9] = [
+    "night (UTC)",
+    "runs",
+    "invalid",
+    "operations",
+    "effective faults",
+    "fault classes",
+    "leader changes",
+    "median recovery",
+    "longest recovery",
+];

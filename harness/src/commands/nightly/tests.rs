@@ -1,0 +1,238 @@
+//! Tests plans, journals, causes and pages with synthetic records. `tests/it/nightly.rs` starts real runs.
+
+use super::journal::{FORMAT, JournalLine, JournalWriter, NightHeader, NightJournal};
+use super::plan::RunId;
+use super::record::RunRecord;
+use super::summary::NightSummary;
+use super::{formats, html, plan_file::parse};
+use crate::commands::batch::RunCommand;
+use crate::commands::cli::Shard;
+use crate::commands::merge::merge;
+use crate::values::seed::Seed;
+use crate::verdicts::{Check, Verdict, VerdictDocument};
+use std::io::Write;
+use std::path::Path;
+
+fn header(day: u8, shard: Shard) -> NightHeader {
+    let plan = parse("plan", "[[runs]]\nseeds = 4").unwrap();
+    let started = format!("2026-01-0{day}T02:00:00.000Z");
+    NightHeader { night: FORMAT, started, seed: Seed(1), shard, programs: Vec::new(), plan }
+}
+
+fn record(verdict: Verdict, message: &str, suspects: &[&str]) -> RunRecord {
+    let checks = vec![Check::new("crashes", verdict, message)];
+    let document = VerdictDocument { verdict, checks, ..VerdictDocument::provisional("run") };
+    let id = RunId { repetition: 0, combination: 0 };
+    let record = RunRecord::new(id, &RunCommand::default(), &document, Path::new("/nonexistent"));
+    RunRecord { suspects: suspects.iter().map(|class| (*class).to_owned()).collect(), ..record }
+}
+
+fn failed(message: &str, suspects: &[&str]) -> RunRecord {
+    record(Verdict::Invalid, message, suspects)
+}
+
+fn night(day: u8, runs: Vec<RunRecord>) -> NightJournal {
+    NightJournal {
+        runs,
+        has_ended: true,
+        ..NightJournal::new("night".into(), header(day, Shard::SINGLE))
+    }
+}
+
+fn rows(summary: &NightSummary<'_>) -> Vec<String> {
+    let rows = summary.causes.iter();
+    rows.map(|row| {
+        format!(
+            "{}, {}, {}, {}",
+            row.cause.symptom.kind,
+            row.cause.fault_text(),
+            row.runs.len(),
+            row.age()
+        )
+    })
+    .collect()
+}
+
+#[test]
+fn lists_multiply_and_tables_override_the_defaults() {
+    let text = "time = '5s'\nfail_fast = true\n[[runs]]\nnodes = [3, 5]\nfaults = ['kill', 'all']\n\
+                [[runs]]\ntime = '1m'\nfail-fast = false\narguments = ['a b']";
+    let plan = parse("plan", text).unwrap();
+    let commands: Vec<String> =
+        plan.combinations.iter().map(|one| one.command.to_string()).collect();
+    assert_eq!(commands.len(), 5);
+    assert_eq!(commands[3], "harness run --fail-fast --faults=all --nodes=5 --time=5s");
+    assert_eq!(commands[4], "harness run --time=1m -- a\\ b");
+}
+
+#[test]
+fn mistakes_in_a_plan_are_named() {
+    for (text, expected) in [
+        ("", "no `[[runs]]`"),
+        ("[[runs]]\nnodes =", "line 2"),
+        ("[[runs]]\n[[runs]]\nworkloads = 'kv'", "`[[runs]]` 2: unknown key `workloads`"),
+        ("[[runs]]\ncount = 3", "unknown key `count`"),
+        ("[[runs]]\ntime = 'long'", "`--time`"),
+        ("[[runs]]\nfaults = []", "empty list"),
+        ("[[runs]]\nseeds = [1, 2]", "number of runs"),
+        ("[[runs]]\nseeds = 60000\nnodes = [3, 5]", "at most"),
+    ] {
+        let message = parse("plan", text).unwrap_err().message;
+        assert!(message.contains(expected), "{message}");
+    }
+}
+
+#[test]
+fn shards_share_all_runs_and_take_about_equally_long() {
+    let plan = parse("plan", "[[runs]]\nseeds = 40\ntime = ['1s', '10s']").unwrap();
+    for count in 1..=9 {
+        let shards: Vec<Vec<RunId>> =
+            (1..=count).map(|number| plan.runs(Shard { number, count })).collect();
+        for runs in &shards {
+            let seconds: u64 =
+                runs.iter().map(|run| plan.combinations[run.combination].time.as_secs()).sum();
+            assert!(seconds.abs_diff(440 / count as u64) <= 10, "{count} shards: {seconds} s");
+        }
+        let mut all = shards.concat();
+        all.sort();
+        assert_eq!((all.len(), &all), (80, &plan.runs(Shard::SINGLE)));
+    }
+}
+
+#[test]
+fn a_row_is_one_symptom_after_the_fault_that_its_runs_share() {
+    let mut runs = vec![
+        failed("lost 7", &["pause", "kill"]),
+        failed("lost 9", &["partition", "kill"]),
+        failed("lost 3", &["clock"]),
+        failed("stuck", &["pause", "kill"]),
+        failed("wrong", &["kill"]),
+        failed("wrong", &[]),
+        record(Verdict::Valid, "fine", &[]),
+    ];
+    let expected = [
+        "lost …, clock, 1, new",
+        "lost …, kill, 2, new",
+        "stuck, pause, 1, new",
+        "wrong, none needed, 2, new",
+    ];
+    for _ in 0..runs.len() {
+        runs.rotate_left(1);
+        assert_eq!(rows(&NightSummary::new(&night(1, runs.clone()), &[])), expected);
+    }
+}
+
+#[test]
+fn new_causes_come_first_and_old_ones_are_missed() {
+    let earlier = [
+        night(2, vec![failed("lost", &["kill"]), failed("rare", &[])]),
+        night(1, vec![failed("lost", &["kill"]), failed("stuck", &["clock"])]),
+    ];
+    let today = night(3, vec![failed("lost", &["pause", "kill"]), failed("stuck", &["kill"])]);
+    let summary = NightSummary::new(&today, &earlier);
+    assert_eq!(rows(&summary), ["stuck, kill, 1, new", "lost, pause, 1, since 2026-01-01"]);
+    let gone: Vec<&str> = summary.gone.iter().map(|row| row.cause.symptom.kind.as_str()).collect();
+    assert_eq!(gone, ["rare"]);
+}
+
+#[test]
+fn only_a_complete_night_of_valid_runs_is_valid() {
+    use Verdict::{Error, Invalid, Unknown, Valid};
+    let of = |verdicts: &[Verdict]| {
+        night(1, verdicts.iter().map(|one| record(*one, "text", &[])).collect())
+    };
+    let mut untested = of(&[Valid]);
+    untested.header.plan = parse("plan", "[[runs]]\nnodes = [3, 5]").unwrap();
+    for (journal, expected) in [
+        (of(&[Valid]), Valid),
+        (of(&[Valid, Unknown]), Unknown),
+        (of(&[Valid, Error]), Unknown),
+        (of(&[Error, Invalid]), Invalid),
+        (of(&[Error]), Error),
+        (of(&[]), Error),
+        (NightJournal { has_ended: false, ..of(&[Valid]) }, Unknown),
+        (untested, Unknown),
+    ] {
+        assert_eq!(NightSummary::new(&journal, &[]).verdict, expected, "{journal:?}");
+    }
+}
+
+#[test]
+fn the_text_of_a_system_stays_text() {
+    let text = "<img src=x> | \u{1b}c";
+    let mut journal =
+        night(1, vec![RunRecord { system: text.to_owned(), ..failed(text, &[text]) }]);
+    journal.header.plan.name = text.to_owned();
+    journal.gaps.insert(text.to_owned());
+    let summary = NightSummary::new(&journal, &[]);
+    for page in [html::page(&summary), formats::junit(&summary), formats::markdown(&summary)] {
+        assert!(
+            page.contains("img src") && !page.contains("src=x>") && !page.contains('\u{1b}'),
+            "{page}"
+        );
+    }
+}
+
+#[test]
+fn junit_keeps_causes_with_equal_names_apart() {
+    let journal =
+        night(1, vec![record(Verdict::Unknown, "slow", &[]), record(Verdict::Error, "slow", &[])]);
+    let xml = formats::junit(&NightSummary::new(&journal, &[]));
+    for part in
+        ["name=\"reference: slow\"><error", "name=\"reference: slow (2)\"><error", "\">unknown: "]
+    {
+        assert!(xml.contains(part), "{part}: {xml}");
+    }
+}
+
+#[test]
+fn a_journal_has_one_writer_and_survives_a_torn_line() {
+    let results = tempfile::tempdir().unwrap();
+    let run = || JournalLine::Run(Box::new(failed("lost", &[])));
+    let mut writer = JournalWriter::create(results.path(), header(1, Shard::SINGLE)).unwrap();
+    writer.append(run()).unwrap();
+    assert!(JournalWriter::resume(&writer.journal.folder).is_err());
+    // A copy has no lock, like the journal of a killed process.
+    let folder = results.path().join("copy");
+    std::fs::create_dir(&folder).unwrap();
+    std::fs::copy(writer.journal.folder.join("journal.jsonl"), folder.join("journal.jsonl"))
+        .unwrap();
+    let mut file =
+        std::fs::File::options().append(true).open(folder.join("journal.jsonl")).unwrap();
+    file.write_all(b"{\"run\":{\"rep").unwrap();
+    JournalWriter::resume(&folder).unwrap().append(run()).unwrap();
+    assert_eq!(NightJournal::read(&folder).unwrap().runs.len(), 2);
+}
+
+#[test]
+fn merging_names_missing_shards_and_refuses_other_nights() {
+    let (shards, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let shard = |number| header(1, Shard { number, count: 3 });
+    let merged = || merge(&[shards.path().to_owned()], results.path(), true);
+    JournalWriter::create(shards.path(), shard(1)).unwrap().append(JournalLine::End).unwrap();
+    JournalWriter::create(shards.path(), shard(2)).unwrap();
+    let damaged =
+        JournalWriter::create(shards.path(), header(2, shard(3).shard)).unwrap().journal.folder;
+    std::fs::write(damaged.join("journal.jsonl"), "").unwrap();
+    assert_eq!(
+        Vec::from_iter(merged().unwrap().gaps),
+        ["shard 2/3 did not finish", "shard 3/3 is missing"]
+    );
+    JournalWriter::create(shards.path(), NightHeader { seed: Seed(9), ..shard(3) }).unwrap();
+    assert!(merged().unwrap_err().message.ends_with("their `--seed` differs"));
+}
+
+#[test]
+fn merging_drops_no_failure_silently() {
+    let (shards, results) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let folders = [Shard { number: 1, count: 2 }, Shard { number: 2, count: 2 }, Shard::SINGLE]
+        .map(|shard| {
+            let mut writer = JournalWriter::create(shards.path(), header(1, shard)).unwrap();
+            writer.append(JournalLine::Run(Box::new(failed("lost", &[])))).unwrap();
+            writer.journal.folder
+        });
+    let merged = |count| merge(&folders[..count], results.path(), true);
+    assert_eq!(merged(2).unwrap().runs.len(), 2);
+    assert!(merged(1).unwrap_err().message.ends_with("already has more runs of this night"));
+    assert!(merged(3).unwrap_err().message.ends_with("is a whole night, not a shard"));
+}

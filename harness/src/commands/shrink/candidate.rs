@@ -1,0 +1,204 @@
+//! A candidate run for reproducing the failure, and its smaller variants.
+
+use crate::commands::batch::RunCommand;
+use crate::output::terminal::status::count;
+use crate::plans::Plan;
+use crate::systems;
+use crate::values::duration;
+use faults::{Entry, PartitionShape, Target, Trigger};
+use std::path::Path;
+use std::time::Duration;
+
+/// The minimum work phase of an initial trial.
+const LEAST_TIME: Duration = Duration::from_secs(6);
+/// An initial trial repeats its faults six times if that fits in this time, and otherwise at least twice.
+const USUAL_TIME: Duration = Duration::from_secs(30);
+/// The allowance for the fault-free periods at the start and end of a run.
+const QUIET_TIME: Duration = Duration::from_secs(4);
+
+/// Faults that are injected whenever the cluster is healthy, with the settings of the run.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Candidate {
+    /// The faults, with ids from 1. Their times are relative to the moment the cluster becomes healthy.
+    pub(super) faults: Vec<Entry>,
+    pub(super) clients: usize,
+    pub(super) rate: u32,
+    pub(super) keys: usize,
+    pub(super) nodes: u16,
+    pub(super) time: Duration,
+    pub(super) election: Duration,
+    /// The flags that are not shrunk.
+    pub(super) fixed: RunCommand,
+}
+
+/// Returns how long clients work before the first fault, so that the nodes have something to lose.
+pub(super) fn lead_in(election: Duration) -> Duration {
+    Duration::from_millis(election.as_millis() as u64)
+}
+
+/// Returns a trigger with its times moved by `shift`.
+pub(super) fn delayed(trigger: Trigger, shift: impl Fn(Duration) -> Duration) -> Trigger {
+    match trigger {
+        Trigger::At { time } => Trigger::At { time: shift(time) },
+        Trigger::OnLeaderChange { armed, after, latest } => {
+            Trigger::OnLeaderChange { armed: shift(armed), after, latest: shift(latest) }
+        }
+    }
+}
+
+impl Candidate {
+    /// Returns the settings of a plan, without its faults.
+    pub(super) fn from_plan(plan: &Plan) -> Self {
+        let selection = plan.selection();
+        let timing = systems::select(&selection).ok().map(|system| system.profile().nodes.timing);
+        let is_tuned = timing.is_some_and(|usual| {
+            (usual.heartbeat, usual.election) != (plan.heartbeat, plan.election)
+        });
+        let flags = [
+            ("system", Some(selection.name)),
+            ("bin", selection.program.map(|path| path.display().to_string())),
+            ("workload", Some(plan.workload.clone())),
+            ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
+            ("consistency", plan.consistency.clone()),
+            ("bug", plan.bug.clone()),
+            ("attempt", Some(duration::text(plan.attempt))),
+            ("heartbeat", is_tuned.then(|| duration::text(plan.heartbeat))),
+            ("election", is_tuned.then(|| duration::text(plan.election))),
+            (
+                "snapshot-every",
+                plan.snapshot_every
+                    .filter(|_| !plan.varies_snapshots)
+                    .map(|entries| entries.to_string()),
+            ),
+            ("lease-drift", plan.lease_drift_ppm.map(|ppm| ppm.to_string())),
+            ("pre-vote", (plan.pre_vote == Some(false)).then(|| "false".to_owned())),
+            ("slow-node", plan.slow_node.map(|node| node.to_string())),
+        ];
+        let flags = flags.into_iter().filter(|(_, value)| value.is_some());
+        let flags = flags.map(|(flag, value)| (flag.to_owned(), value)).collect();
+        Self {
+            faults: Vec::new(),
+            clients: plan.clients.total(),
+            rate: plan.rate_per_second,
+            keys: plan.keys,
+            nodes: plan.nodes,
+            time: LEAST_TIME,
+            election: plan.election,
+            fixed: RunCommand { flags, arguments: selection.arguments }
+                .with_switch("fail-fast", true),
+        }
+    }
+
+    /// Returns a copy with these faults. Renumbers them, shifts them to the start of the round, and extends the run so
+    /// that they can repeat.
+    pub(super) fn with_faults(&self, mut faults: Vec<Entry>) -> Self {
+        let ids: Vec<u64> = faults.iter().map(|entry| entry.id).collect();
+        if let Some(first) = faults.first_mut() {
+            // The first fault cannot wait for an event, because no earlier fault would cause it.
+            first.trigger = Trigger::At { time: first.trigger.earliest() };
+        }
+        let start = faults.iter().map(|entry| entry.trigger.earliest()).min().unwrap_or_default();
+        for (id, entry) in (1..).zip(&mut faults) {
+            entry.id = id;
+            entry.same_as =
+                (1..).zip(&ids).find(|(_, old)| Some(**old) == entry.same_as).map(|(new, _)| new);
+            entry.trigger = delayed(entry.trigger, |time| time - start + lead_in(self.election));
+        }
+        let length = faults.iter().map(Entry::latest_end).max().unwrap_or_default();
+        let time = self.time.max(Duration::from_secs(
+            ((length * 6).min(USUAL_TIME).max(length * 2) + QUIET_TIME).as_secs(),
+        ));
+        Self { faults, time, ..self.clone() }
+    }
+
+    /// Returns the command for a run whose faults are in the file `schedule`. The seed is not set.
+    pub(super) fn command(&self, schedule: &Path) -> RunCommand {
+        let command = self
+            .fixed
+            .clone()
+            .with("schedule", schedule.display())
+            .with("time", duration::text(self.time));
+        command
+            .with("clients", self.clients)
+            .with("rate", self.rate)
+            .with("keys", self.keys)
+            .with("nodes", self.nodes)
+    }
+
+    /// Describes the size, such as `1 fault, 5 clients, 2 keys, 3 nodes`.
+    pub(super) fn size(&self) -> String {
+        let parts = [
+            (self.faults.len(), "fault"),
+            (self.clients, "client"),
+            (self.keys, "key"),
+            (self.nodes.into(), "node"),
+        ];
+        parts.map(|(number, noun)| count(number as u64, noun)).join(", ")
+    }
+
+    /// Returns variants with half of the faults removed, then a quarter, and so on down to single faults.
+    pub(super) fn fewer_faults(&self) -> Vec<Self> {
+        let total = self.faults.len();
+        let sizes = std::iter::successors(Some(total / 2), |size| Some(size / 2))
+            .take_while(|size| *size > 0);
+        let parts = sizes.flat_map(|size| {
+            (0..total).step_by(size).map(move |from| (from, total.min(from + size)))
+        });
+        parts
+            .map(|(from, to)| self.with_faults([&self.faults[..from], &self.faults[to..]].concat()))
+            .collect()
+    }
+
+    /// Returns variants with one fault simplified: either it is triggered by the election that the previous fault
+    /// causes, or a partition just isolates the leader.
+    pub(super) fn plainer_faults(&self) -> Vec<Self> {
+        let mut variants = Vec::new();
+        for (position, entry) in self.faults.iter().enumerate() {
+            let mut offer = |changed| {
+                let mut faults = self.faults.clone();
+                faults[position] = changed;
+                variants.push(self.with_faults(faults));
+            };
+            let unseats = |earlier: &&Entry| {
+                matches!(earlier.target, Target::Leader | Target::LeaderMinority)
+            };
+            if let (Trigger::At { time }, Some(earlier)) =
+                (entry.trigger, self.faults[..position].last().filter(unseats))
+                && time > earlier.trigger.earliest() + self.election
+            {
+                let trigger = Trigger::OnLeaderChange {
+                    armed: earlier.trigger.earliest(),
+                    after: Duration::ZERO,
+                    latest: time,
+                };
+                offer(Entry { trigger, ..entry.clone() });
+            }
+            if entry.fault == "partition" && entry.shape != Some(PartitionShape::Isolate) {
+                let (shape, how) = (Some(PartitionShape::Isolate), serde_json::Value::Null);
+                offer(Entry { shape, how, target: Target::Leader, ..entry.clone() });
+            }
+        }
+        variants
+    }
+
+    pub(super) fn fewer_clients(&self) -> Vec<Self> {
+        Vec::from_iter(
+            (self.clients > 2).then(|| Self { clients: self.clients.div_ceil(2), ..self.clone() }),
+        )
+    }
+
+    /// Returns variants with fewer keys or a lower rate.
+    pub(super) fn fewer_operations(&self) -> Vec<Self> {
+        let keys = [1, 2]
+            .into_iter()
+            .filter(|keys| *keys < self.keys)
+            .map(|keys| Self { keys, ..self.clone() });
+        keys.chain((self.rate > 100).then(|| Self { rate: 100.max(self.rate / 5), ..self.clone() }))
+            .collect()
+    }
+
+    pub(super) fn fewer_nodes(&self) -> Vec<Self> {
+        let sizes = [1, 3, 5].into_iter().filter(|nodes| *nodes < self.nodes);
+        sizes.map(|nodes| Self { nodes, ..self.clone() }).collect()
+    }
+}

@@ -1,0 +1,160 @@
+//! Reconstructs schedules from the faults that a run injected.
+//!
+//! An episode is a round, or else a group of faults that overlap. Most failures come from one of the last episodes.
+
+use super::candidate::{delayed, lead_in};
+use crate::plans::Plan;
+use crate::records::{Observation, Observed};
+use faults::{Entry, Receipt, Target, Trigger};
+use history::{Nanos, NodeId};
+use std::ops::Range;
+use std::time::Duration;
+
+/// How many of the last episodes to try individually.
+const SINGLE_EPISODES: usize = 8;
+
+/// Returns the initial schedules of the search, cheapest and most likely first: no faults, single episodes, and growing
+/// suffixes of the episodes. Finally, the first and last of these fault ranges are retried on the exact nodes that the
+/// run hit.
+pub(super) fn schedules(
+    plan: &Plan,
+    mut receipts: Vec<Receipt>,
+    observations: &[Observation],
+) -> Vec<Vec<Entry>> {
+    receipts.sort_by_key(|receipt| receipt.injected);
+    let ranges = ranges(&starts(&receipts, !plan.rounds.is_empty()), receipts.len());
+    let replay = |range: &Range<usize>| entries(plan, &receipts[range.clone()], observations);
+    let mut schedules = vec![Vec::new()];
+    schedules.extend(ranges.iter().map(replay));
+    for range in ranges.first().into_iter().chain(ranges.last()) {
+        let named = |(entry, receipt): (Entry, &Receipt)| match receipt.nodes[..] {
+            [node] => Entry { target: Target::Node(node), same_as: None, ..entry },
+            _ => entry,
+        };
+        let named: Vec<Entry> =
+            replay(range).into_iter().zip(&receipts[range.clone()]).map(named).collect();
+        if !schedules.contains(&named) {
+            schedules.push(named);
+        }
+    }
+    schedules
+}
+
+/// Returns the position of the first fault of each episode.
+fn starts(receipts: &[Receipt], has_rounds: bool) -> Vec<usize> {
+    let (mut starts, mut busy_until) = (Vec::new(), 0);
+    for (position, receipt) in receipts.iter().enumerate() {
+        // A round's planned times are relative to its start.
+        let offset =
+            receipt.planned.filter(|_| has_rounds).map_or(Duration::ZERO, |at| at.earliest());
+        if receipt.injected.0.saturating_sub(offset.as_nanos() as u64) >= busy_until {
+            starts.push(position);
+        }
+        busy_until = busy_until.max(receipt.healed.unwrap_or(receipt.injected).0);
+    }
+    starts
+}
+
+/// Returns the ranges of faults to try. The last one has all faults.
+fn ranges(starts: &[usize], faults: usize) -> Vec<Range<usize>> {
+    let (mut ranges, mut end) = (Vec::new(), faults);
+    for (count, &start) in (1_usize..).zip(starts.iter().rev()) {
+        if count <= SINGLE_EPISODES {
+            ranges.push(start..end);
+        }
+        if count > 1 && (count.is_power_of_two() || start == 0) {
+            ranges.push(start..faults);
+        }
+        end = start;
+    }
+    ranges
+}
+
+/// Returns schedule entries that replay these faults with their observed delays and roles.
+fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> Vec<Entry> {
+    let entry = |(position, receipt): (usize, &Receipt)| {
+        let planned = plan.schedules().flat_map(|schedule| &schedule.entries).find(|entry| {
+            (&entry.fault, Some(entry.trigger), entry.target, entry.shape, &entry.how)
+                == (&receipt.fault, receipt.planned, receipt.target, receipt.shape, &receipt.how)
+                && (!plan.rounds.is_empty() || entry.id == receipt.id)
+        });
+        let target = role(receipt, leader_at(observations, receipt.injected));
+        let follows = matches!(target, Target::Follower | Target::Followers)
+            || planned.is_some_and(|entry| entry.same_as.is_some());
+        let same =
+            receipts[..position].iter().rfind(|earlier| follows && earlier.nodes == receipt.nodes);
+        let time = between(receipts[0].injected, receipt.injected);
+        let trigger = match receipt.event_seen.filter(|seen| *seen > receipts[0].injected) {
+            None => Trigger::At { time },
+            Some(seen) => {
+                let cause =
+                    receipts.iter().rfind(|earlier| earlier.injected < seen).unwrap_or(receipt);
+                let (armed, after) = (
+                    between(receipts[0].injected, cause.injected),
+                    between(seen, receipt.injected),
+                );
+                Trigger::OnLeaderChange { armed, after, latest: time + plan.election }
+            }
+        };
+        Entry {
+            id: receipt.id,
+            fault: receipt.fault.clone(),
+            trigger: delayed(trigger, |time| time + lead_in(plan.election)),
+            duration: duration(plan, receipt, planned),
+            target,
+            same_as: same.map(|earlier| earlier.id),
+            shape: receipt.shape,
+            heal: receipt.heal,
+            how: receipt.how.clone(),
+            seed: 0,
+        }
+    };
+    receipts.iter().enumerate().map(entry).collect()
+}
+
+/// Returns a fault's intended duration. The receipt's times are inexact: they include the heal, and a failure may have
+/// cut the fault short.
+fn duration(plan: &Plan, receipt: &Receipt, planned: Option<&Entry>) -> Duration {
+    let measured = receipt.in_effect.zip(receipt.healed).map(|(from, to)| between(from, to));
+    let planned = planned.map(|entry| entry.duration);
+    // In rounds, `planned` may be a similar entry of another round.
+    let duration = if plan.rounds.is_empty() { planned.or(measured) } else { measured.or(planned) };
+    duration.unwrap_or(plan.election).max(Duration::from_millis(1))
+}
+
+/// Replaces a random target with the role that it hit, or with the node itself if there was no leader.
+fn role(receipt: &Receipt, leader: Option<NodeId>) -> Target {
+    match (receipt.target, leader.map(|leader| receipt.nodes.contains(&leader)), &receipt.nodes[..])
+    {
+        (Target::One, Some(true), _) => Target::Leader,
+        (Target::One, Some(false), _) => Target::Follower,
+        (Target::Minority, Some(true), _) => Target::LeaderMinority,
+        (Target::Minority, Some(false), _) => Target::Followers,
+        (Target::One | Target::Leader | Target::Follower, None, [node]) => Target::Node(*node),
+        (target, ..) => target,
+    }
+}
+
+fn leader_at(observations: &[Observation], time: Nanos) -> Option<NodeId> {
+    let leaders = observations.iter().filter_map(|one| match &one.what {
+        Observed::Status { node, role, term, .. } if role == "leader" && one.time <= time => {
+            Some((*term, one.time, *node))
+        }
+        _ => None,
+    });
+    leaders.max().map(|(.., node)| node)
+}
+
+/// Returns the time between two moments in whole milliseconds, the resolution of schedules.
+fn between(from: Nanos, to: Nanos) -> Duration {
+    Duration::from_millis(to.0.saturating_sub(from.0) / 1_000_000)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_last_episode_is_tried_first_and_all_faults_last() {
+        assert_eq!(super::ranges(&[0, 2, 3], 5), [3..5, 2..3, 2..5, 0..2, 0..5]);
+        assert!(super::ranges(&[], 0).is_empty());
+    }
+}

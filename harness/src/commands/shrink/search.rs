@@ -1,0 +1,128 @@
+//! Searches for a small candidate that fails reliably, even though individual runs are nondeterministic.
+//!
+//! A variant is accepted if it fails in three of four short runs. Luck lets some weak variants through, so the result
+//! is confirmed by ten new and longer runs. If too few of them fail, the search backtracks.
+
+use super::candidate::Candidate;
+use crate::values::exit::Failure;
+use std::time::Duration;
+
+/// How many runs confirm the result, and how many of them must fail.
+pub(super) const CONFIRMATIONS: usize = 10;
+const RELIABLE: usize = 9;
+/// How many times longer the confirmation runs are. A failure rate of 50 % in short runs becomes 98 %.
+const CONFIRMATION_FACTOR: u32 = 6;
+/// The cap when lengthening a run.
+const LONGEST_RUN: Duration = Duration::from_secs(240);
+/// The maximum number of faults that fit in a twenty-line schedule file.
+const MOST_FAULTS: usize = 16;
+/// Successive multipliers for the run length, tried until a candidate fails.
+const TIME_FACTORS: [u32; 4] = [1, 3, 9, 27];
+
+/// The kinds of variants, in the order in which they are tried.
+const STAGES: [fn(&Candidate) -> Vec<Candidate>; 5] = [
+    Candidate::fewer_faults,
+    Candidate::plainer_faults,
+    Candidate::fewer_clients,
+    Candidate::fewer_operations,
+    Candidate::fewer_nodes,
+];
+
+/// Runs candidates.
+pub(super) trait Trials {
+    /// Runs the candidate up to `runs` times and returns how many runs reproduce the failure. With `needed`, stops as
+    /// soon as that count is reached or out of reach. May change the candidate's flags to expose the failure.
+    fn failures(
+        &mut self,
+        candidate: &mut Candidate,
+        runs: usize,
+        needed: Option<usize>,
+    ) -> Result<usize, Failure>;
+
+    /// Returns whether the time budget allows another trial.
+    fn has_time(&self) -> bool;
+}
+
+/// The result of a search.
+#[derive(Debug)]
+pub(super) struct Shrunk {
+    pub(super) candidate: Candidate,
+    /// How many of the [`CONFIRMATIONS`] failed.
+    pub(super) failures: usize,
+}
+
+impl Shrunk {
+    pub(super) fn is_reliable(&self) -> bool {
+        self.failures >= RELIABLE
+    }
+
+    /// Returns whether the result is reliable, and small enough to read.
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_reliable() && self.candidate.faults.len() <= MOST_FAULTS
+    }
+}
+
+/// Shrinks the first of `starts` that reproduces the failure. Returns `None` if none does.
+pub(super) fn shrink(
+    starts: &[Candidate],
+    trials: &mut dyn Trials,
+) -> Result<Option<Shrunk>, Failure> {
+    let Some(mut best) = reproduce(starts, trials)? else { return Ok(None) };
+    let (mut accepted, mut rejected) = (vec![best.clone()], Vec::new());
+    for stage in STAGES {
+        while let Some(mut variant) =
+            stage(&best).into_iter().find(|one| trials.has_time() && !rejected.contains(one))
+        {
+            rejected.push(variant.clone());
+            if fails_often(&mut variant, trials)? {
+                accepted.push(variant.clone());
+                best = variant;
+            }
+        }
+    }
+    let mut confirmed = Vec::new();
+    loop {
+        let mut candidate = longer(&best, CONFIRMATION_FACTOR);
+        let failures = trials.failures(&mut candidate, CONFIRMATIONS, None)?;
+        confirmed.push(Shrunk { candidate, failures });
+        accepted.truncate(accepted.len() * 2 / 3);
+        match accepted.last() {
+            Some(larger) if failures < RELIABLE && trials.has_time() => best = larger.clone(),
+            _ => return Ok(confirmed.into_iter().rev().max_by_key(|shrunk| shrunk.failures)),
+        }
+    }
+}
+
+fn longer(candidate: &Candidate, factor: u32) -> Candidate {
+    Candidate {
+        time: (candidate.time * factor).min(LONGEST_RUN).max(candidate.time),
+        ..candidate.clone()
+    }
+}
+
+fn fails_often(candidate: &mut Candidate, trials: &mut dyn Trials) -> Result<bool, Failure> {
+    Ok(trials.failures(candidate, 4, Some(3))? >= 3)
+}
+
+/// Returns a candidate that fails often, or else one that has failed at least once.
+fn reproduce(starts: &[Candidate], trials: &mut dyn Trials) -> Result<Option<Candidate>, Failure> {
+    let mut rare = None;
+    let candidates = TIME_FACTORS
+        .into_iter()
+        .flat_map(|factor| starts.iter().map(move |start| longer(start, factor)));
+    for mut candidate in candidates {
+        if !trials.has_time() {
+            break;
+        }
+        if trials.failures(&mut candidate, 2, Some(1))? == 0 {
+            continue;
+        }
+        for mut longer in [1, 2, 4].map(|factor| longer(&candidate, factor)) {
+            if trials.has_time() && fails_often(&mut longer, trials)? {
+                return Ok(Some(longer));
+            }
+        }
+        rare.get_or_insert(candidate);
+    }
+    Ok(rare)
+}

@@ -1,0 +1,212 @@
+//! Describes a shrunk run as reproduction steps that the system's maintainers can follow without
+//! this tool.
+
+use super::candidate::Candidate;
+use crate::output::terminal::status::count;
+use crate::plans::{ClientCounts, Plan};
+use crate::values::duration::text;
+use crate::verdicts::{Verdict, VerdictDocument, explanation};
+use faults::{Entry, Heal, PartitionShape, Target, Trigger};
+
+/// The number of the step that waits for a healthy cluster. The faults follow it.
+const WAIT_STEP: u64 = 3;
+
+/// What to do for each class of faults. `NODES` and `TIME` stand for the target and the duration.
+pub(super) const ACTIONS: [(&str, &str); 20] = [
+    ("partition", "hold back LINKS for TIME"),
+    ("flap", "hold back and release LINKS in turns for TIME"),
+    ("kill", "kill NODES with SIGKILL, and restart on the same data after TIME"),
+    ("crash", "kill NODES with SIGKILL, and restart on the same data within TIME"),
+    ("pause", "stop NODES with SIGSTOP, and send SIGCONT after TIME"),
+    ("starve", "stop and continue NODES every 100 ms for TIME"),
+    ("slow", "delay the traffic of NODES for TIME"),
+    ("unreachable", "block new connections to NODES for TIME"),
+    ("client-cut", "hold back the traffic between clients and NODES for TIME"),
+    ("message", "lose, repeat and reorder the messages of NODES for TIME"),
+    ("membership", "remove NODES from the cluster, and add empty nodes instead after TIME"),
+    ("transfer", "transfer the leadership to NODES"),
+    ("snapshot", "make NODES take a snapshot"),
+    ("clock", "change the clock of NODES for TIME"),
+    ("power-loss", "cut the power of NODES, so that unsynced data is lost, and restart after TIME"),
+    ("disk-error", "make fsync fail on NODES with EIO, and restart after TIME"),
+    ("disk-full", "fill the disk of NODES for TIME"),
+    ("disk-slow", "slow down every fsync of NODES for TIME"),
+    ("disk-hang", "block all disk operations of NODES for TIME"),
+    ("bit-flip", "kill NODES, flip one bit in an older data file, and restart"),
+];
+
+/// Returns the steps in order. `example` is the verdict of a run that followed them.
+pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocument) -> Vec<String> {
+    let mut steps = vec![cluster(candidate, plan), clients(candidate, plan)];
+    let time = text(candidate.time);
+    if candidate.faults.is_empty() {
+        steps.push(format!("Go on for up to {time}. No fault is needed."));
+    } else {
+        if workloads::by_name(&plan.workload).is_some_and(|workload| workload.is_key_value()) {
+            steps[1] += " After each election, also write a new key through the new leader, and read it through the old one.";
+        }
+        steps.push("Wait until clients get answers and all nodes have caught up.".to_owned());
+        steps.extend(candidate.faults.iter().map(|entry| fault(entry, candidate.nodes.into())));
+        steps.push(format!(
+            "When all faults have ended, repeat from step {WAIT_STEP}, for up to {time}."
+        ));
+    }
+    let broken = example.checks.iter().find(|check| check.verdict == Verdict::Invalid);
+    let promise =
+        broken.map(|check| explanation::promise(check, &plan.workload)).unwrap_or_default();
+    steps.push(format!(
+        "Expected: {promise} Observed, for example: {}.",
+        explanation::headline(example)
+    ));
+    steps
+}
+
+fn cluster(candidate: &Candidate, plan: &Plan) -> String {
+    let flag = |name, words: &str| Some(words.replace("{}", candidate.fixed.value(name)?));
+    let settings = [
+        plan.version
+            .as_ref()
+            .filter(|version| *version != "unknown")
+            .map(|version| format!("version {version}")),
+        flag("bin", "the program {}"),
+        (!plan.arguments.is_empty()).then(|| format!("the arguments {}", plan.arguments.join(" "))),
+        flag("bug", "the seeded bug {}"),
+        flag("isolation", "isolation level {}"),
+        crate::systems::select(&plan.selection()).is_ok_and(|system| system.profile().nodes.takes_settings).then(
+            || {
+                format!(
+                    "a heartbeat of {}, an election timeout of {}",
+                    text(plan.heartbeat),
+                    text(plan.election)
+                )
+            },
+        ),
+        flag("snapshot-every", "a snapshot every {} entries"),
+        plan.snapshot_every
+            .filter(|_| plan.varies_snapshots)
+            .map(|_| "a snapshot interval that each start of a node draws anew, between a few and a thousand entries, and almost no log kept behind a snapshot".to_owned()),
+        flag("lease-drift", "lease reads for a clock drift of {} ppm"),
+        flag("pre-vote", "no pre-vote"),
+        flag("slow-node", "{} slowed down"),
+    ];
+    let settings: Vec<String> = settings.into_iter().flatten().collect();
+    let with = if settings.is_empty() { "" } else { ", with " };
+    format!(
+        "Start {} of {}{with}{}.",
+        count(candidate.nodes.into(), "node"),
+        plan.system_name(),
+        settings.join(", ")
+    )
+}
+
+fn clients(candidate: &Candidate, plan: &Plan) -> String {
+    let functions = workloads::by_name(&plan.workload)
+        .map(|workload| plan.functions(workload).join(", "))
+        .unwrap_or_default();
+    let workload = &plan.workload;
+    let counts = ClientCounts::divide(candidate.clients, candidate.nodes);
+    format!(
+        "Let {} send {} operations a second in all ({workload}: {functions}), on {} at a time, with a timeout of {}. Keep {} \
+         of them on fixed nodes; the others use any node that serves them.",
+        count(candidate.clients as u64, "client"),
+        candidate.rate,
+        count(candidate.keys as u64, "key"),
+        text(plan.attempt),
+        counts.pinned_readers + counts.pinned,
+    )
+}
+
+pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
+    let when = match entry.trigger {
+        Trigger::At { time } => format!("{} after step {WAIT_STEP}", text(time)),
+        Trigger::OnLeaderChange { after, .. } if after.is_zero() => {
+            "As soon as a new leader is elected".to_owned()
+        }
+        Trigger::OnLeaderChange { after, .. } => {
+            format!("{} after a new leader is elected", text(after))
+        }
+    };
+    let action =
+        ACTIONS.iter().find(|(class, _)| *class == entry.fault).map_or("", |(_, action)| action);
+    let action = action.replace("LINKS", links(entry.shape.unwrap_or(PartitionShape::Isolate)));
+    let action =
+        action.replace("NODES", &target(entry, nodes)).replace("TIME", &text(entry.duration));
+    let heal = entry.heal.map_or("", |heal| match heal {
+        Heal::Deliver => ", then deliver it",
+        Heal::Cut => ", then reset those connections",
+        Heal::Mixed => ", then deliver it on some connections and reset the others",
+    });
+    let options =
+        entry.how.as_object().into_iter().flatten().filter_map(|(name, value)| option(name, value));
+    format!(
+        "{when}, {action}{heal}{}.",
+        options.map(|option| format!("; {option}")).collect::<String>()
+    )
+}
+
+/// Describes a fault option, or returns `None` if the option has no effect.
+fn option(name: &str, value: &serde_json::Value) -> Option<String> {
+    let value = value.to_string().replace('"', "");
+    Some(match (name, value.as_str()) {
+        (_, "false" | "0" | "null") | ("accept", "serve") | ("torn", "nothing") => return None,
+        ("accept", how) => format!("new connections: {how}"),
+        ("alone_percent", _) => {
+            format!("for the last {value} % of that time, let it run but cut it off from its peers")
+        }
+        ("together", _) => "the paused nodes reach each other then".to_owned(),
+        ("lingers", _) => "let the removed nodes run until then".to_owned(),
+        ("stays_cached", _) => "keep the page cache across the restart".to_owned(),
+        ("syncs", "first") => "only the first fsync fails".to_owned(),
+        ("syncs", "every") => "every fsync of new data fails".to_owned(),
+        ("syncs", _) => "only the first fsync of a newly created file fails".to_owned(),
+        ("after_rename_ms", _) => format!(
+            "before that, wait up to {value} ms for a rename, and stop the disk at one of the next four fsyncs"
+        ),
+        ("slow_ms", _) => format!("before that, make each fsync {value} ms slower"),
+        ("torn", _) => format!("parts of the unsynced writes survive ({value})"),
+        ("ms", _) => format!("by {value} ms"),
+        _ => match name.strip_suffix("_ms") {
+            Some(name) => format!("{name} {value} ms"),
+            None => format!("{}: {value}", name.replace('_', " ")),
+        },
+    })
+}
+
+fn target(entry: &Entry, nodes: usize) -> String {
+    let size = entry.target.size(nodes) as u64;
+    match (entry.same_as, entry.target) {
+        (Some(id), _) => {
+            format!("the node{} of step {}", if size == 1 { "" } else { "s" }, WAIT_STEP + id)
+        }
+        (_, Target::Node(node)) => node.to_string(),
+        (_, Target::All) => "all nodes".to_owned(),
+        (_, Target::Leader | Target::LeaderMinority) if size == 1 => "the leader".to_owned(),
+        (_, Target::LeaderMinority) => format!("the leader with {}", count(size - 1, "follower")),
+        (_, Target::Follower | Target::Followers) => count(size, "follower"),
+        _ => count(size, "random node"),
+    }
+}
+
+fn links(shape: PartitionShape) -> &'static str {
+    match shape {
+        PartitionShape::Isolate => "all traffic between NODES and the other nodes",
+        PartitionShape::Halves => {
+            "all traffic between the largest minority that includes NODES and the other nodes"
+        }
+        PartitionShape::RandomHalves => "all traffic between two random halves of the cluster",
+        PartitionShape::Split => "all traffic between two sides of the cluster",
+        PartitionShape::NoMajority => {
+            "all traffic between groups of nodes that each lack a majority"
+        }
+        PartitionShape::MinorityThird => {
+            "all traffic between less than a third of the nodes, including NODES, and the others"
+        }
+        PartitionShape::MajoritiesRing => "traffic so that each node hears a different majority",
+        PartitionShape::Bridge => {
+            "all traffic between two halves of the cluster, which both still reach NODES,"
+        }
+        PartitionShape::OneWayIn => "the traffic from the other nodes to NODES",
+        PartitionShape::OneWayOut => "the traffic from NODES to the other nodes",
+        PartitionShape::OneWayRing => "the traffic from each node to the next in a ring",
+    }
+}

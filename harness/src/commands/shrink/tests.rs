@@ -1,0 +1,105 @@
+//! Tests the search against a simulated probabilistic bug, and the descriptions of faults.
+
+use super::candidate::Candidate;
+use super::search::{Trials, shrink};
+use super::steps::{ACTIONS, fault};
+use crate::commands::batch::RunCommand;
+use crate::values::exit::Failure;
+use faults::{Entry, Random, Target, Trigger};
+use std::time::Duration;
+
+fn start(classes: &[&str]) -> Candidate {
+    let entry = |(id, class): (u64, &&str)| Entry {
+        id,
+        fault: (*class).to_owned(),
+        trigger: Trigger::At { time: Duration::from_millis(100 * id) },
+        duration: Duration::from_millis(50),
+        target: Target::Follower,
+        same_as: (id > 1).then(|| id - 1),
+        shape: None,
+        heal: None,
+        how: serde_json::Value::Null,
+        seed: 0,
+    };
+    let plan = RunCommand::default().with("faults", "none").resolve().unwrap();
+    Candidate::from_plan(&plan).with_faults((1..).zip(classes).map(entry).collect())
+}
+
+/// A bug that needs a kill, a pause, 5 clients and 3 nodes. Given those, it triggers with a fixed probability per
+/// second.
+struct SimulatedBug {
+    random: Random,
+    percent: u64,
+}
+
+impl Trials for SimulatedBug {
+    fn failures(
+        &mut self,
+        one: &mut Candidate,
+        runs: usize,
+        _: Option<usize>,
+    ) -> Result<usize, Failure> {
+        let has = |class: &str| one.faults.iter().any(|entry| entry.fault == class);
+        let can_fail = has("kill") && has("pause") && one.clients >= 5 && one.nodes >= 3;
+        let mut fails = || (0..one.time.as_secs()).any(|_| self.random.chance(self.percent));
+        Ok((0..runs).filter(|_| can_fail && fails()).count())
+    }
+
+    fn has_time(&self) -> bool {
+        true
+    }
+}
+
+fn starts() -> [Candidate; 3] {
+    [
+        start(&[]),
+        start(&["pause"]),
+        start(&["slow", "kill", "clock", "clock", "slow", "pause", "slow"]),
+    ]
+}
+
+#[test]
+fn exactly_what_a_certain_bug_needs_remains() {
+    let mut bug = SimulatedBug { random: Random::new(0, 0), percent: 100 };
+    let shrunk = shrink(&starts(), &mut bug).unwrap().unwrap();
+    assert_eq!(
+        (shrunk.candidate.size().as_str(), shrunk.failures),
+        ("2 faults, 5 clients, 1 key, 3 nodes", 10)
+    );
+    assert!(shrink(&starts()[..2], &mut bug).unwrap().is_none());
+}
+
+#[test]
+fn a_rare_bug_gets_runs_that_are_long_enough() {
+    let is_shrunk = |seed: &u64| {
+        let mut bug = SimulatedBug { random: Random::new(*seed, 0), percent: 10 };
+        let shrunk = shrink(&starts(), &mut bug).unwrap().unwrap();
+        shrunk.is_reliable() && shrunk.candidate.faults.len() <= 3
+    };
+    let shrunk = (0..100).filter(is_shrunk).count();
+    assert!(shrunk >= 70, "{shrunk} of 100");
+}
+
+#[test]
+fn steps_refer_to_each_other_after_a_fault_is_removed() {
+    let smaller = start(&["slow", "pause", "kill"]).fewer_faults().remove(0);
+    let steps: Vec<String> = smaller.faults.iter().map(|entry| fault(entry, 5)).collect();
+    assert_eq!(
+        steps,
+        [
+            "300ms after step 3, stop 1 follower with SIGSTOP, and send SIGCONT after 50ms.",
+            "400ms after step 3, kill the node of step 4 with SIGKILL, and restart on the same data after 50ms.",
+        ]
+    );
+}
+
+#[test]
+fn every_class_of_faults_has_words() {
+    for class in faults::registry::all() {
+        assert!(
+            ACTIONS.iter().any(|(name, _)| *name == class.name()),
+            "add {} to ACTIONS",
+            class.name()
+        );
+    }
+}

@@ -1,0 +1,169 @@
+//! Runs a candidate on real nodes with different seeds, and counts how often the original failure recurs.
+
+use super::candidate::Candidate;
+use super::search::Trials;
+use crate::commands::batch::{RunPool, Symptom, symptoms};
+use crate::commands::cli::ShrinkArgs;
+use crate::engine::Signals;
+use crate::output::terminal::announce;
+use crate::plans::schedule_text;
+use crate::records::{RunFolder, list_runs, point_latest, write_text};
+use crate::values::duration;
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::{Verdict, VerdictDocument, explanation};
+use std::fs;
+use std::path::PathBuf;
+use std::time::Instant;
+
+/// After this many consecutive runs that could not be judged, the environment is considered broken.
+const MAX_ERRORS: usize = 6;
+
+pub(super) struct RealTrials<'a> {
+    /// The verdict of the last run that reproduced the failure. Only the folder of this run is kept.
+    pub(super) example: Option<VerdictDocument>,
+    folder: PathBuf,
+    wanted: Vec<Symptom>,
+    args: &'a ShrinkArgs,
+    signals: Signals,
+    start: Instant,
+    last_seed: u64,
+    errors: usize,
+}
+
+impl<'a> RealTrials<'a> {
+    pub(super) fn new(
+        run: &RunFolder,
+        wanted: Vec<Symptom>,
+        args: &'a ShrinkArgs,
+    ) -> Result<Self, Failure> {
+        let (folder, signals) = (run.shrink_trials(), Signals::listen()?);
+        fs::create_dir_all(&folder).map_err(|e| {
+            Failure::environment(format!("cannot create {}: {e}", folder.display()))
+        })?;
+        Ok(Self {
+            example: None,
+            folder,
+            wanted,
+            args,
+            signals,
+            start: Instant::now(),
+            last_seed: 0,
+            errors: 0,
+        })
+    }
+
+    fn schedule(&self) -> PathBuf {
+        self.folder.join("trial.toml")
+    }
+
+    /// Returns three counts: runs that reproduced the failure, runs that did not, and those of the latter that failed
+    /// differently.
+    fn count(
+        &mut self,
+        candidate: &Candidate,
+        runs: usize,
+        needed: Option<usize>,
+    ) -> Result<[usize; 3], Failure> {
+        let command = candidate.command(&self.schedule());
+        let mut pool = RunPool::new(&self.folder, self.args.jobs, &self.signals)?;
+        let (mut started, mut hits, mut misses, mut others) = (0, 0, 0, 0);
+        while hits + misses < runs
+            && needed.is_none_or(|needed| hits < needed && runs - misses >= needed)
+        {
+            while started < runs && pool.has_room() {
+                (started, self.last_seed) = (started + 1, self.last_seed + 1);
+                pool.add((), command.clone().with("seed", self.last_seed), candidate.time);
+            }
+            let ((), document) = pool.wait().ok_or_else(|| Failure {
+                exit: Exit::Interrupted,
+                ..Failure::usage("interrupted before a schedule was confirmed")
+                    .hint(format!("the last candidate was `{command}`"))
+            })?;
+            self.errors = if document.verdict == Verdict::Error { self.errors + 1 } else { 0 };
+            if self.errors == MAX_ERRORS {
+                let failure =
+                    Failure::environment(format!("{MAX_ERRORS} runs in a row could not be judged"));
+                return Err(failure.details([explanation::headline(&document)]));
+            }
+            let found = symptoms(&document, command.value("workload").unwrap_or_default());
+            if found.iter().any(|symptom| self.wanted.contains(symptom)) {
+                (hits, self.example) = (hits + 1, Some(document));
+            } else {
+                (misses, others) =
+                    (misses + 1, others + usize::from(document.verdict == Verdict::Invalid));
+            }
+            let progress = format!("{}/{runs}", hits + misses);
+            announce(
+                self.args.output.quiet || needed.is_some(),
+                &progress,
+                &format!("{hits} failed so far"),
+            );
+        }
+        Ok([hits, misses, others])
+    }
+
+    /// Removes the folders of all runs but the example. A folder that is still in use is removed next time.
+    fn tidy(&self) {
+        for run in list_runs(&self.folder).unwrap_or_default() {
+            if self.example.as_ref().is_some_and(|example| example.run == run.name()) {
+                let _ = point_latest(&self.folder, &run.name());
+            } else {
+                let _ = fs::remove_dir_all(run.root());
+            }
+        }
+    }
+}
+
+impl Trials for RealTrials<'_> {
+    fn failures(
+        &mut self,
+        candidate: &mut Candidate,
+        runs: usize,
+        needed: Option<usize>,
+    ) -> Result<usize, Failure> {
+        write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
+        // A variant may be invalid. For example, its faults may exceed the budget of a smaller cluster.
+        if let Err(failure) = candidate.command(&self.schedule()).resolve() {
+            let why = failure
+                .message
+                .split_once(".toml: ")
+                .map_or(failure.message.as_str(), |(_, why)| why);
+            announce(self.args.output.quiet, "Skipping", &format!("{}: {why}", candidate.size()));
+            return Ok(0);
+        }
+        let quiet = self.args.output.quiet;
+        if needed.is_none() && !self.has_time() {
+            announce(
+                quiet,
+                "Warning",
+                "the `--budget` is used up, so the result may not be the smallest",
+            );
+        }
+        let text = format!(
+            "{}, rate {}, runs of up to {}",
+            candidate.size(),
+            candidate.rate,
+            duration::text(candidate.time)
+        );
+        announce(quiet, if needed.is_some() { "Trying" } else { "Confirming" }, &text);
+        let counts = self.count(candidate, runs, needed);
+        self.tidy();
+        let [hits, misses, others] = counts?;
+        let other =
+            if others > 0 { format!(", and in another way in {others}") } else { String::new() };
+        announce(quiet, "", &format!("failed in {hits} of {}{other}", hits + misses));
+        // With `--fail-fast`, another symptom of the bug may have ended the runs before the wanted one appeared.
+        if others > 0
+            && hits == 0
+            && needed.is_some()
+            && candidate.fixed.flags.remove("fail-fast").is_some()
+        {
+            return self.failures(candidate, runs, needed);
+        }
+        Ok(hits)
+    }
+
+    fn has_time(&self) -> bool {
+        self.start.elapsed() < self.args.budget
+    }
+}

@@ -1,0 +1,265 @@
+//! `harness simulate`: runs the reference cluster in simulated time and judges it.
+//!
+//! The result does not depend on the machine: a seed determines every event and every byte of the output. Three
+//! checks are combined, and the worst verdict wins. *Promises*: the simulator's oracle, which sees every message and
+//! every disk, found no broken invariant. *Linearizable*: the clients' history is judged like one from a file.
+//! *Coverage*: a simulation in which nothing went wrong proves little, so the verdict is unknown if one of the
+//! required events did not occur. Each cluster of the simulation is judged separately, and the first invalid one ends
+//! the simulation.
+//!
+//! Two things still use the real clock. The time limit of a search can turn a verdict into unknown, but never into
+//! anything else. The progress on stderr is not part of the result.
+
+pub mod episode;
+
+use crate::commands::cli::SimulateArgs;
+use crate::output::terminal::progress::{Progress, busy};
+use crate::output::terminal::style::Style;
+use crate::output::terminal::{self, summary};
+use crate::records::event::Event;
+use crate::systems::reference::simulate::{Episode, ShrunkEpisode, Simulation, shrink};
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::judging::{self, CheckInput, CheckOptions};
+use crate::verdicts::{Check, Mark, Seconds, Verdict, VerdictDocument};
+use history::History;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The events that must occur in a simulation before it can be called valid.
+const REQUIRED_EVENTS: [&str; 7] = [
+    "changes of leader",
+    "crashes",
+    "entries committed after a crash",
+    "lost messages",
+    "truncated logs",
+    "snapshots installed",
+    "changes of members",
+];
+
+/// Runs the simulation, judges it and prints the result.
+///
+/// # Errors
+/// When an argument is out of range, or when the result cannot be printed.
+pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
+    let simulation = Simulation {
+        seed: args.seed.0,
+        nodes: args.nodes,
+        seconds: args.seconds,
+        bug: args.bug.clone(),
+    };
+    simulation.check_bug_is_simulated()?;
+    let mut sum = Totals::default();
+    let progress = Progress::start(args.output.quiet, sum.progress(&simulation));
+    let episodes = simulation.episodes()?;
+    for episode in episodes {
+        let episode = episode?;
+        sum.add(&episode)?;
+        progress.show(sum.progress(&simulation));
+        if sum.failed() {
+            progress.show(busy("Shrinking", "what led to the violation"));
+            sum.smallest = shrink(&episode, |history| {
+                let judged = judge(history, &sum.options);
+                judged.is_ok_and(|document| document.verdict == Verdict::Invalid)
+            });
+            sum.episode = episode.number;
+            break;
+        }
+    }
+    drop(progress);
+    let (document, smallest) = sum.document(&simulation);
+    let exit = Exit::from(document.verdict);
+    let text = if args.output.json {
+        summary::json(&VerdictDocument { seconds: Seconds::default(), ..document })?
+    } else {
+        let again = repeat_command(&simulation);
+        episode::render(&document, smallest.as_ref(), &again, &Style::stdout())
+    };
+    terminal::to_stdout(&text)?;
+    Ok(exit)
+}
+
+/// Returns the command that repeats a simulation.
+fn repeat_command(simulation: &Simulation) -> String {
+    let Simulation { seed, nodes, seconds, bug } = simulation;
+    let bug = bug.as_ref().map_or(String::new(), |bug| format!(" --bug {bug}"));
+    format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}{bug}")
+}
+
+fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
+    let recorded = CheckInput {
+        name: "simulate".to_owned(),
+        plan: None,
+        history,
+        receipts: Vec::new(),
+        observations: Vec::new(),
+        revisions: None,
+        notes: Vec::new(),
+    };
+    judging::judge(&recorded, options).map(|(document, _)| document)
+}
+
+/// The combined results of all clusters so far.
+#[derive(Debug, Default)]
+struct Totals {
+    /// The limits for judging each history.
+    options: CheckOptions,
+    document: Option<VerdictDocument>,
+    /// How many histories and keys were judged.
+    judged: (u64, u64),
+    /// The result of the history check with the worst verdict.
+    worst: Option<Check>,
+    promises: Option<Check>,
+    event_counts: BTreeMap<&'static str, u64>,
+    marks: Mark,
+    simulated: Duration,
+    episode: u64,
+    smallest: Option<ShrunkEpisode>,
+}
+
+impl Totals {
+    fn add(&mut self, episode: &Episode) -> Result<(), Failure> {
+        let Episode { number, broken, history, event_counts, marks, simulated, .. } = episode;
+        let mut judged = judge(history.clone(), &self.options)?;
+        for (name, count) in event_counts {
+            *self.event_counts.entry(name).or_default() += count;
+        }
+        self.marks.reached += marks.0;
+        self.marks.triggered += marks.1;
+        self.simulated += *simulated;
+        self.judged.0 += 1;
+        let check = judged.checks.remove(0);
+        self.judged.1 += check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
+        if check.verdict > self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict) {
+            self.worst = Some(check.fact("episode", *number));
+        }
+        if let Some((promise, text, time)) = broken {
+            let message =
+                format!("{promise}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
+            let check = Check::new("promises", Verdict::Invalid, message);
+            self.promises = Some(check.fact("episode", *number).fact("promise", promise.clone()));
+        }
+        match &mut self.document {
+            None => self.document = Some(judged),
+            Some(document) => {
+                for (f, count) in judged.counts {
+                    let sum = document.counts.entry(f).or_default();
+                    sum.ok += count.ok;
+                    sum.fail += count.fail;
+                    sum.info += count.info;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn progress(&self, simulation: &Simulation) -> Event {
+        let total = Duration::from_secs(simulation.seconds);
+        Event::Simulated { simulated: self.simulated, total, clusters: self.judged.0 }
+    }
+
+    fn failed(&self) -> bool {
+        self.promises.is_some()
+            || self.worst.as_ref().is_some_and(|check| check.verdict == Verdict::Invalid)
+    }
+
+    fn document(self, simulation: &Simulation) -> (VerdictDocument, Option<ShrunkEpisode>) {
+        let coverage = self.coverage();
+        let Totals {
+            document,
+            judged: (histories, keys),
+            worst,
+            promises,
+            event_counts,
+            marks,
+            ..
+        } = self;
+        let valid = |name: &str, text: String| Check::new(name, Verdict::Valid, text);
+        let linearizable = worst.unwrap_or_else(|| {
+            let text = format!("{keys} keys in {histories} histories");
+            valid("linearizable", text).fact("keys", keys).fact("histories", histories)
+        });
+        let mut promises = promises
+            .unwrap_or_else(|| valid("promises", "kept at every step, on every disk".to_owned()));
+        if let Some(ShrunkEpisode { actions, .. }) = &self.smallest {
+            promises = promises.fact("actions", actions.clone());
+        }
+        let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
+        document.checks = vec![linearizable, promises, coverage];
+        document.verdict = VerdictDocument::worst(&document.checks);
+        document.provisional = false;
+        document.coverage.leader_changes =
+            event_counts.get(REQUIRED_EVENTS[0]).copied().unwrap_or(0);
+        if let Some(bug) = &simulation.bug {
+            document.coverage.marks.insert(bug.clone(), marks);
+        }
+        document.seconds = Seconds { run: self.simulated.as_secs_f64(), ..Seconds::default() };
+        (document, self.smallest)
+    }
+
+    /// Checks that all events in [`REQUIRED_EVENTS`] occurred.
+    fn coverage(&self) -> Check {
+        let missing: Vec<&str> = REQUIRED_EVENTS
+            .into_iter()
+            .filter(|name| self.event_counts.get(name).copied().unwrap_or(0) == 0)
+            .collect();
+        let mut check = if missing.is_empty() {
+            let describe = |(name, count): (&&str, &u64)| format!("{count} {name}");
+            let counts: Vec<String> = self.event_counts.iter().map(describe).collect();
+            Check::new("coverage", Verdict::Valid, counts.join(" · "))
+        } else {
+            let text = format!("there were no {}", missing.join(", no "));
+            let mut check = Check::new("coverage", Verdict::Unknown, text);
+            check.hints.push("a longer `--seconds` gives everything more chances".to_owned());
+            check
+        };
+        for (name, count) in &self.event_counts {
+            check = check.fact(&name.replace(' ', "_"), *count);
+        }
+        check
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::Ordering;
+
+    fn simulation() -> Simulation {
+        Simulation { seed: 1, nodes: 3, seconds: 60, bug: None }
+    }
+
+    fn document_of(mut sum: Totals) -> VerdictDocument {
+        for episode in simulation().episodes().unwrap() {
+            sum.add(&episode.unwrap()).unwrap();
+        }
+        // Assume full coverage, so that the verdict depends only on the history.
+        sum.event_counts = REQUIRED_EVENTS.into_iter().map(|name| (name, 1)).collect();
+        sum.document(&simulation()).0
+    }
+
+    #[test]
+    fn a_history_that_was_not_decided_makes_it_unknown() {
+        let document = document_of(Totals::default());
+        assert_eq!((document.verdict, Exit::from(document.verdict)), (Verdict::Valid, Exit::Valid));
+        let sum = Totals::default();
+        sum.options.cancelled.store(true, Ordering::Relaxed);
+        let document = document_of(sum);
+        assert_eq!(document.checks[0].verdict, Verdict::Unknown, "{:?}", document.checks[0]);
+        assert_eq!(Exit::from(document.verdict), Exit::Unknown);
+    }
+
+    #[test]
+    fn each_witness_is_demanded() {
+        let event_counts = |missing: &str| {
+            let count = |name: &'static str| (name, u64::from(name != missing));
+            Totals { event_counts: REQUIRED_EVENTS.map(count).into(), ..Totals::default() }
+                .coverage()
+        };
+        assert_eq!(event_counts("none").verdict, Verdict::Valid);
+        for name in REQUIRED_EVENTS {
+            let check = event_counts(name);
+            assert_eq!(check.verdict, Verdict::Unknown);
+            assert!(check.message.contains(name), "{check:?}");
+        }
+    }
+}

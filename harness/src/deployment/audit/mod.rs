@@ -1,0 +1,391 @@
+//! Checks that every connection between two nodes goes through the proxies.
+//!
+//! Cutting the proxied connections separates two nodes only if they have no other connection.
+//! Therefore this audit runs after the start, after every heal and before the end. It asks the
+//! kernel which processes hold the two ends of each connection. If a connection bypasses the
+//! proxies, the results say nothing about the system under test. The run then ends with an error
+//! that names the nodes.
+//!
+//! If the nodes share a network, each of the following is a leak:
+//!
+//! - Processes of two nodes hold the two ends of a connection, or one connects to an address on
+//!   which the other listens.
+//! - Processes of two nodes hold the same socket.
+//! - A descendant of some node holds a socket, and can no longer be traced to that node.
+//! - A process of a node is in another network.
+//!
+//! If each node has its own network namespace, each of the following is a leak:
+//!
+//! - The two ends of a connection are held by two nodes, as above.
+//! - A process of a node is in another network.
+//! - A socket in a node's network is held by another node, or by a process outside this run.
+//! - A node's network has a device besides loopback.
+//!
+//! A node's processes are those in its process group, their descendants, and all processes in its
+//! own network, if it has one. Missing information is never a leak, because connections open and
+//! close while the kernel's tables are read one after the other.
+//!
+//! Two kinds of sockets are leaks only if every check finds them. The first is a socket without a
+//! visible holder: between fork and exec, a child holds sockets that its parent may already have
+//! closed. The second is a socket whose process cannot be assigned to a node: a node that has just
+//! started may not be registered yet.
+//!
+//! The audit does not see connections that exist only between two audits, UDP, Unix sockets, shared
+//! files or shared memory. Nodes can therefore use UDP unnoticed if they share the machine's
+//! network. In a namespace of its own, a node cannot reach other nodes by UDP.
+
+pub(super) mod snapshot;
+mod table;
+
+use super::networks::NodeNetworks;
+use super::{DeployError, Deployment, lock};
+use faults::netns::Namespaces;
+use history::NodeId;
+use snapshot::{Holder, Network, SocketSnapshot};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::SocketAddr;
+use std::time::Duration;
+use table::{SocketEntry, SocketState};
+
+/// How many times to check before the audit gives up or reports an unattributed socket as a leak.
+const MAX_CHECKS: usize = 6;
+/// The initial backoff between the checks of an audit. It doubles after each check.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// The hint to show when nodes bypass the proxies.
+pub(super) const BYPASS_HINT: &str = "tell each node only the addresses that the harness gives it, also to pass on to its peers and to clients; \
+    start all its processes from its own command, in the network it is started in, and hand sockets to no other node";
+
+/// A process of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NodeProcess {
+    /// The node.
+    pub node: NodeId,
+    /// The process ID.
+    pub pid: i32,
+}
+
+impl fmt::Display for NodeProcess {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} (process {})", self.node, self.pid)
+    }
+}
+
+/// A connection between nodes that bypasses the proxies. The `network` fields name the network for
+/// error messages.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Leak {
+    /// Two nodes hold the two ends of a connection, or one connects to the other.
+    Direct {
+        /// The processes that hold the two ends of the connection.
+        between: [NodeProcess; 2],
+        /// The addresses of the two ends, in the order of `between`.
+        ends: [SocketAddr; 2],
+        /// The network of the connection.
+        network: String,
+    },
+    /// A node's process is not in the network of its node.
+    WrongNetwork {
+        /// The process.
+        process: NodeProcess,
+        /// The network that the process is in.
+        network: String,
+    },
+    /// A node's process holds a socket in the network of another node.
+    ForeignSocket {
+        /// The process.
+        process: NodeProcess,
+        /// The local and the remote address of the socket.
+        ends: [SocketAddr; 2],
+        /// The network of the socket.
+        network: String,
+    },
+    /// Two nodes hold the same socket.
+    SharedSocket {
+        /// The processes that hold the socket.
+        holders: [NodeProcess; 2],
+        /// The local and the remote address of the socket.
+        ends: [SocketAddr; 2],
+        /// The network of the socket.
+        network: String,
+    },
+    /// A process that cannot be traced back to its node holds a socket in the shared network.
+    UnassignedProcess {
+        /// The process ID.
+        pid: i32,
+        /// The local and the remote address of the socket.
+        ends: [SocketAddr; 2],
+        /// The network of the socket.
+        network: String,
+    },
+    /// One end of a connection in a node's network is not held by any process of this run.
+    UnknownPeer {
+        /// The local and remote addresses of the unattributed end.
+        ends: [SocketAddr; 2],
+        /// The network of the connection.
+        network: String,
+    },
+    /// A node's network has a device that may connect it to other networks.
+    Device {
+        /// The node.
+        node: NodeId,
+        /// The name of the device.
+        name: String,
+    },
+}
+
+impl fmt::Display for Leak {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Direct { between: [one, other], ends: [from, to], network } => {
+                write!(
+                    f,
+                    "{one} is connected to {other} past the proxies, {from} to {to} in {network}"
+                )
+            }
+            Self::WrongNetwork { process, network } => {
+                write!(f, "{process} is not in the network of its node but in {network}")
+            }
+            Self::ForeignSocket { process, ends: [from, to], network } => {
+                write!(f, "{process} holds a socket in {network}, {from} to {to}")
+            }
+            Self::SharedSocket { holders: [one, other], ends: [from, to], network } => {
+                write!(f, "{one} and {other} hold the same socket, {from} to {to} in {network}")
+            }
+            Self::UnassignedProcess { pid, ends: [from, to], network } => {
+                write!(
+                    f,
+                    "process {pid}, which has left its node, holds a socket in {network}, {from} to {to}"
+                )
+            }
+            Self::UnknownPeer { ends: [from, to], network } => {
+                write!(
+                    f,
+                    "no process of this run holds the end {from} of a connection to {to} in {network}"
+                )
+            }
+            Self::Device { node, name } => {
+                write!(f, "the network of {node} has a device besides lo: {name}")
+            }
+        }
+    }
+}
+
+impl Deployment {
+    /// Checks whether nodes reach each other without the proxies. Returns the number of sockets
+    /// that nodes hold. Blocks for some milliseconds.
+    ///
+    /// # Errors
+    /// [`DeployError::Bypassed`] with every leak, or [`DeployError::Unaudited`] if the check is not
+    /// possible.
+    pub fn audit(&self) -> Result<usize, DeployError> {
+        let running = || lock(&self.inner.process_log).running().into_iter().collect();
+        let supervisor = self.inner.supervisor.pid().and_then(|pid| i32::try_from(pid).ok());
+        audit(running, self.inner.networks.as_ref().and_then(NodeNetworks::namespaces), supervisor)
+    }
+}
+
+fn audit(
+    running: impl Fn() -> BTreeMap<NodeId, i32>,
+    namespaces: Option<&Namespaces>,
+    supervisor: Option<i32>,
+) -> Result<usize, DeployError> {
+    let mut unheld: Option<BTreeMap<u64, Leak>> = None;
+    let (mut snapshots, mut blind, mut pause) = (0, String::new(), PAUSE);
+    for check in 1..=MAX_CHECKS {
+        match snapshot::read(&running(), namespaces, supervisor) {
+            Err(why) => blind = why,
+            Ok(snapshot) => {
+                let found = leaks(&snapshot);
+                if !found.is_empty() {
+                    return Err(DeployError::Bypassed(found.into_iter().collect()));
+                }
+                let mut now = unattributed_sockets(&snapshot);
+                if let Some(before) = &unheld {
+                    now.retain(|inode, _| before.contains_key(inode));
+                }
+                if now.is_empty() {
+                    return Ok(snapshot.held_by_nodes());
+                }
+                (unheld, snapshots) = (Some(now), snapshots + 1);
+            }
+        }
+        if check < MAX_CHECKS {
+            std::thread::sleep(pause);
+            pause *= 2;
+        }
+    }
+    match unheld {
+        Some(leaks) if snapshots > MAX_CHECKS / 2 => {
+            Err(DeployError::Bypassed(leaks.into_values().collect()))
+        }
+        _ => Err(DeployError::Unaudited(blind)),
+    }
+}
+
+/// Returns the definite leaks in a snapshot.
+fn leaks(snapshot: &SocketSnapshot) -> BTreeSet<Leak> {
+    let mut found = BTreeSet::new();
+    for &(process, network) in &snapshot.process_networks {
+        let expected = if snapshot.node_networks.is_empty() {
+            Some(&snapshot.harness_network)
+        } else {
+            snapshot.node_networks.get(&process.node)
+        };
+        if expected.is_some_and(|expected| *expected != network) {
+            found.insert(Leak::WrongNetwork { process, network: snapshot.name(network) });
+        }
+    }
+    for (network, table) in &snapshot.tables {
+        found.extend(direct_connections(snapshot, *network, table));
+        found.extend(foreign_sockets(snapshot, *network, table));
+        found.extend(shared_sockets(snapshot, *network, table));
+    }
+    for (&node, devices) in &snapshot.devices {
+        let others = devices.iter().filter(|name| *name != "lo").cloned();
+        found.extend(others.map(|name| Leak::Device { node, name }));
+    }
+    found
+}
+
+/// Returns connections whose two ends are held by two nodes.
+fn direct_connections<'a>(
+    snapshot: &'a SocketSnapshot,
+    network: Network,
+    table: &'a [SocketEntry],
+) -> impl Iterator<Item = Leak> + 'a {
+    let ends: BTreeMap<[SocketAddr; 2], &SocketEntry> =
+        table.iter().map(|entry| ([entry.local, entry.remote], entry)).collect();
+    let calling = table.iter().filter(|entry| entry.state == SocketState::Connected);
+    calling.flat_map(move |entry| {
+        let accepted = ends.get(&[entry.remote, entry.local]).filter(|other| other.inode != 0);
+        let other = accepted.copied().or_else(|| listener(table, entry.remote));
+        let others = other.map(|other| snapshot.nodes_with(other.inode)).unwrap_or_default();
+        let pairs = snapshot
+            .nodes_with(entry.inode)
+            .into_iter()
+            .flat_map(move |one| others.clone().into_iter().map(move |other| [one, other]));
+        let leak = move |mut between: [NodeProcess; 2]| {
+            let mut ends = [entry.local, entry.remote];
+            // Sort the ends, so that a connection seen from both ends is reported once.
+            if between[0] > between[1] {
+                between.reverse();
+                ends.reverse();
+            }
+            Leak::Direct { between, ends, network: snapshot.name(network) }
+        };
+        pairs.filter(|[one, other]| one.node != other.node).map(leak)
+    })
+}
+
+/// Returns the socket that accepts connections at this address.
+fn listener(table: &[SocketEntry], at: SocketAddr) -> Option<&SocketEntry> {
+    let listening = || table.iter().filter(|entry| entry.state == SocketState::Listening);
+    let everywhere =
+        |entry: &&SocketEntry| entry.local.ip().is_unspecified() && entry.local.port() == at.port();
+    listening().find(|entry| entry.local == at).or_else(|| listening().find(everywhere))
+}
+
+/// Returns sockets in a node's own network that another node holds.
+fn foreign_sockets<'a>(
+    snapshot: &'a SocketSnapshot,
+    network: Network,
+    table: &'a [SocketEntry],
+) -> impl Iterator<Item = Leak> + 'a {
+    let owner = snapshot.owner(network);
+    table.iter().filter(move |_| owner.is_some()).flat_map(move |entry| {
+        let others = snapshot.nodes_with(entry.inode).into_iter();
+        let others = others.filter(move |process| Some(process.node) != owner);
+        others.map(move |process| Leak::ForeignSocket {
+            process,
+            ends: [entry.local, entry.remote],
+            network: snapshot.name(network),
+        })
+    })
+}
+
+/// Returns the sockets that two nodes both hold, in a shared network. Either node can send and
+/// receive on such a socket.
+fn shared_sockets<'a>(
+    snapshot: &'a SocketSnapshot,
+    network: Network,
+    table: &'a [SocketEntry],
+) -> impl Iterator<Item = Leak> + 'a {
+    let shared = table.iter().filter(move |_| snapshot.owner(network).is_none());
+    shared.filter_map(move |entry| {
+        let mut holders = snapshot.nodes_with(entry.inode);
+        holders.sort_unstable();
+        let (one, ends) = (*holders.first()?, [entry.local, entry.remote]);
+        let other = holders.into_iter().find(|other| other.node != one.node)?;
+        Some(Leak::SharedSocket { holders: [one, other], ends, network: snapshot.name(network) })
+    })
+}
+
+/// Returns the suspected leaks, by inode. They count only if every check finds them. The first kind
+/// is a connection in a node's own network without a visible holder. Its socket may have been
+/// closed since, or belong to a process that was just forked or is not part of this run. The second
+/// kind is a socket of a process that cannot be assigned to a node.
+fn unattributed_sockets(snapshot: &SocketSnapshot) -> BTreeMap<u64, Leak> {
+    let own_networks =
+        snapshot.tables.iter().filter(|(network, _)| snapshot.owner(*network).is_some());
+    let entries =
+        own_networks.flat_map(|(network, table)| table.iter().map(move |e| (*network, e)));
+    let unheld = entries.filter(|(_, entry)| {
+        let connected = entry.state == SocketState::Connected && entry.inode != 0;
+        connected && !snapshot.holders.contains_key(&entry.inode)
+    });
+    let leak = |(network, entry): (Network, &SocketEntry)| {
+        let ends = [entry.local, entry.remote];
+        (entry.inode, Leak::UnknownPeer { ends, network: snapshot.name(network) })
+    };
+    let entries = snapshot
+        .tables
+        .iter()
+        .flat_map(|(network, table)| table.iter().map(move |e| (*network, e)));
+    let strays = entries.filter_map(|(network, entry)| {
+        let holders = snapshot.holders.get(&entry.inode)?;
+        let pid = holders.iter().find_map(|holder| match holder {
+            Holder::Unassigned(pid) => Some(*pid),
+            Holder::Harness | Holder::Node(_) => None,
+        })?;
+        let ends = [entry.local, entry.remote];
+        Some((entry.inode, Leak::UnassignedProcess { pid, ends, network: snapshot.name(network) }))
+    });
+    unheld.map(leak).chain(strays).collect()
+}
+
+impl SocketSnapshot {
+    /// Returns the nodes' processes that hold this socket.
+    fn nodes_with(&self, inode: u64) -> Vec<NodeProcess> {
+        let holders = self.holders.get(&inode).map(Vec::as_slice).unwrap_or_default();
+        let process = |holder: &Holder| match holder {
+            Holder::Harness | Holder::Unassigned(_) => None,
+            Holder::Node(process) => Some(*process),
+        };
+        holders.iter().filter_map(process).collect()
+    }
+
+    /// Returns the node that this network belongs to.
+    fn owner(&self, network: Network) -> Option<NodeId> {
+        self.node_networks.iter().find(|(_, home)| **home == network).map(|(node, _)| *node)
+    }
+
+    /// Describes a network for messages.
+    fn name(&self, network: Network) -> String {
+        match self.owner(network) {
+            Some(node) => format!("the network of {node}"),
+            None if network == self.harness_network => "the network of the harness".to_owned(),
+            None => "a network outside this run".to_owned(),
+        }
+    }
+
+    /// Returns how many sockets in the tables are held by nodes.
+    fn held_by_nodes(&self) -> usize {
+        let entries = self.tables.iter().flat_map(|(_, table)| table);
+        entries.filter(|entry| !self.nodes_with(entry.inode).is_empty()).count()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,434 @@
+//! Reads the nodes' processes, socket holders and network namespaces from the kernel.
+//!
+//! The parts are read one after the other while processes run. Missing data therefore proves
+//! nothing. Data that is present is reliable, because the kernel does not reuse the inode of a
+//! socket. Processes that end meanwhile are skipped. It is an error if access to a process is
+//! denied, or if the kernel provides no data.
+
+use super::NodeProcess;
+use super::table::{self, SocketEntry};
+use faults::netns::Namespaces;
+use history::NodeId;
+use nix::sys::stat::{fstat, stat};
+use std::collections::BTreeMap;
+use std::io;
+
+/// How many ancestors of a process to check at most.
+const MAX_ANCESTORS: usize = 64;
+
+/// A network namespace, identified by its inode.
+pub(super) type Network = u64;
+
+/// The holder of a socket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Holder {
+    /// The harness: its proxies, relays, forwarded ports and clients, or a child process that
+    /// belongs to no node.
+    Harness,
+    /// A process of a node.
+    Node(NodeProcess),
+    /// A descendant of an unknown node: the process has left its process group, and its parent has
+    /// exited.
+    Unassigned(i32),
+}
+
+/// A snapshot of the nodes' processes, sockets and networks.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SocketSnapshot {
+    /// The network of the harness.
+    pub(super) harness_network: Network,
+    /// The network in which each node must run. Empty if the nodes have no networks of their own.
+    pub(super) node_networks: BTreeMap<NodeId, Network>,
+    /// Every process of a node, with the network that it is in. This must be the node's own
+    /// network, or the harness's network if the nodes share it.
+    pub(super) process_networks: Vec<(NodeProcess, Network)>,
+    /// The sockets in each running node's own network, or in the harness's network if the nodes
+    /// share it.
+    pub(super) tables: Vec<(Network, Vec<SocketEntry>)>,
+    /// The holders of each socket, by inode.
+    pub(super) holders: BTreeMap<u64, Vec<Holder>>,
+    /// The network devices in the network of each running node.
+    pub(super) devices: BTreeMap<NodeId, Vec<String>>,
+}
+
+/// A process of a node, as it was when the processes were listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::deployment) struct ListedProcess {
+    pub(in crate::deployment) node_process: NodeProcess,
+    /// The process's start time, on the kernel's clock. It distinguishes processes with the same
+    /// ID.
+    started: u64,
+}
+
+impl ListedProcess {
+    /// Returns the inodes of the sockets that the process holds. Empty if the process has ended.
+    ///
+    /// # Errors
+    /// Access to the process is denied.
+    pub(in crate::deployment) fn sockets(&self) -> Result<Vec<u64>, String> {
+        sockets_of(&self.node_process.pid.to_string()).map(Option::unwrap_or_default)
+    }
+
+    /// Returns a copy that describes an earlier process with the same ID.
+    #[cfg(test)]
+    pub(in crate::deployment) fn started_earlier(self) -> Self {
+        Self { started: self.started - 1, ..self }
+    }
+
+    /// Returns whether this process is still running, and its ID was not reused.
+    pub(in crate::deployment) fn is_still_running(&self) -> bool {
+        process_info(self.node_process.pid).is_some_and(|one| one.started == self.started)
+    }
+}
+
+/// Lists all processes of these nodes, for nodes that share a network. `nodes` maps each node to
+/// the leader of its process group.
+///
+/// # Errors
+/// `/proc` cannot be read.
+pub(in crate::deployment) fn processes(
+    nodes: &BTreeMap<NodeId, i32>,
+) -> Result<Vec<ListedProcess>, String> {
+    let processes = all_processes()?;
+    let started: BTreeMap<i32, u64> = processes.iter().map(|one| (one.pid, one.started)).collect();
+    let node_processes = find_node_processes(nodes, &BTreeMap::new(), &processes, None);
+    let process = |node_process: NodeProcess| {
+        Some(ListedProcess { node_process, started: *started.get(&node_process.pid)? })
+    };
+    Ok(node_processes.into_iter().filter_map(process).collect())
+}
+
+/// Returns the inodes of the sockets that this process holds.
+///
+/// # Errors
+/// Access to this process's own descriptors is denied.
+pub(in crate::deployment) fn sockets_of_this_process() -> Result<Vec<u64>, String> {
+    sockets_of("self").map(Option::unwrap_or_default)
+}
+
+/// Reads the processes, sockets and networks of these nodes. `nodes` maps each node to the leader
+/// of its process group. All nodes are descendants of the `supervisor`, if there is one.
+///
+/// # Errors
+/// Says what cannot be read, as a sentence fragment.
+pub(super) fn read(
+    nodes: &BTreeMap<NodeId, i32>,
+    namespaces: Option<&Namespaces>,
+    supervisor: Option<i32>,
+) -> Result<SocketSnapshot, String> {
+    // A kernel without namespaces has a single network, without an inode.
+    let harness_network = network_of("self").ok().flatten().unwrap_or_default();
+    let mut snapshot = SocketSnapshot { harness_network, ..SocketSnapshot::default() };
+    for node in namespaces.into_iter().flat_map(Namespaces::nodes) {
+        let door = namespaces.and_then(|namespaces| namespaces.handle(node));
+        let home = door.and_then(|door| fstat(door.descriptors().1).ok());
+        snapshot.node_networks.insert(node, home.ok_or("a namespace is gone")?.st_ino);
+    }
+    // Read the tables before the holders. A socket without a holder must then have been closed
+    // between the two reads. In the opposite order, it could also be a new socket.
+    if snapshot.node_networks.is_empty() {
+        snapshot.tables.push((snapshot.harness_network, sockets("self")?.unwrap_or_default()));
+    }
+    for (&node, &process) in nodes {
+        let Some(&home) = snapshot.node_networks.get(&node) else { continue };
+        let process = process.to_string();
+        // Skip processes outside the node's network. They are reported as a leak anyway.
+        if network_of(&process)? == Some(home)
+            && let Some(table) = sockets(&process)?
+            && let Some(devices) = devices(&process)?
+        {
+            snapshot.tables.push((home, table));
+            snapshot.devices.insert(node, devices);
+        }
+    }
+    let holder = namespaces.map(Namespaces::holder);
+    let processes = all_processes()?;
+    let node_processes = find_node_processes(nodes, &snapshot.node_networks, &processes, holder);
+    // A process that the harness has just forked still holds copies of the harness's sockets. They
+    // count as held by the harness.
+    let children =
+        processes.iter().filter(|one| u32::try_from(one.parent) == Ok(std::process::id()));
+    for child in children
+        .filter(|child| node_processes.iter().all(|node_process| node_process.pid != child.pid))
+    {
+        let held = sockets_of(&child.pid.to_string())?.unwrap_or_default();
+        snapshot.add_holder(&held, Holder::Harness);
+    }
+    if snapshot.node_networks.is_empty() {
+        for pid in unassigned_processes(&processes, &node_processes, supervisor) {
+            // Ignore errors, because the process might not belong to a node.
+            let held = sockets_of(&pid.to_string()).ok().flatten().unwrap_or_default();
+            snapshot.add_holder(&held, Holder::Unassigned(pid));
+        }
+    }
+    for node_process in node_processes {
+        let process = node_process.pid.to_string();
+        let network = match network_of(&process) {
+            // This kernel has no network namespaces. That is not an error if the nodes share a
+            // network.
+            Err(_) if snapshot.node_networks.is_empty() => None,
+            seen => seen?,
+        };
+        snapshot.process_networks.extend(network.map(|network| (node_process, network)));
+        let held = sockets_of(&process)?.unwrap_or_default();
+        snapshot.add_holder(&held, Holder::Node(node_process));
+    }
+    let own = sockets_of("self")?.unwrap_or_default();
+    snapshot.add_holder(&own, Holder::Harness);
+    Ok(snapshot)
+}
+
+impl SocketSnapshot {
+    fn add_holder(&mut self, held: &[u64], holder: Holder) {
+        for inode in held {
+            self.holders.entry(*inode).or_default().push(holder);
+        }
+    }
+}
+
+/// A process with its parent and its process group.
+struct ProcessInfo {
+    pid: i32,
+    parent: i32,
+    group: i32,
+    started: u64,
+}
+
+/// Finds every process of each node. A process belongs to a node if it is in the node's process
+/// group, if it descends from that group, or if it is in the node's own network. The last rule
+/// finds orphans that have left their group.
+fn find_node_processes(
+    nodes: &BTreeMap<NodeId, i32>,
+    node_networks: &BTreeMap<NodeId, Network>,
+    processes: &[ProcessInfo],
+    holder: Option<i32>,
+) -> Vec<NodeProcess> {
+    let leaders: BTreeMap<i32, NodeId> = nodes.iter().map(|(node, pid)| (*pid, *node)).collect();
+    let parents: BTreeMap<i32, &ProcessInfo> = processes.iter().map(|one| (one.pid, one)).collect();
+    let by_kin = |pid: i32| {
+        let ancestors = std::iter::successors(parents.get(&pid), |one| parents.get(&one.parent));
+        let ancestors = ancestors.take(MAX_ANCESTORS);
+        let mut kin = ancestors.flat_map(|one| [one.pid, one.group]);
+        kin.find_map(|one| leaders.get(&one).copied())
+    };
+    let at_home = |pid: i32| {
+        // Processes of other users may be unreadable, so errors are ignored.
+        let network = network_of(&pid.to_string()).ok().flatten()?;
+        node_networks.iter().find(|(_, home)| **home == network).map(|(node, _)| *node)
+    };
+    let strangers = [i32::try_from(std::process::id()).ok(), holder];
+    let others = processes.iter().filter(|one| !strangers.contains(&Some(one.pid)));
+    let node_process = |one: &ProcessInfo| {
+        let pid = one.pid;
+        let node = by_kin(pid).or_else(|| at_home(pid))?;
+        Some(NodeProcess { node, pid })
+    };
+    others.filter_map(node_process).collect()
+}
+
+/// Returns the supervisor's descendants that cannot be assigned to a node.
+fn unassigned_processes(
+    processes: &[ProcessInfo],
+    node_processes: &[NodeProcess],
+    supervisor: Option<i32>,
+) -> Vec<i32> {
+    let Some(supervisor) = supervisor else { return Vec::new() };
+    let parents: BTreeMap<i32, i32> = processes.iter().map(|one| (one.pid, one.parent)).collect();
+    let is_below = |pid: i32| {
+        let ancestors = std::iter::successors(parents.get(&pid), |one| parents.get(one));
+        ancestors.take(MAX_ANCESTORS).any(|one| *one == supervisor)
+    };
+    let known = |pid: i32| node_processes.iter().any(|node_process| node_process.pid == pid);
+    let pids = processes.iter().map(|one| one.pid);
+    pids.filter(|pid| is_below(*pid) && !known(*pid)).collect()
+}
+
+fn all_processes() -> Result<Vec<ProcessInfo>, String> {
+    let all = std::fs::read_dir("/proc").map_err(|error| format!("/proc: {error}"))?;
+    let pids = all.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    Ok(pids.filter_map(process_info).collect())
+}
+
+fn process_info(pid: i32) -> Option<ProcessInfo> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // The name of a process may contain any characters and ends at the last parenthesis. After it
+    // come the state, the parent and the group; the start time is the 20th of these fields.
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(1);
+    let (parent, group) = (fields.next()?.parse().ok()?, fields.next()?.parse().ok()?);
+    Some(ProcessInfo { pid, parent, group, started: fields.nth(16)?.parse().ok()? })
+}
+
+/// Returns the inodes of the sockets that a process holds. `None` if it has ended.
+fn sockets_of(process: &str) -> Result<Option<Vec<u64>>, String> {
+    let folder = format!("/proc/{process}/fd");
+    let Some(open) = unless_gone(process, &folder, std::fs::read_dir(&folder))? else {
+        return Ok(None);
+    };
+    let socket = |entry: std::fs::DirEntry| {
+        let to = std::fs::read_link(entry.path()).ok()?;
+        to.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    };
+    Ok(Some(open.flatten().filter_map(socket).collect()))
+}
+
+/// Returns the network that a process is in. `None` if it has ended.
+fn network_of(process: &str) -> Result<Option<Network>, String> {
+    let link = format!("/proc/{process}/ns/net");
+    let seen = unless_gone(process, &link, stat(link.as_str()).map_err(io::Error::from))?;
+    Ok(seen.map(|seen| seen.st_ino))
+}
+
+/// Returns all TCP sockets in the network of a process. `None` if it has ended. For each address
+/// family, the kernel scans a machine-wide table, which takes milliseconds. The IPv6 table is
+/// therefore skipped if there are no IPv6 sockets.
+fn sockets(process: &str) -> Result<Option<Vec<SocketEntry>>, String> {
+    let Some(mut sockets) = table_of(process, "tcp")? else { return Ok(None) };
+    let place = format!("/proc/{process}/net/sockstat6");
+    // A kernel without IPv6 has no such file, and no IPv6 sockets.
+    let counts = std::fs::read_to_string(&place).unwrap_or_default();
+    if counts.lines().any(|line| line.starts_with("TCP6:") && line != "TCP6: inuse 0") {
+        sockets.extend(table_of(process, "tcp6")?.unwrap_or_default());
+    }
+    Ok(Some(sockets))
+}
+
+fn table_of(process: &str, kind: &str) -> Result<Option<Vec<SocketEntry>>, String> {
+    let place = format!("/proc/{process}/net/{kind}");
+    let text = unless_gone(process, &place, std::fs::read_to_string(&place))?;
+    let table = text.map(|text| table::parse(&text).map_err(|why| format!("{place}: {why}")));
+    table.transpose()
+}
+
+/// Returns the names of all devices in the network of a process. `None` if it has ended.
+fn devices(process: &str) -> Result<Option<Vec<String>>, String> {
+    let place = format!("/proc/{process}/net/dev");
+    let text = unless_gone(process, &place, std::fs::read_to_string(&place))?;
+    let name = |line: &str| line.split_once(':').map(|(name, _)| name.trim().to_owned());
+    Ok(text.map(|text| text.lines().filter_map(name).collect()))
+}
+
+/// Converts a read error to `None` if the process has ended. The kernel returns a variety of errors
+/// for an exiting process.
+fn unless_gone<T>(process: &str, what: &str, read: io::Result<T>) -> Result<Option<T>, String> {
+    match read {
+        Ok(read) => Ok(Some(read)),
+        Err(_) if has_ended(process) => Ok(None),
+        Err(error) => Err(format!("{what}: {error}")),
+    }
+}
+
+fn has_ended(process: &str) -> bool {
+    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ").is_none_or(|(_, state)| state.starts_with(['Z', 'X']))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        all_processes, find_node_processes, has_ended, network_of, sockets, sockets_of, table_of,
+    };
+    use faults::netns::{self, Namespaces};
+    use history::NodeId;
+    use nix::sys::signal::{Signal, kill};
+    use nix::unistd::Pid;
+    use std::collections::{BTreeMap, BTreeSet};
+    use std::io::{BufRead, BufReader, Write};
+    use std::os::unix::process::CommandExt;
+    use std::process::{Child, Command, Stdio};
+    use std::time::{Duration, Instant};
+
+    const NODE: NodeId = NodeId(1);
+    /// A shell line that starts four processes and prints their IDs. Two stay in the shell's
+    /// process group, and two are in sessions of their own. One of each pair is an orphan.
+    const FAMILY: &str = "sleep 600 & echo $!; setsid sleep 600 & echo $!; sh -c 'sleep 600 & echo $!'; \
+                          setsid sh -c 'sleep 600 & echo $!'; echo done; wait";
+
+    struct Family {
+        leader: Child,
+        others: Vec<i32>,
+    }
+
+    impl Family {
+        fn start(mut command: Command) -> Self {
+            command.args(["-c", FAMILY]).stdout(Stdio::piped()).process_group(0);
+            let mut leader = command.spawn().unwrap();
+            let lines = BufReader::new(leader.stdout.take().unwrap()).lines();
+            let others = lines.map_while(Result::ok).map_while(|line| line.parse().ok()).collect();
+            Self { leader, others }
+        }
+
+        fn leader(&self) -> i32 {
+            i32::try_from(self.leader.id()).unwrap()
+        }
+    }
+
+    impl Drop for Family {
+        fn drop(&mut self) {
+            for pid in &self.others {
+                let _ = kill(Pid::from_raw(*pid), Signal::SIGKILL);
+            }
+            let _ = self.leader.kill();
+            let _ = self.leader.wait();
+        }
+    }
+
+    #[test]
+    fn who_has_ended_is_passed_over_and_what_cannot_be_read_is_an_error() {
+        let mut ended = Command::new("true").spawn().unwrap();
+        let process = ended.id().to_string();
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while !has_ended(&process) {
+            assert!(Instant::now() < deadline, "`true` does not end");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        // Check the process while it is a zombie, and again after it was reaped.
+        for _ in 0..2 {
+            assert_eq!(network_of(&process), Ok(None));
+            assert!(sockets_of(&process).unwrap().unwrap_or_default().is_empty());
+            assert!(sockets(&process).unwrap().is_none());
+            ended.wait().unwrap();
+        }
+        let error = table_of("self", "no such table").unwrap_err();
+        assert!(error.starts_with("/proc/self/net/no such table: No such file"), "{error}");
+    }
+
+    #[test]
+    fn of_a_node_are_its_group_its_descendants_and_who_lives_at_its_home() {
+        let found = |family: &Family, node_networks: &BTreeMap<NodeId, u64>| {
+            let nodes = BTreeMap::from([(NODE, family.leader())]);
+            let node_processes =
+                find_node_processes(&nodes, node_networks, &all_processes().unwrap(), None);
+            assert!(node_processes.iter().all(|node_process| node_process.node == NODE));
+            node_processes
+                .into_iter()
+                .map(|node_process| node_process.pid)
+                .collect::<BTreeSet<i32>>()
+        };
+        let family = Family::start(Command::new("/bin/sh"));
+        let [in_group, descendant, orphan_in_group, orphan] = family.others[..] else {
+            panic!("{:?}", family.others)
+        };
+        let kin = BTreeSet::from([family.leader(), in_group, descendant, orphan_in_group]);
+        assert_eq!(found(&family, &BTreeMap::new()), kin);
+        assert!(all_processes().unwrap().iter().any(|one| one.pid == orphan), "it lives");
+        if let Err(why) = netns::probe() {
+            return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
+        }
+        let namespaces = Namespaces::start(&[NODE]).unwrap();
+        let door = namespaces.handle(NODE).unwrap();
+        let mut command = Command::new("/bin/sh");
+        // SAFETY: the closure only makes system calls between fork and exec.
+        unsafe { command.pre_exec(move || Ok(door.enter()?)) };
+        let family = Family::start(command);
+        let home = network_of(&family.leader().to_string()).unwrap().unwrap();
+        // The process that creates the namespace is also in it, but does not belong to the node.
+        let all = found(&family, &BTreeMap::from([(NODE, home)]));
+        let wanted = family.others.iter().copied().chain([family.leader(), namespaces.holder()]);
+        assert_eq!(all, wanted.collect());
+        let nodes = BTreeMap::from([(NODE, family.leader())]);
+        let holder = Some(namespaces.holder());
+        let node_processes =
+            find_node_processes(&nodes, &[(NODE, home)].into(), &all_processes().unwrap(), holder);
+        assert_eq!(node_processes.len(), 5);
+    }
+}

@@ -1,0 +1,455 @@
+//! The harness's side of the simulated disks: sends commands to the disk process, verifies disk
+//! contents independently, and flips bits in files.
+//!
+//! The disks are mounted only in the supervisor's mount namespace. The kernel shows that namespace to
+//! other processes under `/proc/PID/root`, so the harness reads the files there as a node sees
+//! them.
+//!
+//! Each command waits for its answer, with a timeout. After a timeout the connection is not used
+//! again, because the late answer would be mistaken for the answer to the next command. Further
+//! commands to that disk return an error. Only `DiskSet::release` does not wait for the answers.
+//! The next command to a disk discards the outstanding answer.
+//!
+//! Without simulated disks, a node's files are ordinary files. Bits can be flipped in them, and no
+//! other disk fault is possible.
+
+use super::{NodePaths, lock};
+use crate::deployment::disk_server::{MountRequest, mount};
+use faults::Random;
+use faults::disk::{DiskCommand, DiskReply, FlippedBit, Image, Promises};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, ErrorKind, Write};
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, TryLockError};
+use std::time::Duration;
+
+/// The capacity of a disk, in bytes. A disk is kept in memory, which is allocated as the disk
+/// fills.
+const CAPACITY_BYTES: u64 = 1 << 30;
+/// The timeout of a command. Discarding unsynced data takes up to two seconds, because the disk
+/// waits for files to be closed.
+const ORDER_LIMIT: Duration = Duration::from_secs(8);
+/// How many of a node's newest files are excluded from bit flips, because the node may still write
+/// to them: its log, the log's next file and a snapshot.
+const SKIPPED_NEWEST: usize = 3;
+/// The minimum distance between a flipped bit and the last non-zero byte of its file, in bytes. In
+/// a file with less than twice as much data, bits are flipped only in the first half.
+const MARGIN_BYTES: usize = 64 * 1024;
+/// The ID of the random stream that selects the bits to flip.
+const FLIP_STREAM: u64 = 1;
+
+/// The disks of one deployment.
+pub(super) struct DiskSet {
+    /// The connections to the disks. Empty without mounts.
+    connections: BTreeMap<NodeId, Mutex<DiskConnection>>,
+    /// Each node's data folder, as a path that the harness can read.
+    folders: BTreeMap<NodeId, PathBuf>,
+    /// The bits that are currently flipped.
+    flipped: Mutex<BTreeMap<NodeId, Flip>>,
+}
+
+/// A flipped bit, and the resulting value of its byte.
+struct Flip {
+    flipped: FlippedBit,
+    byte: u8,
+}
+
+impl DiskSet {
+    /// Creates a set without mounts.
+    pub(super) fn without_mounts(nodes: &BTreeMap<NodeId, NodePaths>) -> Self {
+        let folders = nodes.iter().map(|(node, paths)| (*node, paths.data.clone())).collect();
+        Self { connections: BTreeMap::new(), folders, flipped: Mutex::default() }
+    }
+
+    /// Mounts a disk over the data folder of each node, in the mount namespace of the process
+    /// `supervisor`.
+    pub(super) fn with_mounts(
+        nodes: &BTreeMap<NodeId, NodePaths>,
+        promises: Promises,
+        (socket, supervisor): (&UnixDatagram, u32),
+    ) -> Result<Self, String> {
+        let mut disks = Self::without_mounts(nodes);
+        for (node, paths) in nodes {
+            let text = |error: std::io::Error| format!("the disk of {node}: {error}");
+            std::fs::create_dir_all(&paths.data).map_err(text)?;
+            let folder = paths.data.clone();
+            let request = MountRequest { folder, promises, capacity: CAPACITY_BYTES };
+            let connection = mount(socket, &request).map_err(text)?;
+            connection.set_read_timeout(Some(ORDER_LIMIT)).map_err(text)?;
+            connection.set_write_timeout(Some(ORDER_LIMIT)).map_err(text)?;
+            let mut connection = DiskConnection::new(connection);
+            connection.receive().map_err(|why| format!("the disk of {node}: {why}"))?;
+            disks.connections.insert(*node, Mutex::new(connection));
+            let below = paths.data.strip_prefix("/").unwrap_or(&paths.data);
+            disks.folders.insert(
+                *node,
+                Path::new("/proc").join(supervisor.to_string()).join("root").join(below),
+            );
+        }
+        Ok(disks)
+    }
+
+    /// Sends a command to a disk. If the command simulates data loss, also reads the files back as
+    /// an independent check.
+    pub(super) fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
+        let fail = |why: String| format!("the disk of {node}: {why}");
+        let Some(connection) = self.connections.get(&node) else {
+            return Err(fail("it is not a simulated disk".to_owned()));
+        };
+        let mut connection = lock(connection);
+        let mut answer = connection.request(order).map_err(fail)?;
+        if answer.lost.is_some()
+            && let Some(folder) = self.folders.get(&node)
+        {
+            let image = Image::of(folder).map_err(|error| fail(error.to_string()))?;
+            answer.read_back = Some(image.digest());
+        }
+        Ok(answer)
+    }
+
+    /// Returns whether the nodes' data is on simulated disks.
+    pub(super) fn are_mounted(&self) -> bool {
+        !self.connections.is_empty()
+    }
+
+    /// Tells every disk to heal, without waiting for the answers. Disks with a command in progress
+    /// are skipped: that command has a timeout, and the end of the run removes the disk.
+    pub(super) fn release(&self) {
+        for connection in self.connections.values() {
+            let connection = match connection.try_lock() {
+                Ok(connection) => Some(connection),
+                Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+                Err(TryLockError::WouldBlock) => None,
+            };
+            if let Some(mut connection) = connection {
+                let _ = connection.send(DiskCommand::Heal);
+            }
+        }
+    }
+
+    /// Copies the files of each node to its real data folder, for inspection after the mounts are
+    /// gone.
+    ///
+    /// The run is invalid if a disk became full without a disk-full fault, because even a correct
+    /// system makes no progress then.
+    pub(super) fn copy_files(&self) -> Result<(), String> {
+        for node in self.connections.keys() {
+            if self.request(*node, DiskCommand::Keep)?.figures.overflowed > 0 {
+                let capacity = CAPACITY_BYTES >> 20;
+                return Err(format!(
+                    "the disk of {node} was full: under disk faults a node has {capacity} MiB; \
+                     try a shorter `--time` or a lower `--rate`"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Flips one bit in a file that the node no longer writes to. Returns `None` if there is no
+    /// such file.
+    pub(super) fn flip(&self, node: NodeId, seed: u64) -> std::io::Result<Option<FlippedBit>> {
+        let Some(folder) = self.folders.get(&node) else { return Ok(None) };
+        let mut random = Random::new(seed, FLIP_STREAM);
+        let mut candidates = older_files(folder)?;
+        random.shuffle(&mut candidates);
+        for file in candidates {
+            let bytes = std::fs::read(folder.join(&file))?;
+            let extent = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+            let places = &bytes[..extent - MARGIN_BYTES.min(extent / 2)];
+            let places: Vec<usize> =
+                (0..places.len()).filter(|place| places[*place] != 0).collect();
+            if places.is_empty() {
+                continue;
+            }
+            let place = places[usize::try_from(random.below(places.len() as u64)).unwrap_or(0)];
+            let bit = u8::try_from(random.below(8)).unwrap_or(0);
+            let byte = bytes[place] ^ (1 << bit);
+            write_byte(&folder.join(&file), place as u64, byte)?;
+            let flipped = FlippedBit { file, offset: place as u64, bit };
+            lock(&self.flipped).insert(node, Flip { flipped: flipped.clone(), byte });
+            return Ok(Some(flipped));
+        }
+        Ok(None)
+    }
+
+    /// Restores the flipped bit of a node. Does nothing if the file is gone or too short, or if the
+    /// byte has changed, because the node has then rewritten it. After an error, the flip stays
+    /// recorded, so the call can be repeated.
+    pub(super) fn flip_back(&self, node: NodeId) -> std::io::Result<bool> {
+        let mut all = lock(&self.flipped);
+        let (Some(flip), Some(folder)) = (all.get(&node), self.folders.get(&node)) else {
+            return Ok(false);
+        };
+        let FlippedBit { file, offset, bit } = &flip.flipped;
+        let path = folder.join(file);
+        let still = byte_at(&path, *offset)? == Some(flip.byte);
+        if still {
+            write_byte(&path, *offset, flip.byte ^ (1 << bit))?;
+        }
+        all.remove(&node);
+        Ok(still)
+    }
+
+    /// Deletes the contents of a dead node's data folder, syncs the folder, and forgets its flipped
+    /// bit. The folder itself stays, because a disk may be mounted there.
+    pub(super) fn wipe(&self, node: NodeId) -> std::io::Result<()> {
+        let Some(folder) = self.folders.get(&node) else { return Ok(()) };
+        for entry in std::fs::read_dir(folder)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                std::fs::remove_dir_all(entry.path())?;
+            } else {
+                std::fs::remove_file(entry.path())?;
+            }
+        }
+        // Without this sync, a later power loss would restore the deleted directory entries.
+        std::fs::File::open(folder)?.sync_all()?;
+        lock(&self.flipped).remove(&node);
+        Ok(())
+    }
+}
+
+/// The connection to one disk.
+struct DiskConnection {
+    stream: BufReader<UnixStream>,
+    /// The number of outstanding answers.
+    pending: usize,
+    /// Whether an answer was late or the connection failed.
+    broken: bool,
+}
+
+impl DiskConnection {
+    fn new(stream: UnixStream) -> Self {
+        Self { stream: BufReader::new(stream), pending: 0, broken: false }
+    }
+
+    /// Sends a command and waits for its answer.
+    fn request(&mut self, order: DiskCommand) -> Result<DiskReply, String> {
+        if self.broken {
+            return Err("it timed out earlier, so it gets no more commands".to_owned());
+        }
+        self.send(order)?;
+        while self.pending > 1 {
+            // Discard the answers to earlier commands, including errors that the disk reports.
+            let passed = self.receive();
+            if self.broken {
+                return passed;
+            }
+        }
+        self.receive()
+    }
+
+    /// Sends a command without waiting for its answer.
+    fn send(&mut self, order: DiskCommand) -> Result<(), String> {
+        let mut text = serde_json::to_vec(&order).map_err(|error| error.to_string())?;
+        text.push(b'\n');
+        let sent = self.stream.get_mut().write_all(&text);
+        // A failed write may have sent a partial command, so do not reuse the connection.
+        self.broken |= sent.is_err();
+        self.pending += 1;
+        sent.map_err(|error| error.to_string())
+    }
+
+    /// Reads the next answer. The first one only confirms that the disk is mounted.
+    fn receive(&mut self) -> Result<DiskReply, String> {
+        let mut text = String::new();
+        let read = self.stream.read_line(&mut text);
+        self.pending = self.pending.saturating_sub(1);
+        self.broken |= !matches!(read, Ok(length) if length > 0);
+        match read {
+            Ok(0) => Err("it is gone".to_owned()),
+            Ok(_) => serde_json::from_str::<Result<DiskReply, String>>(&text)
+                .unwrap_or_else(|error| Err(error.to_string())),
+            Err(error) => Err(format!("no answer: {error}")),
+        }
+    }
+}
+
+/// Reads one byte of a file. Returns `None` if the file is gone or too short.
+fn byte_at(path: &Path, offset: u64) -> std::io::Result<Option<u8>> {
+    let mut byte = [0];
+    match std::fs::File::open(path).and_then(|file| file.read_exact_at(&mut byte, offset)) {
+        Ok(()) => Ok(Some(byte[0])),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::UnexpectedEof) => {
+            Ok(None)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the names of the non-empty files in a folder, except for the [`SKIPPED_NEWEST`] newest.
+fn older_files(folder: &Path) -> std::io::Result<Vec<String>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        let data = entry.metadata()?;
+        if data.is_file() && data.len() > 0 {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            files.push((data.mtime(), data.mtime_nsec(), name));
+        }
+    }
+    files.sort();
+    files.truncate(files.len().saturating_sub(SKIPPED_NEWEST));
+    Ok(files.into_iter().map(|(_, _, name)| name).collect())
+}
+
+/// Writes one byte and syncs the file.
+fn write_byte(path: &Path, offset: u64, byte: u8) -> std::io::Result<()> {
+    let file = std::fs::OpenOptions::new().write(true).open(path)?;
+    file.write_all_at(&[byte], offset)?;
+    file.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn set(folder: &Path) -> DiskSet {
+        let file = |name: &str| folder.join(name);
+        let paths = NodePaths {
+            log: file("log"),
+            data: folder.to_owned(),
+            marks: file("marks"),
+            clock: file("clock"),
+        };
+        DiskSet::without_mounts(&BTreeMap::from([(NodeId(1), paths)]))
+    }
+
+    #[test]
+    fn a_bit_is_flipped_in_a_file_at_rest_and_turned_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let old = vec![7_u8; 200_000];
+        for (age, name) in ["old", "spare", "log", "newest"].into_iter().enumerate() {
+            let path = folder.path().join(name);
+            std::fs::write(&path, &old).unwrap();
+            let time = std::time::UNIX_EPOCH + Duration::from_secs(1_000_000 + age as u64);
+            std::fs::File::options().write(true).open(&path).unwrap().set_modified(time).unwrap();
+        }
+        let before = Image::of(folder.path()).unwrap();
+        for seed in 0..20 {
+            let disks = set(folder.path());
+            let flipped = disks.flip(NodeId(1), seed).unwrap().unwrap();
+            assert_eq!(flipped.file, "old");
+            assert!(flipped.offset < 200_000 - MARGIN_BYTES as u64, "{flipped:?}");
+            let bytes = std::fs::read(folder.path().join("old")).unwrap();
+            let wrong: Vec<usize> = (0..bytes.len()).filter(|place| bytes[*place] != 7).collect();
+            assert_eq!(wrong, [flipped.offset as usize]);
+            assert!(disks.flip_back(NodeId(1)).unwrap());
+            assert!(!disks.flip_back(NodeId(1)).unwrap(), "only once");
+            assert_eq!(Image::of(folder.path()).unwrap(), before);
+            // The flip updated the file's modification time, so backdate it again.
+            let time = std::time::UNIX_EPOCH + Duration::from_secs(1_000_000);
+            let old = std::fs::File::options().write(true).open(folder.path().join("old"));
+            old.unwrap().set_modified(time).unwrap();
+        }
+    }
+
+    /// A test case: what the node writes to the file, whether the bit is restored, and the file's
+    /// final content.
+    type Rewritten = (Option<&'static [u8]>, bool, Option<&'static [u8]>);
+
+    #[test]
+    fn what_was_written_anew_is_not_turned_back() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str| folder.path().join(name);
+        let cases: [Rewritten; 4] = [
+            (None, true, Some(&[7; 100])),
+            (Some(&[9; 100]), false, Some(&[9; 100])),
+            (Some(&[7; 100]), false, Some(&[7; 100])),
+            (Some(&[]), false, Some(&[])),
+        ];
+        for (anew, turned, request) in cases {
+            for (age, name) in ["old", "spare", "log", "newest"].into_iter().enumerate() {
+                std::fs::write(file(name), [7; 100]).unwrap();
+                let time = std::time::UNIX_EPOCH + Duration::from_secs(1_000_000 + age as u64);
+                let options = std::fs::File::options().write(true).open(file(name));
+                options.unwrap().set_modified(time).unwrap();
+            }
+            let disks = set(folder.path());
+            assert_eq!(disks.flip(NodeId(1), 1).unwrap().unwrap().file, "old");
+            if let Some(bytes) = anew {
+                std::fs::write(file("old"), bytes).unwrap();
+            }
+            assert_eq!(disks.flip_back(NodeId(1)).unwrap(), turned, "{anew:?}");
+            assert_eq!(std::fs::read(file("old")).ok().as_deref(), request);
+        }
+    }
+
+    #[test]
+    fn wiping_empties_a_folder_keeps_it_and_forgets_the_flip() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["a", "b", "c", "d"] {
+            std::fs::write(folder.path().join(name), "x").unwrap();
+        }
+        std::fs::create_dir(folder.path().join("log")).unwrap();
+        std::fs::write(folder.path().join("log/1"), "x").unwrap();
+        let disks = set(folder.path());
+        let flipped = disks.flip(NodeId(1), 1).unwrap().unwrap();
+        disks.wipe(NodeId(1)).unwrap();
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
+        let byte = b'x' ^ (1 << flipped.bit);
+        std::fs::write(folder.path().join(flipped.file), [byte]).unwrap();
+        assert!(!disks.flip_back(NodeId(1)).unwrap(), "the next life's file is its own");
+    }
+
+    /// Creates a set with one fake disk. Also returns the disk's end of the connection, for the
+    /// test to drive.
+    fn played(folder: &Path, limit: Duration) -> (DiskSet, UnixStream) {
+        let (ours, theirs) = UnixStream::pair().unwrap();
+        ours.set_read_timeout(Some(limit)).unwrap();
+        let mut disks = set(folder);
+        disks.connections.insert(NodeId(1), Mutex::new(DiskConnection::new(ours)));
+        (disks, theirs)
+    }
+
+    fn answer(syncs: u64) -> String {
+        let mut answer = DiskReply::default();
+        answer.figures.syncs = syncs;
+        serde_json::to_string(&Ok::<_, String>(answer)).unwrap() + "\n"
+    }
+
+    #[test]
+    fn a_late_answer_is_nobodys() {
+        let folder = tempfile::tempdir().unwrap();
+        let (disks, mut theirs) = played(folder.path(), Duration::from_millis(1));
+        assert!(disks.request(NodeId(1), DiskCommand::Hang).unwrap_err().contains("no answer"));
+        theirs.write_all(answer(1).as_bytes()).unwrap();
+        let again = disks.request(NodeId(1), DiskCommand::Look);
+        assert!(again.unwrap_err().contains("gets no more commands"));
+    }
+
+    #[test]
+    fn a_release_waits_for_no_answer_and_leaves_none_to_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let (disks, mut theirs) = played(folder.path(), Duration::from_secs(10));
+        // The disk sends no answer yet. `release` returns anyway, because it does not wait for
+        // answers.
+        disks.release();
+        disks.release();
+        let refused = serde_json::to_string(&Err::<DiskReply, _>("no")).unwrap() + "\n";
+        theirs.write_all((answer(1) + &refused + &answer(3)).as_bytes()).unwrap();
+        assert_eq!(disks.request(NodeId(1), DiskCommand::Look).unwrap().figures.syncs, 3);
+        let mut told = String::new();
+        drop(disks);
+        std::io::Read::read_to_string(&mut theirs, &mut told).unwrap();
+        assert_eq!(told.lines().collect::<Vec<_>>(), ["\"heal\"", "\"heal\"", "\"look\""]);
+    }
+
+    #[test]
+    fn nothing_at_rest_is_nothing_to_flip() {
+        let folder = tempfile::tempdir().unwrap();
+        for name in ["a", "b", "c"] {
+            std::fs::write(folder.path().join(name), "x").unwrap();
+        }
+        assert_eq!(set(folder.path()).flip(NodeId(1), 1).unwrap(), None);
+        assert!(
+            set(folder.path())
+                .request(NodeId(1), DiskCommand::Look)
+                .unwrap_err()
+                .contains("not a simulated disk")
+        );
+    }
+}

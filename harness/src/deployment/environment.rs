@@ -1,0 +1,191 @@
+//! The environment that faults act on, made of real processes and proxies.
+//!
+//! Actions on processes block while they wait for the supervisor and read `/proc`. They therefore run
+//! on the runtime's blocking threads and never delay the clients.
+
+use super::{DeployError, Deployment};
+use crate::systems::Administrator;
+use faults::disk::{DiskCommand, DiskReply, Disks, FlippedBit};
+use faults::{
+    Administration, BoxFuture, Clocks, CpuShare, Environment, EnvironmentError, Members, Messages,
+    Network, ObservedProcess, ProcessUsage, Processors, Receipt,
+};
+use history::{Nanos, NodeId};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// What the environment needs from outside the deployment: the recorder's clock and files, and the
+/// observer's view of the leader.
+pub trait RunObserver: Send + Sync {
+    /// Returns the time since the start of the run, on the recorder's clock.
+    fn now(&self) -> Nanos;
+
+    /// Returns the last observed leader.
+    fn leader(&self) -> Option<NodeId>;
+
+    /// Returns the number of observed leader changes. The count never decreases.
+    fn leader_changes(&self) -> u64;
+
+    /// Completes when the system has served clients since this call, and `nodes` have caught up.
+    fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// Writes an event of the nemesis to the history.
+    fn record(&self, fault: &str, value: Value);
+
+    /// Writes a receipt to `faults.jsonl`.
+    fn receipt(&self, receipt: &Receipt);
+}
+
+/// The [`Environment`] of real processes. Its actions on processes need a Tokio runtime.
+pub struct RealEnvironment<W> {
+    pub(super) deployment: Deployment,
+    observer: W,
+    pub(super) administrator: Option<Arc<dyn Administrator>>,
+    /// The latest observed membership. Holding the lock during a membership change serializes
+    /// changes.
+    pub(super) latest_members: tokio::sync::Mutex<Members>,
+}
+
+impl<W: RunObserver> RealEnvironment<W> {
+    /// Creates the environment of a running deployment.
+    #[must_use]
+    pub fn new(deployment: Deployment, observer: W) -> Self {
+        let administrator = (deployment.under_test().profile().administrator)().map(Arc::from);
+        Self { deployment, observer, administrator, latest_members: tokio::sync::Mutex::default() }
+    }
+
+    pub(super) fn run_blocking<T: Send + 'static>(
+        &self,
+        action: impl FnOnce(&Deployment) -> Result<T, DeployError> + Send + 'static,
+    ) -> BoxFuture<'_, Result<T, EnvironmentError>> {
+        let deployment = self.deployment.clone();
+        Box::pin(async move {
+            match tokio::task::spawn_blocking(move || action(&deployment)).await {
+                Ok(Ok(done)) => Ok(done),
+                Ok(Err(error)) => Err(EnvironmentError(error.to_string())),
+                Err(error) => Err(EnvironmentError(error.to_string())),
+            }
+        })
+    }
+}
+
+impl<W: RunObserver> Environment for RealEnvironment<W> {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.deployment.nodes()
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        self.observer.leader()
+    }
+
+    fn leader_changes(&self) -> u64 {
+        self.observer.leader_changes()
+    }
+
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        self.observer.recovered(self.nodes())
+    }
+
+    fn now(&self) -> Nanos {
+        self.observer.now()
+    }
+
+    fn network(&self) -> &dyn Network {
+        self.deployment.hub()
+    }
+
+    fn administration(&self) -> Option<&dyn Administration> {
+        self.administrator.is_some().then_some(self as &dyn Administration)
+    }
+
+    fn disks(&self) -> Option<&dyn Disks> {
+        Some(self)
+    }
+
+    fn messages(&self) -> Option<&dyn Messages> {
+        self.deployment.relays().map(|relays| -> &dyn Messages { relays })
+    }
+
+    fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.kill(node))
+    }
+
+    fn restart(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.restart(node))
+    }
+
+    fn pause(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.pause(node))
+    }
+
+    fn resume(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.resume(node))
+    }
+
+    fn clocks(&self) -> Option<&dyn Clocks> {
+        self.deployment.clocks()
+    }
+
+    fn processors(&self) -> Option<&dyn Processors> {
+        Some(self)
+    }
+
+    fn record(&self, fault: &str, value: Value) {
+        self.observer.record(fault, value);
+    }
+
+    fn receipt(&self, receipt: &Receipt) {
+        self.observer.receipt(receipt);
+    }
+
+    fn release(&self, paused: &[NodeId]) {
+        self.deployment.release(paused);
+        self.deployment.hub().release();
+        self.deployment.release_disks();
+        if let Some(relays) = self.deployment.relays() {
+            relays.release();
+        }
+    }
+}
+
+impl<W: RunObserver> Disks for RealEnvironment<W> {
+    fn tell(
+        &self,
+        node: NodeId,
+        order: DiskCommand,
+    ) -> BoxFuture<'_, Result<DiskReply, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.request_disk(node, order))
+    }
+
+    fn flip(
+        &self,
+        node: NodeId,
+        seed: u64,
+    ) -> BoxFuture<'_, Result<Option<FlippedBit>, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.flip(node, seed))
+    }
+
+    fn flip_back(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.flip_back(node))
+    }
+
+    fn release(&self) {
+        self.deployment.release_disks();
+    }
+}
+
+impl<W: RunObserver> Processors for RealEnvironment<W> {
+    fn ration(
+        &self,
+        node: NodeId,
+        share: Option<CpuShare>,
+    ) -> BoxFuture<'_, Result<(), EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.ration(node, share))
+    }
+
+    fn look(&self, node: NodeId) -> BoxFuture<'_, Result<ProcessUsage, EnvironmentError>> {
+        self.run_blocking(move |deployment| deployment.processor_use(node))
+    }
+}

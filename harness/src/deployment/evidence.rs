@@ -1,0 +1,248 @@
+//! Kills, restarts, pauses and resumes real processes, and returns evidence of the effect: the
+//! state of the process afterwards, and not just that a signal was sent.
+
+use super::process_log::Intent;
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, READY_LIMIT, lock};
+use crate::deployment::supervisor::{NodeSignal, SupervisorError, evidence};
+use faults::disk::{DiskCommand, DiskReply, FlippedBit};
+use faults::{CpuShare, ObservedProcess, ProcessState, ProcessUsage};
+use history::NodeId;
+use std::time::{Duration, Instant};
+
+/// How often to check whether a killed node's ports are closed.
+const PORTS_PAUSE: Duration = Duration::from_millis(5);
+/// How long to wait for a process to stop or resume after the signal.
+const STATE_LIMIT: Duration = Duration::from_secs(2);
+
+impl Deployment {
+    /// Kills the node with SIGKILL, and returns once its process has been reaped. The page cache
+    /// survives, so this does not test whether the node synced its data.
+    ///
+    /// # Errors
+    /// The node is not running, or has not ended in time.
+    pub fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
+        self.inner.kill(node)
+    }
+
+    /// Starts a dead node with its existing data, and returns once it is ready. Does nothing if the
+    /// node is running.
+    ///
+    /// # Errors
+    /// The node did not become ready in time. The error has the end of its log.
+    pub fn restart(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
+        self.inner.restart(node)
+    }
+
+    /// Stops the node with SIGSTOP, and returns once `/proc` shows all its threads as stopped.
+    ///
+    /// # Errors
+    /// The node is not running, or did not stop in time.
+    pub fn pause(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
+        self.inner.signal_and_confirm(node, NodeSignal::Stop)
+    }
+
+    /// Resumes the node with SIGCONT, and returns once none of its threads is stopped.
+    ///
+    /// # Errors
+    /// The node is not running, or did not resume in time.
+    pub fn resume(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
+        self.inner.signal_and_confirm(node, NodeSignal::Continue)
+    }
+
+    /// Sends a command to a node's disk. After a command that makes a sync fail, the node is
+    /// allowed to exit.
+    ///
+    /// # Errors
+    /// The node has no simulated disk, or the disk does not answer in time.
+    pub fn request_disk(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, DeployError> {
+        if matches!(
+            order,
+            DiskCommand::FailSync | DiskCommand::FailEverySync | DiskCommand::FailNewFileSync
+        ) {
+            lock(&self.inner.process_log).record_intent(node, Intent::PermitExit);
+        }
+        self.inner.disks.request(node, order).map_err(DeployError::Disk)
+    }
+
+    /// Flips one bit in one of a dead node's older files. The node may then refuse to start.
+    ///
+    /// # Errors
+    /// The files cannot be read or written.
+    pub fn flip(&self, node: NodeId, seed: u64) -> Result<Option<FlippedBit>, DeployError> {
+        lock(&self.inner.process_log).set_damaged(node, true);
+        self.inner.disks.flip(node, seed).map_err(|e| DeployError::Disk(e.to_string()))
+    }
+
+    /// Restores the flipped bit of a dead node. Returns `false` if no bit had to be restored.
+    ///
+    /// # Errors
+    /// The files cannot be read or written.
+    pub fn flip_back(&self, node: NodeId) -> Result<bool, DeployError> {
+        let turned = self.inner.disks.flip_back(node);
+        let turned = turned.map_err(|error| DeployError::Disk(error.to_string()))?;
+        lock(&self.inner.process_log).set_damaged(node, false);
+        Ok(turned)
+    }
+
+    /// Returns whether the nodes' data is on simulated disks.
+    #[must_use]
+    pub fn has_disks(&self) -> bool {
+        self.inner.disks.are_mounted()
+    }
+
+    /// Heals all faults of every disk.
+    pub fn release_disks(&self) {
+        self.inner.disks.release();
+    }
+
+    /// Throttles the node's CPU by alternately stopping and resuming it. `None` removes the limit,
+    /// and waits until none of the node's threads is stopped.
+    ///
+    /// # Errors
+    /// The node is not running, or did not resume in time.
+    pub fn ration(&self, node: NodeId, share: Option<CpuShare>) -> Result<(), DeployError> {
+        match share {
+            Some(_) => self.inner.supervisor.ration(node, share).map(drop).map_err(Into::into),
+            // SIGCONT also removes the CPU limit.
+            None => self.inner.signal_and_confirm(node, NodeSignal::Continue).map(drop),
+        }
+    }
+
+    /// Returns the CPU time that the node's process has used, and whether the process is stopped.
+    ///
+    /// # Errors
+    /// The node is not running.
+    pub fn processor_use(&self, node: NodeId) -> Result<ProcessUsage, DeployError> {
+        let pid = lock(&self.inner.process_log).pid(node);
+        let look = |pid: i32| {
+            let (stopped, cpu) = evidence::stopped_and_cpu(pid)?;
+            let cpu_ms = u64::try_from(cpu.as_millis()).unwrap_or(u64::MAX);
+            Some(ProcessUsage { pid: pid.unsigned_abs(), cpu_ms, stopped })
+        };
+        pid.and_then(look).ok_or(DeployError::NotRunning(node))
+    }
+
+    /// Sends SIGCONT to these nodes, whatever their state, and resets all nodes to the machine's
+    /// clocks. Does not check the effect.
+    pub fn release(&self, paused: &[NodeId]) {
+        for node in paused {
+            if self.inner.supervisor.signal(*node, NodeSignal::Continue).is_ok() {
+                lock(&self.inner.process_log).paused(*node, false);
+            }
+        }
+        if let Some(clocks) = &self.inner.clocks {
+            clocks.release();
+        }
+    }
+}
+
+impl Inner {
+    pub(super) fn ready_limit(&self) -> Duration {
+        self.settings.system.profile().nodes.ready_limit.unwrap_or(READY_LIMIT)
+    }
+
+    pub(super) fn not_ready_in_time(&self) -> String {
+        format!("did not become ready in {} s", self.ready_limit().as_secs())
+    }
+
+    fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
+        let pid = lock(&self.process_log)
+            .record_intent(node, Intent::Kill)
+            .ok_or(DeployError::NotRunning(node))?;
+        if let Err(error) = self.supervisor.signal(node, NodeSignal::Kill) {
+            // After a timeout the signal may still be sent, so keep the intent.
+            if matches!(error, SupervisorError::Refused(_)) {
+                lock(&self.process_log).forget_intent(node, Intent::Kill);
+            }
+            return Err(error.into());
+        }
+        self.supervisor.await_exit(pid, KILL_LIMIT)?;
+        self.await_closed_ports(node)?;
+        Ok(sighting(node, pid, ProcessState::Gone))
+    }
+
+    /// Waits until the ports of a killed node with fixed addresses are closed. An open port shows
+    /// that a process outside the node's process group has survived the kill. Nodes without fixed
+    /// addresses get new ports with each start, so there is nothing to wait for.
+    fn await_closed_ports(&self, node: NodeId) -> Result<(), DeployError> {
+        let Some(networks) = &self.networks else { return Ok(()) };
+        let deadline = Instant::now() + KILL_LIMIT;
+        while networks.has_open_port(node) {
+            if Instant::now() >= deadline {
+                let seen = "a process still accepts connections at its address, and must have left its process group";
+                let (signal, wanted, seen) = ("SIGKILL", "gone", seen.to_owned());
+                return Err(DeployError::NotSeen { node, signal, wanted, seen });
+            }
+            std::thread::sleep(PORTS_PAUSE);
+        }
+        Ok(())
+    }
+
+    fn restart(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
+        let running = lock(&self.process_log).pid(node);
+        let pid = match running {
+            Some(pid) => pid,
+            None => {
+                self.await_closed_ports(node)?;
+                let pid = self.spawn(node)?;
+                if let Err(error) = self.connect(node, pid, Instant::now() + self.ready_limit()) {
+                    self.kill_unready(node, pid);
+                    return Err(error);
+                }
+                pid
+            }
+        };
+        let state = match evidence::thread_states(pid).as_slice() {
+            [] => ProcessState::Gone,
+            states if states.contains(&'T') => ProcessState::Stopped,
+            _ => ProcessState::Running,
+        };
+        Ok(sighting(node, pid, state))
+    }
+
+    /// Kills a node that hangs during its start, so that the next restart really starts it. Errors
+    /// are ignored, because the caller already reports that the node is not ready.
+    fn kill_unready(&self, node: NodeId, pid: i32) {
+        let mut process_log = lock(&self.process_log);
+        if process_log.pid(node) == Some(pid) {
+            process_log.record_intent(node, Intent::KillUnready);
+            drop(process_log);
+            let _ = self.supervisor.signal(node, NodeSignal::Kill);
+            let _ = self.supervisor.await_exit(pid, KILL_LIMIT);
+        }
+    }
+
+    fn signal_and_confirm(
+        &self,
+        node: NodeId,
+        signal: NodeSignal,
+    ) -> Result<ObservedProcess, DeployError> {
+        let pause = signal == NodeSignal::Stop;
+        let pid = self.supervisor.signal(node, signal)?;
+        lock(&self.process_log).paused(node, pause);
+        let (name, wanted, state, seen) = if pause {
+            let seen = evidence::await_stopped(pid, STATE_LIMIT);
+            ("SIGSTOP", "stopped", ProcessState::Stopped, seen)
+        } else {
+            let seen = evidence::await_running(pid, STATE_LIMIT);
+            ("SIGCONT", "running", ProcessState::Running, seen)
+        };
+        match seen {
+            Ok(_) => Ok(sighting(node, pid, state)),
+            Err(states) => Err(DeployError::NotSeen {
+                node,
+                signal: name,
+                wanted,
+                seen: match states.as_slice() {
+                    [] => "it is gone".to_owned(),
+                    states => format!("its threads are {states:?}"),
+                },
+            }),
+        }
+    }
+}
+
+pub(super) fn sighting(node: NodeId, pid: i32, state: ProcessState) -> ObservedProcess {
+    // Process IDs are positive, so the conversion is lossless.
+    ObservedProcess { node, pid: pid.unsigned_abs(), state }
+}

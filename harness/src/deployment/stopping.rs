@@ -1,0 +1,95 @@
+//! Stops a deployment: the system prepares its nodes, each node receives a signal, and nodes that
+//! have not stopped in time are killed. Afterwards nothing is left running, or the error says what
+//! is.
+
+use super::process_log::Intent;
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, lock};
+use crate::deployment::supervisor::{NodeSignal, SupervisorError};
+use history::NodeId;
+use std::time::{Duration, Instant};
+
+/// How a deployment ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Stopped {
+    /// Nodes that did not stop on SIGTERM in time and were killed.
+    pub forced: Vec<NodeId>,
+}
+
+impl Deployment {
+    /// Stops every node, kills those that have not stopped after `grace`, ends the supervisor, and checks that nothing is
+    /// left. If the system asks for it (`NodeProgram::is_killed_at_the_end`), the nodes are killed at once. Blocks for
+    /// up to `grace` plus a few seconds.
+    ///
+    /// # Errors
+    /// Something is still running.
+    pub fn stop_blocking(&self, grace: Duration) -> Result<Stopped, DeployError> {
+        self.prepare_stop(grace / 2);
+        self.inner.stop(grace)
+    }
+
+    /// Like [`stop_blocking`](Self::stop_blocking), but without blocking the caller's runtime.
+    ///
+    /// # Errors
+    /// Something is still running.
+    pub async fn stop(&self, grace: Duration) -> Result<Stopped, DeployError> {
+        let deployment = self.clone();
+        match tokio::task::spawn_blocking(move || deployment.stop_blocking(grace)).await {
+            Ok(stopped) => stopped,
+            Err(error) => Err(SupervisorError::LeftRunning(error.to_string()).into()),
+        }
+    }
+
+    /// Lets the system prepare all running nodes for shutdown, in parallel and for at most `limit`
+    /// each. A node that exits in the meantime counts as stopped.
+    pub(super) fn prepare_stop(&self, limit: Duration) {
+        let system = self.under_test();
+        let running = lock(&self.inner.process_log).running();
+        std::thread::scope(|scope| {
+            for (node, pid) in running {
+                let (Some(probe_address), Ok(spec)) = (self.address(node), self.inner.spec(node))
+                else {
+                    continue;
+                };
+                lock(&self.inner.process_log).record_intent(node, Intent::Stop);
+                // A paused node cannot answer, so resume it first. The signal may fail if the node
+                // has just exited.
+                let _ = self.inner.supervisor.signal(node, NodeSignal::Continue);
+                scope.spawn(move || system.stop(&spec, probe_address, pid, limit));
+            }
+        });
+    }
+}
+
+impl Inner {
+    fn stop(&self, grace: Duration) -> Result<Stopped, DeployError> {
+        let running = lock(&self.process_log).running();
+        for (node, _) in &running {
+            let (intent, signal) = match self.settings.system.profile().nodes.is_killed_at_the_end {
+                true => (Intent::Force, NodeSignal::Kill),
+                false => (Intent::Stop, NodeSignal::Terminate),
+            };
+            lock(&self.process_log).record_intent(*node, intent);
+            // A paused process handles SIGTERM only after SIGCONT. Both signals may fail if the
+            // node has just exited, which the process log records.
+            let _ = self.supervisor.signal(*node, NodeSignal::Continue);
+            let _ = self.supervisor.signal(*node, signal);
+        }
+        let deadline = Instant::now() + grace;
+        let mut forced = Vec::new();
+        for (node, pid) in &running {
+            let left = deadline.saturating_duration_since(Instant::now());
+            if self.supervisor.await_exit(*pid, left).is_err() {
+                lock(&self.process_log).record_intent(*node, Intent::Force);
+                let _ = self.supervisor.signal(*node, NodeSignal::Kill);
+                forced.push(*node);
+            }
+        }
+        for (_, pid) in running {
+            self.supervisor.await_exit(pid, KILL_LIMIT)?;
+        }
+        let kept = self.disks.copy_files().map_err(DeployError::Disk);
+        self.supervisor.close()?;
+        kept?;
+        Ok(Stopped { forced })
+    }
+}

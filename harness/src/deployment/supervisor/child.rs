@@ -1,0 +1,169 @@
+//! Starts a child of the supervisor.
+//!
+//! A child leads its own process group, so signals reach its descendants, and Ctrl-C in the
+//! terminal does not reach it. The child is killed when the supervisor dies. If the program supports
+//! it, the child reports that it is ready by writing one line to a pipe. A child may live in a
+//! network namespace, which it enters first.
+
+use super::message::{NamespacePaths, Spawn};
+use super::stop_schedule::StopSchedule;
+use crate::systems::READY_FD;
+use faults::netns::NamespaceHandle;
+use history::NodeId;
+use nix::fcntl::OFlag;
+use nix::sys::signal::{SigSet, Signal};
+use nix::unistd::Pid;
+use std::fs::{File, OpenOptions};
+use std::io::Read;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// The maximum length of the ready line, in bytes.
+const READY_LINE_LIMIT_BYTES: usize = 4096;
+
+/// A running child.
+#[derive(Debug)]
+pub(super) struct Child {
+    pub(super) node: NodeId,
+    /// When to stop and resume the child, if its CPU is throttled.
+    pub(super) stop_schedule: Option<StopSchedule>,
+    ready: Option<File>,
+    ready_text: Vec<u8>,
+}
+
+impl Child {
+    /// Returns the read end of the child's ready pipe, or `None` once the ready line has arrived.
+    pub(super) fn ready_fd(&self) -> Option<BorrowedFd<'_>> {
+        self.ready.as_ref().map(AsFd::as_fd)
+    }
+
+    /// Reads from the ready pipe. Returns the line exactly once, as soon as it is complete.
+    pub(super) fn take_ready_line(&mut self) -> Option<String> {
+        let pipe = self.ready.as_mut()?;
+        let mut buffer = [0u8; READY_LINE_LIMIT_BYTES];
+        match pipe.read(&mut buffer) {
+            Ok(0) => self.ready = None,
+            Ok(count) => self.ready_text.extend_from_slice(&buffer[..count]),
+            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => return None,
+            Err(_) => self.ready = None,
+        }
+        if let Some(end) = self.ready_text.iter().position(|byte| *byte == b'\n') {
+            self.ready = None;
+            let line = self.ready_text.drain(..=end).take(end).collect::<Vec<u8>>();
+            return Some(String::from_utf8_lossy(&line).into_owned());
+        }
+        if self.ready_text.len() > READY_LINE_LIMIT_BYTES {
+            self.ready = None;
+        }
+        None
+    }
+}
+
+/// Starts a child. The error is a sentence fragment.
+pub(super) fn start(spawn: &Spawn) -> Result<(i32, Child), String> {
+    let log = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .open(&spawn.log)
+        .map_err(|error| format!("open its log {}: {error}", spawn.log.display()))?;
+    let second = log.try_clone().map_err(|error| format!("share its log: {error}"))?;
+    let (ready, write) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
+        .map_err(|errno| format!("make its ready pipe: {errno}"))?;
+    let mut command = Command::new(&spawn.program);
+    command
+        .args(&spawn.args)
+        .envs(spawn.env.iter().map(|(name, value)| (name, value)))
+        .stdin(Stdio::null())
+        .stdout(log)
+        .stderr(second)
+        .process_group(0);
+    if spawn.program == Path::new("/proc/self/exe") {
+        command.arg0("harness");
+    }
+    let door = spawn.network.as_ref().map(open_namespaces).transpose()?;
+    set_up_child(&mut command, &write, door);
+    let process =
+        command.spawn().map_err(|error| format!("start {}: {error}", spawn.program.display()))?;
+    // The kernel's process IDs are at most 2^22, so the conversion cannot fail.
+    let pid = i32::try_from(process.id()).map_err(|error| error.to_string())?;
+    let ready = Some(File::from(ready));
+    let child = Child { node: spawn.node, stop_schedule: None, ready, ready_text: Vec::new() };
+    Ok((pid, child))
+}
+
+/// Starts the process that serves the disks, which inherits `socket`. The error is a sentence
+/// fragment.
+pub(super) fn start_disks(socket: &OwnedFd) -> Result<i32, String> {
+    let fd = socket.as_raw_fd();
+    let supervisor = nix::unistd::getpid();
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("harness").arg("disk").arg(format!("--socket-fd={fd}"));
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    let prepare = move || {
+        die_with_supervisor(supervisor)?;
+        // SAFETY: a plain system call on an open descriptor: the caller keeps it until the spawn
+        // has returned.
+        if unsafe { libc::fcntl(fd, libc::F_SETFD, 0) } < 0 {
+            return Err(std::io::Error::last_os_error());
+        }
+        Ok(())
+    };
+    // SAFETY: the closure runs between fork and exec and only makes system calls, as in
+    // `set_up_child`.
+    unsafe { command.pre_exec(prepare) };
+    let process = command.spawn().map_err(|error| error.to_string())?;
+    i32::try_from(process.id()).map_err(|error| error.to_string())
+}
+
+/// Makes the kernel kill this process when the supervisor dies, and unblocks all signals. Called in
+/// the child.
+fn die_with_supervisor(supervisor: Pid) -> std::io::Result<()> {
+    SigSet::empty().thread_set_mask()?;
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?;
+    if nix::unistd::getppid() != supervisor {
+        // The supervisor died before `set_pdeathsig` took effect.
+        return Err(std::io::Error::from(nix::errno::Errno::ESRCH));
+    }
+    Ok(())
+}
+
+/// Opens the namespaces of a node. The error is a sentence fragment.
+fn open_namespaces(network: &NamespacePaths) -> Result<NamespaceHandle, String> {
+    let open = |path: &Path| {
+        let file = File::open(path);
+        file.map(OwnedFd::from).map_err(|error| format!("find its network namespace: {error}"))
+    };
+    let user = network.user.as_deref().map(open).transpose()?;
+    Ok(NamespaceHandle::new(user, open(&network.net)?))
+}
+
+/// Makes the child enter its namespaces, die with the supervisor, and inherit its ready pipe.
+fn set_up_child(command: &mut Command, ready: &OwnedFd, door: Option<NamespaceHandle>) {
+    let supervisor = nix::unistd::getpid();
+    let ready = ready.as_raw_fd();
+    let prepare = move || {
+        if let Some(door) = &door {
+            // Enter the namespaces first, because the kernel may reset the parent-death signal when
+            // a process changes its credentials.
+            door.enter()?;
+        }
+        die_with_supervisor(supervisor)?;
+        // SAFETY: both numbers are plain integers; `ready` is open (the supervisor keeps it until
+        // the spawn has returned) and nothing else in this process uses `READY_FD`.
+        if unsafe { libc::dup2(ready, READY_FD) } < 0 {
+            return Err(std::io::Error::last_os_error());
+        }
+        // SAFETY: `READY_FD` is open since the call above, and nothing else in this process uses
+        // it. Clearing O_NONBLOCK gives the node a blocking end of the pipe. The supervisor's end has
+        // its own flags and does not change.
+        if unsafe { libc::fcntl(READY_FD, libc::F_SETFL, 0) } < 0 {
+            return Err(std::io::Error::last_os_error());
+        }
+        Ok(())
+    };
+    // SAFETY: the closure runs between fork and exec in a single-threaded process and only makes
+    // system calls; it allocates nothing and takes no lock.
+    unsafe { command.pre_exec(prepare) };
+}

@@ -1,0 +1,489 @@
+//! The supervisor: a small process that owns every process of a run, so that nothing outlives the
+//! harness, however the harness ends.
+//!
+//! [`Supervisor::start`] runs this program again as `harness supervisor`, in its own session, so that
+//! signals from the terminal do not reach it. The supervisor holds one end of a socket pair and is a
+//! subreaper. It starts nodes on request, each in its own process group, and reports when they end.
+//! The harness closes the other end of the pair when it exits or is killed. The supervisor then sends
+//! SIGKILL to every process group, including stopped ones, reaps the processes and exits.
+//!
+//! There are two further safeguards. The kernel kills the nodes if the supervisor dies
+//! (`PR_SET_PDEATHSIG`), and the harness notices a dead supervisor by its closed socket.
+//!
+//! Invariants:
+//!
+//! - The harness never signals a process itself. Only the supervisor reaps the processes, so only it
+//!   can be sure that a process ID has not been reused.
+//! - Every wait has a time limit, and every line and queue has a maximum size.
+//! - The supervisor starts with an exec and not as a plain fork, so it can be started while the
+//!   threads of an async runtime exist.
+//!
+//! [`Supervisor::start_with_disks`] makes the supervisor enter its own mount namespace first. Mounts in
+//! it are invisible to other processes, and the namespace ends with its last process. The supervisor
+//! then starts `harness disk` in this namespace, and the harness talks to that process directly. If
+//! the disk process ends, the run ends too, because the nodes would otherwise fail through no fault
+//! of their own.
+//!
+//! The supervisor does not restart nodes, and does not decide which exits were caused by faults; the
+//! deployment does both.
+
+mod child;
+pub mod evidence;
+mod message;
+mod process;
+mod stop_schedule;
+mod tree;
+
+pub use message::{ExitStatus, NamespacePaths, NodeSignal, Spawn};
+
+use crate::values::exit::{Exit, Failure};
+use faults::CpuShare;
+use history::NodeId;
+use message::{LineBuffer, Notice, Request};
+use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The timeout for starting the supervisor.
+const START_LIMIT: Duration = Duration::from_secs(10);
+/// The timeout for a request to the supervisor.
+const REPLY_LIMIT: Duration = Duration::from_secs(5);
+/// The timeout for the supervisor to kill all nodes and exit.
+const EXIT_LIMIT: Duration = Duration::from_secs(3);
+/// The timeout for a write to the supervisor.
+const WRITE_LIMIT: Duration = Duration::from_secs(2);
+
+/// An error in the supervisor or in the connection to it.
+#[derive(Debug, thiserror::Error)]
+pub enum SupervisorError {
+    /// The supervisor could not be started.
+    #[error("start the supervisor: {0}")]
+    Start(#[source] std::io::Error),
+    /// The supervisor has exited, and every node died with it.
+    #[error("the supervisor is gone ({0}), and every node with it")]
+    Gone(String),
+    /// The supervisor refused a request.
+    #[error("{0}")]
+    Refused(String),
+    /// The supervisor did not answer in time, or an expected event did not happen in time.
+    #[error("{what} within {limit:?}")]
+    Timeout {
+        /// The missing event, such as "no reply …".
+        what: String,
+        /// The time limit.
+        limit: Duration,
+    },
+    /// The supervisor or one of its descendants is still alive after the end of the run.
+    #[error("the supervisor left something behind: {0}")]
+    LeftRunning(String),
+}
+
+/// The exit of a node's process, which has been reaped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessExit {
+    /// The node.
+    pub node: NodeId,
+    /// The process ID, which is no longer in use.
+    pub pid: i32,
+    /// How the process ended.
+    pub status: ExitStatus,
+}
+
+/// A callback that runs on the reader thread whenever a node exits.
+pub type ExitHook = Box<dyn Fn(ProcessExit) + Send + Sync>;
+
+/// The flags of the hidden `harness supervisor`.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Args {
+    /// The inherited socket to the harness
+    #[arg(long)]
+    pub socket_fd: i32,
+    /// The inherited socket for commands to the disks, if the run has simulated disks
+    #[arg(long)]
+    pub disks_fd: Option<i32>,
+}
+
+/// Runs the supervisor process until it ends.
+///
+/// # Errors
+/// A descriptor is not a socket, or a descendant of the supervisor could not be ended.
+pub fn execute(args: Args) -> Result<Exit, Failure> {
+    let fd = args.socket_fd;
+    let refused = || Failure::usage(format!("descriptor {fd} in `--socket-fd` is not a socket"));
+    if !is_socket(fd) {
+        return Err(refused());
+    }
+    // SAFETY: the descriptor is open (checked above) and was inherited for this purpose. Nothing
+    // else in this process uses it, because the process has only just started.
+    let socket = UnixStream::from(unsafe { OwnedFd::from_raw_fd(fd) });
+    let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
+    nix::fcntl::fcntl(&socket, flags).map_err(|_| refused())?;
+    let disks = match args.disks_fd {
+        None => None,
+        Some(fd) if !is_socket(fd) => {
+            let message = format!("descriptor {fd} in `--disks-fd` is not a socket");
+            return Err(Failure::usage(message));
+        }
+        // SAFETY: as for `socket`: the descriptor is open, was inherited for this purpose, and is
+        // used nowhere else.
+        Some(fd) => Some(unsafe { OwnedFd::from_raw_fd(fd) }),
+    };
+    close_inherited_on_exec();
+    if process::serve(socket, disks) {
+        Ok(Exit::Valid)
+    } else {
+        Err(Failure::environment("a process of the run could not be ended"))
+    }
+}
+
+/// Sets close-on-exec on all inherited descriptors, so that they do not leak into the nodes. An
+/// inherited socket would otherwise be open in every node and look like a connection between nodes.
+/// Kernels before Linux 5.11 do not support this call; the nodes then inherit the descriptors.
+fn close_inherited_on_exec() {
+    let (first, last, how) = (3, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC);
+    // SAFETY: the call sets a flag on descriptors of this process, and accesses no memory.
+    let _ = unsafe { libc::syscall(libc::SYS_close_range, first, last, how) };
+}
+
+/// Returns whether a descriptor is a socket, and not one of the standard streams.
+pub(crate) fn is_socket(fd: i32) -> bool {
+    std::fs::metadata(format!("/proc/self/fd/{fd}"))
+        .is_ok_and(|data| std::os::unix::fs::FileTypeExt::is_socket(&data.file_type()))
+        && fd > 2
+}
+
+/// The harness's connection to its supervisor. Dropping it ends every node.
+pub struct Supervisor {
+    socket: UnixStream,
+    writing: Mutex<u64>,
+    process: Mutex<Option<Child>>,
+    /// The socket to the disk process, if there is one.
+    disks: Option<UnixDatagram>,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    state: Mutex<SupervisorState>,
+    changed: Condvar,
+    on_exit: Mutex<Option<ExitHook>>,
+}
+
+#[derive(Default)]
+struct SupervisorState {
+    /// Whether the supervisor has started. From then on, terminal signals cannot kill it.
+    started: bool,
+    /// Unread replies, by request ID.
+    replies: BTreeMap<u64, Result<i32, String>>,
+    /// The ready line of each running process, by process ID.
+    ready: BTreeMap<i32, String>,
+    /// How each process ended, by process ID.
+    exits: BTreeMap<i32, ProcessExit>,
+    /// Why the supervisor ended, if it did.
+    gone: Option<String>,
+}
+
+impl Supervisor {
+    /// Starts a supervisor from `executable`. Only tests use a path other than `/proc/self/exe`.
+    ///
+    /// # Errors
+    /// The process or its socket cannot be created.
+    pub fn start(executable: &Path) -> Result<Self, SupervisorError> {
+        Self::start_process(executable, None)
+    }
+
+    /// Like [`start`](Self::start), but in a new mount namespace and with a process that serves the
+    /// nodes' disks.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start), and if this machine does not allow such namespaces.
+    pub fn start_with_disks(executable: &Path) -> Result<Self, SupervisorError> {
+        let pair = UnixDatagram::pair().map_err(SupervisorError::Start)?;
+        Self::start_process(executable, Some(pair))
+    }
+
+    fn start_process(
+        executable: &Path,
+        disks: Option<(UnixDatagram, UnixDatagram)>,
+    ) -> Result<Self, SupervisorError> {
+        let (socket, theirs) = UnixStream::pair().map_err(SupervisorError::Start)?;
+        socket.set_write_timeout(Some(WRITE_LIMIT)).map_err(SupervisorError::Start)?;
+        let reading = socket.try_clone().map_err(SupervisorError::Start)?;
+        let (disks, their_disks) = disks.unzip();
+        let mut inherited = vec![("socket-fd", theirs.as_raw_fd())];
+        inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
+        let process = exec(executable, &inherited).map_err(SupervisorError::Start)?;
+        drop((theirs, their_disks));
+        let shared = Arc::new(Shared {
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            on_exit: Mutex::default(),
+        });
+        let heard = Arc::clone(&shared);
+        std::thread::Builder::new()
+            .name("guardian".to_owned())
+            .spawn(move || heard.listen(reading))
+            .map_err(SupervisorError::Start)?;
+        let process = Mutex::new(Some(process));
+        let supervisor = Self { socket, writing: Mutex::new(0), process, disks, shared };
+        let started = |state: &mut SupervisorState| state.started.then_some(Ok(()));
+        supervisor.shared.wait("no message from the supervisor", START_LIMIT, started)?;
+        Ok(supervisor)
+    }
+
+    /// Sets the callback for future node exits. It is called once per exit, in order, and before
+    /// [`await_exit`](Self::await_exit) returns.
+    pub fn on_exit(&self, hook: ExitHook) {
+        *lock(&self.shared.on_exit) = Some(hook);
+    }
+
+    /// Starts a node and returns its process ID.
+    ///
+    /// # Errors
+    /// The node is already running, its program or log cannot be opened, or the supervisor has ended.
+    pub fn spawn(&self, spawn: Spawn) -> Result<i32, SupervisorError> {
+        self.request(|id| Request::Spawn { id, spawn })
+    }
+
+    /// Sends a signal to a node's process group. Returns the node's process ID.
+    ///
+    /// # Errors
+    /// The node is not running, or the supervisor has ended.
+    pub fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, SupervisorError> {
+        self.request(|id| Request::Signal { id, node, signal })
+    }
+
+    /// Throttles a node's CPU by alternately stopping and resuming its process group, or removes
+    /// the limit. Returns the node's process ID. Any signal to the node also removes the limit.
+    ///
+    /// # Errors
+    /// The node is not running, or the supervisor has ended.
+    pub fn ration(&self, node: NodeId, share: Option<CpuShare>) -> Result<i32, SupervisorError> {
+        self.request(|id| Request::Ration { id, node, ration: share })
+    }
+
+    /// Registers files to remove after every descendant of the supervisor has ended, however the run
+    /// ends.
+    ///
+    /// # Errors
+    /// The supervisor has ended.
+    pub fn remove_at_end(&self, files: Vec<PathBuf>) -> Result<(), SupervisorError> {
+        self.request(|id| Request::RemoveAtEnd { id, files }).map(drop)
+    }
+
+    /// Waits for the line that a node writes when it is ready.
+    ///
+    /// # Errors
+    /// [`SupervisorError::Refused`] if the node ended first, with its exit status, and
+    /// [`SupervisorError::Timeout`] if neither happened within `limit`.
+    pub fn await_ready(&self, pid: i32, limit: Duration) -> Result<String, SupervisorError> {
+        self.shared.wait("no ready line", limit, |state| {
+            if let Some(line) = state.ready.get(&pid) {
+                return Some(Ok(line.clone()));
+            }
+            let exit = state.exits.get(&pid)?;
+            let reason = format!("exited before it was ready ({})", exit.status);
+            Some(Err(SupervisorError::Refused(reason)))
+        })
+    }
+
+    /// Waits until a process has ended and has been reaped.
+    ///
+    /// # Errors
+    /// The process did not end within `limit`, or the supervisor has ended.
+    pub fn await_exit(&self, pid: i32, limit: Duration) -> Result<ProcessExit, SupervisorError> {
+        self.shared.wait("no exit", limit, |state| state.exits.get(&pid).copied().map(Ok))
+    }
+
+    /// Returns the supervisor's process ID, or `None` once it has exited.
+    #[must_use]
+    pub fn pid(&self) -> Option<u32> {
+        lock(&self.process).as_ref().map(Child::id)
+    }
+
+    /// Returns the socket to the disk process, if there is one.
+    #[must_use]
+    pub fn disks(&self) -> Option<&UnixDatagram> {
+        self.disks.as_ref()
+    }
+
+    /// Ends every node and the supervisor.
+    ///
+    /// # Errors
+    /// [`SupervisorError::LeftRunning`] if the supervisor had to be killed or could not end all
+    /// processes.
+    pub fn close(&self) -> Result<(), SupervisorError> {
+        self.end()
+    }
+
+    fn request(&self, request: impl FnOnce(u64) -> Request) -> Result<i32, SupervisorError> {
+        let id = {
+            // Only one thread writes at a time, so that lines do not interleave.
+            let mut last = lock(&self.writing);
+            *last += 1;
+            let line = message::line(&request(*last))
+                .map_err(|error| SupervisorError::Refused(error.to_string()))?;
+            if line.len() > message::LINE_LIMIT_BYTES {
+                return Err(SupervisorError::Refused("the command is too long".to_owned()));
+            }
+            (&self.socket)
+                .write_all(&line)
+                .map_err(|error| self.shared.gone(&error.to_string()))?;
+            *last
+        };
+        self.shared.wait("no reply from the supervisor", REPLY_LIMIT, |state| {
+            let reply = state.replies.remove(&id)?;
+            Some(reply.map_err(SupervisorError::Refused))
+        })
+    }
+
+    fn end(&self) -> Result<(), SupervisorError> {
+        let Some(mut process) = lock(&self.process).take() else {
+            return Ok(());
+        };
+        // An error means that the socket is already closed, which is the goal.
+        let _ = self.socket.shutdown(std::net::Shutdown::Both);
+        let deadline = Instant::now() + EXIT_LIMIT;
+        while Instant::now() < deadline {
+            match process.try_wait() {
+                Ok(Some(status)) if status.success() => return Ok(()),
+                Ok(Some(status)) => return Err(SupervisorError::LeftRunning(status.to_string())),
+                Ok(None) => std::thread::sleep(Duration::from_millis(1)),
+                Err(error) => return Err(SupervisorError::LeftRunning(error.to_string())),
+            }
+        }
+        // The nodes die with the supervisor (`PR_SET_PDEATHSIG`).
+        let _ = process.kill();
+        let _ = process.wait();
+        Err(SupervisorError::LeftRunning("it did not exit".to_owned()))
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        // Errors cannot be returned here. Callers that need them call `close`.
+        let _ = self.end();
+    }
+}
+
+impl Shared {
+    /// Reads messages on the reader thread until the supervisor closes its socket or breaks the
+    /// protocol.
+    fn listen(&self, mut socket: UnixStream) {
+        let mut lines = LineBuffer::default();
+        let mut buffer = [0u8; 16 * 1024];
+        let reason = loop {
+            let count = match socket.read(&mut buffer) {
+                Ok(0) => break "it closed its socket".to_owned(),
+                Ok(count) => count,
+                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
+                Err(error) => break error.to_string(),
+            };
+            let Ok(complete) = lines.push(&buffer[..count]) else {
+                break "it sent too long a line".to_owned();
+            };
+            if let Some(reason) = complete.iter().find_map(|line| self.handle_line(line)) {
+                break reason;
+            }
+        };
+        lock(&self.state).gone.get_or_insert(reason);
+        self.changed.notify_all();
+    }
+
+    /// Handles a line. If the reader must stop, returns the reason.
+    fn handle_line(&self, line: &[u8]) -> Option<String> {
+        let notice = match serde_json::from_slice(line) {
+            Ok(notice) => notice,
+            Err(error) => return Some(format!("it sent something other than a notice: {error}")),
+        };
+        if let Notice::Exited { node, pid, status } = notice {
+            // Call the hook before the state changes. The exit is then recorded before `await_exit`
+            // returns.
+            if let Some(hook) = lock(&self.on_exit).as_ref() {
+                hook(ProcessExit { node, pid, status });
+            }
+        }
+        let mut state = lock(&self.state);
+        match notice {
+            Notice::Started => state.started = true,
+            Notice::Done { id, pid } => drop(state.replies.insert(id, Ok(pid))),
+            Notice::Failed { id, reason } => drop(state.replies.insert(id, Err(reason))),
+            Notice::Ready { pid, line, .. } => drop(state.ready.insert(pid, line)),
+            Notice::Exited { node, pid, status } => {
+                state.ready.remove(&pid);
+                state.exits.insert(pid, ProcessExit { node, pid, status });
+            }
+            Notice::Leaving { reason } => state.gone = Some(reason),
+        }
+        drop(state);
+        self.changed.notify_all();
+        None
+    }
+
+    fn wait<T>(
+        &self,
+        what: &str,
+        limit: Duration,
+        mut look: impl FnMut(&mut SupervisorState) -> Option<Result<T, SupervisorError>>,
+    ) -> Result<T, SupervisorError> {
+        let deadline = Instant::now() + limit;
+        let mut state = lock(&self.state);
+        loop {
+            if let Some(found) = look(&mut state) {
+                return found;
+            }
+            if let Some(reason) = &state.gone {
+                return Err(SupervisorError::Gone(reason.clone()));
+            }
+            let left = deadline.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                let what = what.to_owned();
+                return Err(SupervisorError::Timeout { what, limit });
+            }
+            state =
+                self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
+    fn gone(&self, otherwise: &str) -> SupervisorError {
+        let known = lock(&self.state).gone.clone();
+        SupervisorError::Gone(known.unwrap_or_else(|| otherwise.to_owned()))
+    }
+}
+
+/// Runs `executable supervisor` in a new session, with these descriptors inherited.
+fn exec(executable: &Path, inherited: &[(&str, RawFd)]) -> std::io::Result<Child> {
+    let fds: Vec<RawFd> = inherited.iter().map(|(_, fd)| *fd).collect();
+    let mut command = Command::new(executable);
+    command
+        .arg0("harness")
+        .arg("guardian")
+        .args(inherited.iter().map(|(flag, fd)| format!("--{flag}={fd}")))
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null());
+    let prepare = move || {
+        nix::unistd::setsid()?;
+        for fd in &fds {
+            // SAFETY: a plain system call on an open descriptor: the parent keeps its sockets until
+            // the spawn has returned. The call lets the descriptor survive the exec.
+            if unsafe { libc::fcntl(*fd, libc::F_SETFD, 0) } < 0 {
+                return Err(std::io::Error::last_os_error());
+            }
+        }
+        Ok(())
+    };
+    // SAFETY: the closure runs between fork and exec and only makes async-signal-safe system calls.
+    // It neither allocates memory nor takes a lock.
+    unsafe { command.pre_exec(prepare) };
+    command.spawn()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,368 @@
+//! The supervisor process: a single thread with a poll loop, and no async runtime.
+//!
+//! It runs as `harness supervisor --socket-fd N`, which only [`super::Supervisor::start`] uses. When
+//! the harness is gone, the supervisor kills and reaps all its descendants and exits. It does not
+//! restart nodes, judge exits or write files. It only opens the logs that the nodes write to, and
+//! removes the files it was told to remove at the end.
+
+use super::child::{self, Child};
+use super::message::{self, ExitStatus, LineBuffer, NodeSignal, Notice, Request};
+use super::stop_schedule::StopSchedule;
+use super::tree;
+use faults::CpuShare;
+use faults::disk::namespace::IdMaps;
+use history::NodeId;
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::{SigSet, Signal, kill, killpg};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+use std::collections::BTreeMap;
+use std::io::{ErrorKind, Read, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+/// How long to wait for all descendants to end after SIGKILL.
+const REAP_LIMIT: Duration = Duration::from_millis(1500);
+/// How many unsent bytes to buffer at most if the harness stops reading.
+const OUTBOX_LIMIT_BYTES: usize = 1024 * 1024;
+/// The maximum time between two iterations of the loop, in milliseconds, so that every wait has a
+/// limit.
+const TICK_MS: u16 = 1000;
+/// How often to check for remaining descendants, in milliseconds.
+const REAP_PAUSE_MS: u16 = 5;
+
+/// Why the loop ended. The nodes are killed in every case.
+#[derive(Debug, thiserror::Error)]
+enum StopReason {
+    /// The harness closed its socket or died.
+    #[error("the harness is gone")]
+    HarnessGone,
+    /// The harness violated the protocol or stopped reading.
+    #[error("the harness broke the protocol: {0}")]
+    Protocol(String),
+    /// A required system call failed.
+    #[error("{0}: {1}")]
+    System(&'static str, Errno),
+    /// The disk process ended or could not be started.
+    #[error("the disks under the nodes: {0}")]
+    Disks(String),
+}
+
+/// Serves `socket` until the harness is gone, then kills and reaps all descendants. Returns whether
+/// all of them have ended.
+pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
+    let mut supervisor = SupervisorProcess {
+        socket,
+        incoming: LineBuffer::default(),
+        outbox: Vec::new(),
+        children: BTreeMap::new(),
+        disks: None,
+        files_to_remove: Vec::new(),
+    };
+    let ending = match supervisor.prepare(disks) {
+        Ok(signals) => supervisor.run(&signals),
+        Err(ending) => ending,
+    };
+    let reason = ending.to_string();
+    // Errors are ignored: if the harness is gone, nobody reads this message.
+    let _ = supervisor.send(&Notice::Leaving { reason });
+    let _ = supervisor.flush();
+    supervisor.kill_all();
+    let nothing_left = supervisor.reap_all();
+    supervisor.remove_files();
+    nothing_left
+}
+
+struct SupervisorProcess {
+    socket: UnixStream,
+    incoming: LineBuffer,
+    outbox: Vec<u8>,
+    /// The live children, by process id.
+    children: BTreeMap<i32, Child>,
+    /// The process ID of the disk process.
+    disks: Option<i32>,
+    /// The files to remove at the end.
+    files_to_remove: Vec<PathBuf>,
+}
+
+impl SupervisorProcess {
+    /// Makes this process a subreaper, and blocks signals so that they can be read from a
+    /// descriptor. SIGCHLD is handled; terminal and session signals are ignored.
+    fn prepare(&mut self, disks: Option<OwnedFd>) -> Result<SignalFd, StopReason> {
+        if let Some(socket) = disks {
+            IdMaps::new()
+                .enter()
+                .map_err(|errno| StopReason::System("enter a mount namespace", errno))?;
+            self.disks = Some(child::start_disks(&socket).map_err(StopReason::Disks)?);
+        }
+        nix::sys::prctl::set_child_subreaper(true)
+            .map_err(|errno| StopReason::System("become subreaper", errno))?;
+        let mut signals = SigSet::empty();
+        for signal in [
+            Signal::SIGCHLD,
+            Signal::SIGINT,
+            Signal::SIGTERM,
+            Signal::SIGHUP,
+            Signal::SIGQUIT,
+            Signal::SIGTSTP,
+            Signal::SIGPIPE,
+        ] {
+            signals.add(signal);
+        }
+        signals.thread_block().map_err(|errno| StopReason::System("block signals", errno))?;
+        self.socket
+            .set_nonblocking(true)
+            .map_err(|error| StopReason::System("set up the socket", errno_of(&error)))?;
+        SignalFd::with_flags(&signals, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)
+            .map_err(|errno| StopReason::System("open a signalfd", errno))
+    }
+
+    fn run(&mut self, signals: &SignalFd) -> StopReason {
+        let started = self.send(&Notice::Started).and_then(|()| self.flush());
+        if let Err(ending) = started {
+            return ending;
+        }
+        loop {
+            if let Err(ending) = self.run_once(signals) {
+                return ending;
+            }
+        }
+    }
+
+    /// Waits for an event, and then checks every source of events. This is simple, and cheap
+    /// because events are rare.
+    fn run_once(&mut self, signals: &SignalFd) -> Result<(), StopReason> {
+        self.wait(signals)?;
+        while matches!(signals.read_signal(), Ok(Some(_))) {}
+        self.apply_stop_schedules();
+        self.forward_ready_lines()?;
+        self.reap()?;
+        self.read_requests()?;
+        self.flush()
+    }
+
+    fn wait(&self, signals: &SignalFd) -> Result<(), StopReason> {
+        let mut interest = PollFlags::POLLIN;
+        interest.set(PollFlags::POLLOUT, !self.outbox.is_empty());
+        let mut watched = vec![
+            PollFd::new(self.socket.as_fd(), interest),
+            PollFd::new(signals.as_fd(), PollFlags::POLLIN),
+        ];
+        for child in self.children.values() {
+            if let Some(ready) = child.ready_fd() {
+                watched.push(PollFd::new(ready, PollFlags::POLLIN));
+            }
+        }
+        match poll(&mut watched, PollTimeout::from(self.tick_ms())) {
+            Ok(_) | Err(Errno::EINTR) => Ok(()),
+            Err(errno) => Err(StopReason::System("poll", errno)),
+        }
+    }
+
+    /// Forwards the ready lines that have arrived.
+    fn forward_ready_lines(&mut self) -> Result<(), StopReason> {
+        let mut lines = Vec::new();
+        for (pid, child) in &mut self.children {
+            if let Some(line) = child.take_ready_line() {
+                let (node, pid) = (child.node, *pid);
+                lines.push(Notice::Ready { node, pid, line });
+            }
+        }
+        lines.iter().try_for_each(|notice| self.send(notice))
+    }
+
+    /// Reaps all children that have ended, and reports those that were nodes.
+    fn reap(&mut self) -> Result<(), StopReason> {
+        loop {
+            let (pid, status) = match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+                Ok(WaitStatus::Exited(pid, code)) => (pid, ExitStatus::Code(code)),
+                Ok(WaitStatus::Signaled(pid, signal, _)) => {
+                    (pid, ExitStatus::Signal(signal as i32))
+                }
+                Ok(WaitStatus::StillAlive) | Err(Errno::ECHILD) => return Ok(()),
+                Ok(_) | Err(Errno::EINTR) => continue,
+                Err(errno) => return Err(StopReason::System("wait for a child", errno)),
+            };
+            if self.disks == Some(pid.as_raw()) {
+                return Err(StopReason::Disks(format!("their process ended ({status})")));
+            }
+            if let Some(child) = self.children.remove(&pid.as_raw()) {
+                self.send(&Notice::Exited { node: child.node, pid: pid.as_raw(), status })?;
+            }
+        }
+    }
+
+    fn read_requests(&mut self) -> Result<(), StopReason> {
+        let mut buffer = [0u8; 16 * 1024];
+        loop {
+            let count = match self.socket.read(&mut buffer) {
+                Ok(0) => return Err(StopReason::HarnessGone),
+                Ok(count) => count,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                Err(_) => return Err(StopReason::HarnessGone),
+            };
+            let lines = self
+                .incoming
+                .push(&buffer[..count])
+                .map_err(|error| StopReason::Protocol(error.to_string()))?;
+            for line in lines {
+                let request = serde_json::from_slice(&line)
+                    .map_err(|error| StopReason::Protocol(error.to_string()))?;
+                self.handle(request)?;
+            }
+        }
+    }
+
+    fn handle(&mut self, request: Request) -> Result<(), StopReason> {
+        let notice = match request {
+            Request::Spawn { id, spawn } => match self.spawn(&spawn) {
+                Ok(pid) => Notice::Done { id, pid },
+                Err(reason) => Notice::Failed { id, reason },
+            },
+            Request::Signal { id, node, signal } => match self.signal(node, signal) {
+                Ok(pid) => Notice::Done { id, pid },
+                Err(reason) => Notice::Failed { id, reason },
+            },
+            Request::Ration { id, node, ration: share } => match self.set_cpu_share(node, share) {
+                Ok(pid) => Notice::Done { id, pid },
+                Err(reason) => Notice::Failed { id, reason },
+            },
+            Request::RemoveAtEnd { id, files } => {
+                self.files_to_remove.extend(files);
+                Notice::Done { id, pid: 0 }
+            }
+        };
+        self.send(&notice)
+    }
+
+    fn spawn(&mut self, spawn: &message::Spawn) -> Result<i32, String> {
+        if self.child_of(spawn.node).is_some() {
+            return Err(format!("{} is running already", spawn.node));
+        }
+        let (pid, child) = child::start(spawn)?;
+        self.children.insert(pid, child);
+        Ok(pid)
+    }
+
+    fn signal(&mut self, node: NodeId, signal: NodeSignal) -> Result<i32, String> {
+        let pid = self.child_of(node).ok_or_else(|| format!("{node} is not running"))?;
+        if let Some(child) = self.children.get_mut(&pid) {
+            // Remove the stop schedule, so that its next signal does not undo this one.
+            child.stop_schedule = None;
+        }
+        let signal = match signal {
+            NodeSignal::Kill => Signal::SIGKILL,
+            NodeSignal::Stop => Signal::SIGSTOP,
+            NodeSignal::Continue => Signal::SIGCONT,
+            NodeSignal::Terminate => Signal::SIGTERM,
+        };
+        // The child became a group leader before exec and has not been reaped, so its ID cannot
+        // have been reused.
+        tree::signal(pid, signal).map_err(|errno| format!("send {signal}: {errno}"))?;
+        Ok(pid)
+    }
+
+    /// Sets or removes a node's CPU limit. A throttled node alternates between running and being
+    /// stopped, and runs first.
+    fn set_cpu_share(&mut self, node: NodeId, share: Option<CpuShare>) -> Result<i32, String> {
+        let pid = self.signal(node, NodeSignal::Continue)?;
+        if let (Some(child), Some(share)) = (self.children.get_mut(&pid), share) {
+            child.stop_schedule = Some(StopSchedule::start(share, Instant::now()));
+        }
+        Ok(pid)
+    }
+
+    /// Stops or resumes every throttled node whose current phase is over.
+    fn apply_stop_schedules(&mut self) {
+        let now = Instant::now();
+        for (pid, child) in &mut self.children {
+            if let Some(signal) =
+                child.stop_schedule.as_mut().and_then(|schedule| schedule.next_signal(now))
+            {
+                // ESRCH only means that the group has already ended.
+                let _ = tree::signal(*pid, signal);
+            }
+        }
+    }
+
+    /// Returns the poll timeout: the time until the next scheduled stop or resume, capped at
+    /// [`TICK_MS`].
+    fn tick_ms(&self) -> u16 {
+        let now = Instant::now();
+        let schedules = self.children.values().filter_map(|child| child.stop_schedule.as_ref());
+        schedules.map(|schedule| schedule.left_ms(now)).min().unwrap_or(TICK_MS).min(TICK_MS)
+    }
+
+    /// Removes the registered files. Errors are ignored: a file may already be gone, and there is
+    /// nobody to report to.
+    fn remove_files(&self) {
+        for file in &self.files_to_remove {
+            let _ = std::fs::remove_file(file);
+        }
+    }
+
+    fn child_of(&self, node: NodeId) -> Option<i32> {
+        self.children.iter().find(|(_, child)| child.node == node).map(|(pid, _)| *pid)
+    }
+
+    fn send(&mut self, notice: &Notice) -> Result<(), StopReason> {
+        let line =
+            message::line(notice).map_err(|error| StopReason::Protocol(error.to_string()))?;
+        if self.outbox.len() + line.len() > OUTBOX_LIMIT_BYTES {
+            return Err(StopReason::Protocol("it does not read".to_owned()));
+        }
+        self.outbox.extend_from_slice(&line);
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), StopReason> {
+        while !self.outbox.is_empty() {
+            match self.socket.write(&self.outbox) {
+                Ok(0) => return Err(StopReason::HarnessGone),
+                Ok(count) => drop(self.outbox.drain(..count)),
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(()),
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(_) => return Err(StopReason::HarnessGone),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends SIGKILL to every process group, which also ends stopped processes.
+    fn kill_all(&self) {
+        for pid in self.children.keys() {
+            // ESRCH only means that the group has already ended.
+            let _ = killpg(Pid::from_raw(*pid), Signal::SIGKILL);
+        }
+    }
+
+    /// Reaps all descendants. Any that left their process group are reparented to this subreaper
+    /// when their parents exit, and are then killed.
+    fn reap_all(&self) -> bool {
+        let deadline = Instant::now() + REAP_LIMIT;
+        loop {
+            match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+                Err(Errno::ECHILD) => return true,
+                Ok(WaitStatus::StillAlive) => {
+                    if Instant::now() >= deadline {
+                        return false;
+                    }
+                    for pid in tree::children(Pid::this()) {
+                        let _ = kill(pid, Signal::SIGKILL);
+                    }
+                    let _ = poll(&mut [], PollTimeout::from(REAP_PAUSE_MS));
+                }
+                Ok(_) | Err(_) => {}
+            }
+        }
+    }
+}
+
+fn errno_of(error: &std::io::Error) -> Errno {
+    Errno::from_raw(error.raw_os_error().unwrap_or(0))
+}

@@ -1,0 +1,166 @@
+//! Schedules the audits of a run, which look for connections between nodes that bypass the proxies.
+//!
+//! There is an audit when the first leader is known, after every heal, and before the end. An audit blocks for some
+//! milliseconds and therefore runs on the runtime's blocking threads. If several faults are healed during an audit,
+//! they are coalesced into one further audit. Every audit adds a line to `cluster.jsonl`. The first bypass that is
+//! found ends the run, and the run is never judged, because its partitions did not separate the nodes.
+
+use super::EndReason;
+use crate::deployment::{DeployError, Deployment};
+use crate::records::Observed;
+use crate::records::recorder::Journal;
+use crate::values::exit::Failure;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinHandle;
+
+/// The time limit of one audit.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// The audits of one run. They stop when this is dropped.
+pub(super) struct Audits {
+    auditor: Auditor,
+    task: JoinHandle<()>,
+}
+
+#[derive(Clone)]
+struct Auditor {
+    deployment: Deployment,
+    journal: Arc<Journal>,
+    found: Arc<watch::Sender<Option<Failure>>>,
+}
+
+impl Audits {
+    /// Starts an audit after every heal from now on.
+    pub(super) fn start(
+        deployment: Deployment,
+        journal: Arc<Journal>,
+        healed: Arc<Notify>,
+    ) -> Self {
+        let found = Arc::new(watch::channel(None).0);
+        let auditor = Auditor { deployment, journal, found };
+        let repeated = auditor.clone();
+        let task = tokio::spawn(async move {
+            loop {
+                healed.notified().await;
+                // The result of the audit is in `found`.
+                let _ = repeated.audit().await;
+            }
+        });
+        Self { auditor, task }
+    }
+
+    /// Runs an audit immediately.
+    ///
+    /// # Errors
+    /// When this or an earlier audit found such a connection, or when the audit is not possible.
+    pub(super) async fn audit(&self) -> Result<(), Failure> {
+        let audited = self.auditor.audit().await;
+        self.found().map_or(audited, Err)
+    }
+
+    /// Runs the final audit. After a failure, an audit that is impossible (for example, because the nodes are gone) is
+    /// not an error.
+    ///
+    /// # Errors
+    /// As for [`audit`](Self::audit).
+    pub(super) async fn final_audit(&self, after_failure: bool) -> Result<(), Failure> {
+        let audited = self.auditor.run_audit(after_failure).await;
+        self.found().map_or(audited, Err)
+    }
+
+    /// Returns the error of the first audit that found a proxy bypass.
+    pub(super) fn found(&self) -> Option<Failure> {
+        self.auditor.found.borrow().clone()
+    }
+
+    /// Completes when an audit finds a proxy bypass.
+    pub(super) fn leak(&self) -> impl Future<Output = Failure> + use<> {
+        let mut found = self.auditor.found.subscribe();
+        async move {
+            match found.wait_for(Option::is_some).await.map(|found| found.clone()) {
+                Ok(Some(failure)) => failure,
+                // No more audits will follow.
+                _ => std::future::pending().await,
+            }
+        }
+    }
+}
+
+impl Drop for Audits {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Combines the outcome of the run with the last audit. If the run failed and the audit found a
+/// bypass, the bypass is reported, with the other failure as a detail.
+pub(super) fn with_final_audit(
+    ended: Result<EndReason, Failure>,
+    audited: Result<(), Failure>,
+) -> Result<EndReason, Failure> {
+    match (ended, audited) {
+        (ended, Ok(())) => ended,
+        (Ok(_), Err(leak)) => Err(leak),
+        (Err(failure), Err(leak)) if failure == leak => Err(leak),
+        (Err(failure), Err(leak)) => Err(leak.details([failure.message])),
+    }
+}
+
+impl Auditor {
+    async fn audit(&self) -> Result<(), Failure> {
+        self.run_audit(false).await
+    }
+
+    async fn run_audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
+        let deployment = self.deployment.clone();
+        let auditing = tokio::task::spawn_blocking(move || deployment.audit());
+        let (failure, is_leak) = match tokio::time::timeout(LIMIT, auditing).await {
+            Ok(Ok(Ok(sockets))) => {
+                let callers = self.deployment.callers();
+                self.journal.observe(Observed::Audit { sockets, callers });
+                return Ok(());
+            }
+            Ok(Ok(Err(error))) => {
+                let is_leak = matches!(error, DeployError::Bypassed(_));
+                (Failure::from(error), is_leak)
+            }
+            Ok(Err(error)) => {
+                (Failure::environment(format!("the bypass audit failed: {error}")), false)
+            }
+            Err(_) => {
+                let limit = LIMIT.as_secs();
+                let why = format!("the bypass audit took longer than {limit} s");
+                (Failure::environment(why), false)
+            }
+        };
+        if may_be_impossible && !is_leak {
+            return Ok(());
+        }
+        // Write the line before reporting the failure, so that `harness check` will not judge this run later either.
+        self.journal.observe(Observed::Unaudited { text: failure.message.clone() });
+        self.found.send_if_modified(|found| found.replace(failure.clone()).is_none());
+        Err(failure)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leak_says_more_than_any_other_failure() {
+        let failure = || Failure::environment("the disk is full");
+        let leak = || Failure::environment("n1 reaches n2");
+        assert_eq!(with_final_audit(Ok(EndReason::Complete), Ok(())), Ok(EndReason::Complete));
+        assert_eq!(with_final_audit(Err(failure()), Ok(())), Err(failure()));
+        assert_eq!(with_final_audit(Ok(EndReason::Interrupted), Err(leak())), Err(leak()));
+        assert_eq!(with_final_audit(Err(leak()), Err(leak())), Err(leak()));
+        let both = with_final_audit(Err(failure()), Err(leak())).unwrap_err();
+        assert_eq!(
+            (both.message.as_str(), &both.details[..]),
+            ("n1 reaches n2", &["the disk is full".to_owned()][..])
+        );
+    }
+}

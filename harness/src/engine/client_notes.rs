@@ -1,0 +1,249 @@
+//! Records the output of external client programs, other than valid answers. Findings, such as a malformed answer, go
+//! to `cluster.jsonl`, where the check `clients` reads them. Standard error goes to a log. Both are capped, because a
+//! broken client keeps repeating the same message.
+//!
+//! If no process of the program ever answers an operation, the program is not a client, and the run says nothing
+//! about the system. As soon as that is certain, the run ends with the first finding ([`RunNotes::not_a_client`]).
+
+use crate::records::Observed;
+use crate::records::recorder::Journal;
+use crate::systems::{ClientNotes, Finding};
+use crate::values::exit::Failure;
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use tokio::sync::watch;
+
+/// The maximum number of findings to record. One further line notes that there were more.
+const MAX_FINDINGS: usize = 100;
+/// The maximum size of the log, in bytes.
+const LOG_LIMIT_BYTES: usize = 1 << 20;
+/// The last line of a log that reached its limit.
+const LOG_IS_FULL: &[u8] = b"\n(this log is full; what clients wrote after this is not kept)\n";
+/// After this many errors per client and no answer at all, the program is certainly not a client.
+const CONCLUSIVE_ERRORS_PER_CLIENT: usize = 2;
+/// After this many errors in total and no answer at all, the program is certainly not a client, however many clients
+/// there are.
+const CONCLUSIVE_ERRORS: usize = 40;
+/// Like [`CONCLUSIVE_ERRORS_PER_CLIENT`], but late answers count as errors too. The number is higher, because the
+/// system or the machine may cause late answers.
+const CONCLUSIVE_FINDINGS_PER_CLIENT: usize = 3;
+
+/// Collects the findings and stderr output of a run's external client programs.
+pub(super) struct RunNotes {
+    journal: Arc<Journal>,
+    /// The number of concurrent clients.
+    clients: usize,
+    /// Whether any client ever answered an operation.
+    answered: AtomicBool,
+    findings: AtomicUsize,
+    late: AtomicUsize,
+    first: Mutex<Option<Finding>>,
+    not_a_client: watch::Sender<Option<Failure>>,
+    log: Mutex<Log>,
+}
+
+/// A log file, created lazily on the first write.
+struct Log {
+    path: PathBuf,
+    file: Option<File>,
+    left: usize,
+}
+
+impl RunNotes {
+    pub(super) fn new(journal: Arc<Journal>, clients: usize, log: PathBuf) -> Self {
+        Self {
+            journal,
+            clients,
+            answered: AtomicBool::new(false),
+            findings: AtomicUsize::new(0),
+            late: AtomicUsize::new(0),
+            first: Mutex::default(),
+            not_a_client: watch::channel(None).0,
+            log: Mutex::new(Log { path: log, file: None, left: LOG_LIMIT_BYTES }),
+        }
+    }
+
+    /// Completes when it is certain that the program is not a client.
+    pub(super) fn not_a_client(&self) -> impl Future<Output = Failure> + use<> {
+        let mut not_a_client = self.not_a_client.subscribe();
+        async move {
+            match not_a_client.wait_for(Option::is_some).await.map(|failure| failure.clone()) {
+                Ok(Some(failure)) => failure,
+                // No more notes will follow.
+                _ => std::future::pending().await,
+            }
+        }
+    }
+
+    /// Returns an error if there were findings and no client ever answered, in which case the run tested nothing.
+    pub(super) fn never_answered(&self) -> Option<Failure> {
+        if self.answered.load(Ordering::Relaxed) {
+            return None;
+        }
+        let first = self.first.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let times = match self.findings.load(Ordering::Relaxed) {
+            1 => "once".to_owned(),
+            times => format!("{times} times"),
+        };
+        let message = format!(
+            "the client program never gave an answer, tried {times}; first, {}",
+            first.what
+        );
+        let log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failure = Failure::environment(message).details(first.stderr_lines);
+        if first.is_late {
+            failure = failure.hint(
+                "flush every answer immediately (in Python, print(..., flush=True)), and put a timeout on blocking calls",
+            );
+        }
+        if log.file.is_some() {
+            failure = failure.hint(format!(
+                "all that clients wrote to standard error is {}",
+                log.path.display()
+            ));
+        }
+        Some(failure.hint("`harness help systems` says what a client reads and writes"))
+    }
+
+    /// Returns whether the findings prove that the program is not a client. `late` is how many of the findings are
+    /// only late answers.
+    fn are_conclusive(&self, findings: usize, late: usize) -> bool {
+        let wrong = findings - late;
+        wrong >= (CONCLUSIVE_ERRORS_PER_CLIENT * self.clients).min(CONCLUSIVE_ERRORS)
+            || findings >= CONCLUSIVE_FINDINGS_PER_CLIENT * self.clients
+    }
+}
+
+impl ClientNotes for RunNotes {
+    fn finding(&self, finding: Finding) {
+        let late = self.late.fetch_add(usize::from(finding.is_late), Ordering::Relaxed);
+        let late = late + usize::from(finding.is_late);
+        let before = self.findings.fetch_add(1, Ordering::Relaxed);
+        let Finding { node, text, .. } = finding.clone();
+        self.first.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(finding);
+        if self.are_conclusive((before + 1).max(late), late)
+            && let Some(failure) = self.never_answered()
+        {
+            self.not_a_client.send_if_modified(|known| known.replace(failure).is_none());
+        }
+        let text = match before.cmp(&MAX_FINDINGS) {
+            std::cmp::Ordering::Less => text,
+            std::cmp::Ordering::Equal => "further problems were not recorded".to_owned(),
+            std::cmp::Ordering::Greater => return,
+        };
+        self.journal.observe(Observed::Finding { node, text });
+    }
+
+    fn answered(&self) {
+        self.answered.store(true, Ordering::Relaxed);
+    }
+
+    /// Adds the output of a client to the log. Write errors are ignored: the log is for the user, and no check reads
+    /// it.
+    fn log_output(&self, bytes: &[u8]) {
+        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = &bytes[..bytes.len().min(log.left)];
+        if bytes.is_empty() {
+            return;
+        }
+        if log.file.is_none() {
+            log.file = File::options().append(true).create(true).open(&log.path).ok();
+        }
+        log.left -= bytes.len();
+        let full = log.left == 0;
+        if let Some(file) = &mut log.file {
+            let _ = file
+                .write_all(bytes)
+                .and_then(|()| file.write_all(if full { LOG_IS_FULL } else { b"" }));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::recorder::Recorder;
+    use crate::values::exit::Exit;
+    use history::{Header, NodeId};
+    use std::path::Path;
+
+    fn notes(folder: &Path, clients: usize) -> RunNotes {
+        let file = |name: &str| File::create(folder.join(name)).unwrap();
+        let recorder = Recorder::start(file("history"), &Header::new("kv")).unwrap();
+        let journal = Journal::start(Arc::new(recorder), file("cluster")).unwrap();
+        RunNotes::new(Arc::new(journal), clients, folder.join("log"))
+    }
+
+    fn finding(text: &str, is_late: bool) -> Finding {
+        let stderr_lines = vec!["Traceback:".to_owned(), "NameError".to_owned()];
+        let text = text.to_owned();
+        Finding { node: Some(NodeId(1)), what: format!("it {text}"), text, stderr_lines, is_late }
+    }
+
+    #[test]
+    fn a_client_that_never_stops_talking_fills_nothing() {
+        let folder = tempfile::tempdir().unwrap();
+        let notes = notes(folder.path(), 3);
+        for number in 0..1000 {
+            notes.finding(finding(&format!("finding {number}"), false));
+            notes.log_output(&[b'x'; 4096]);
+        }
+        let written = std::fs::read_to_string(folder.path().join("cluster")).unwrap();
+        let lines: Vec<&str> = written.lines().skip(1).collect();
+        assert_eq!(lines.len(), MAX_FINDINGS + 1);
+        assert!(lines[0].contains("\"type\":\"finding\",\"node\":\"n1\",\"text\":\"finding 0\""));
+        assert!(
+            lines[MAX_FINDINGS].contains("further problems were not recorded"),
+            "{}",
+            lines[MAX_FINDINGS]
+        );
+        let said = std::fs::read(folder.path().join("log")).unwrap();
+        assert_eq!(said.len(), LOG_LIMIT_BYTES + LOG_IS_FULL.len());
+        assert!(said.ends_with(LOG_IS_FULL));
+    }
+
+    /// Returns the number of findings after which it is certain that the program is not a client.
+    fn findings_until_conclusive(clients: usize, is_late: bool) -> (usize, Failure) {
+        let folder = tempfile::tempdir().unwrap();
+        let notes = notes(folder.path(), clients);
+        (1..1000)
+            .find_map(|number| {
+                notes.finding(finding("ended", is_late));
+                let told = notes.not_a_client.borrow().clone();
+                told.map(|failure| (number, failure))
+            })
+            .expect("it is certain some time")
+    }
+
+    #[test]
+    fn a_program_that_never_answers_ends_the_run_with_its_own_words() {
+        let (number, failure) = findings_until_conclusive(4, false);
+        assert_eq!(number, 8);
+        assert_eq!(
+            failure.message,
+            "the client program never gave an answer, tried 8 times; first, it ended"
+        );
+        assert_eq!(failure.details, ["Traceback:", "NameError"]);
+        assert_eq!(failure.exit, Exit::Error);
+        assert_eq!(findings_until_conclusive(1000, false).0, CONCLUSIVE_ERRORS);
+        let (number, failure) = findings_until_conclusive(100, true);
+        assert_eq!(number, 300, "what is late may be somebody else's fault");
+        assert!(failure.hints[0].contains("flush=True"), "{failure:?}");
+    }
+
+    #[test]
+    fn one_answer_makes_it_a_client() {
+        let folder = tempfile::tempdir().unwrap();
+        let notes = notes(folder.path(), 1);
+        assert_eq!(notes.never_answered(), None, "nobody did anything wrong");
+        notes.finding(finding("ended", false));
+        assert!(notes.never_answered().is_some());
+        notes.answered();
+        (0..50).for_each(|_| notes.finding(finding("ended", false)));
+        assert_eq!(notes.never_answered(), None);
+        assert!(notes.not_a_client.borrow().is_none());
+    }
+}

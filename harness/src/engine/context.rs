@@ -1,0 +1,113 @@
+//! The state that the phases of one run share.
+
+use super::Options;
+use super::audits::Audits;
+use super::client_notes::RunNotes;
+use super::nemesis_hooks::NemesisHooks;
+use super::signals::Signals;
+use crate::deployment::{Deployment, NodeEvent, NodeExit};
+use crate::engine::observer::{ClusterView, Observer};
+use crate::engine::stall::StallMonitor;
+use crate::engine::worker::WorkerContext;
+use crate::plans::Plan;
+use crate::records::event::{Event, Phase, Sink};
+use crate::records::recorder::{Journal, RevisionLog};
+use crate::records::{Observed, RunFolder};
+use crate::systems::Companion;
+use crate::values::exit::Failure;
+use history::{Header, NodeId};
+use std::sync::Arc;
+use std::time::Duration;
+use workloads::Workload;
+
+/// The state of a run whose nodes have been started.
+pub(super) struct RunContext<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) folder: &'a RunFolder,
+    pub(super) options: &'a Options,
+    pub(super) sink: Arc<dyn Sink>,
+    pub(super) workload: &'static dyn Workload,
+    pub(super) header: Header,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) deployment: Deployment,
+    pub(super) worker_context: WorkerContext,
+    pub(super) journal: Arc<Journal>,
+    pub(super) revisions: Option<Arc<RevisionLog>>,
+    pub(super) notes: Arc<RunNotes>,
+    pub(super) observer: Observer,
+    pub(super) view: Arc<ClusterView>,
+    pub(super) nemesis_hooks: NemesisHooks,
+    pub(super) audits: Audits,
+    pub(super) signals: Signals,
+    pub(super) stalls: StallMonitor,
+    /// An auxiliary service that the system needs. It is kept alive as long as the nodes.
+    pub(super) companion: Option<Companion>,
+}
+
+impl RunContext<'_> {
+    /// Returns the time since the start of the run.
+    pub(super) fn elapsed(&self) -> Duration {
+        Duration::from_nanos(self.worker_context.recorder.now().0)
+    }
+
+    /// Reports an event.
+    pub(super) fn emit(&self, event: Event) {
+        self.sink.emit(self.elapsed(), event);
+    }
+
+    /// Warns that the run is a weaker test than it looks, on the terminal and in `cluster.jsonl`.
+    pub(super) fn warn(&self, text: String) {
+        self.journal.observe(Observed::Note { text: text.clone() });
+        self.emit(Event::Warning(text));
+    }
+
+    /// Begins a phase.
+    pub(super) fn enter(&mut self, phase: Phase) {
+        // Sample first, so that the delays so far are attributed to the previous phase.
+        self.sample();
+        self.journal.observe(Observed::Phase { phase });
+        self.emit(Event::Started(phase));
+    }
+
+    /// Records how late the harness's timers were since the last sample.
+    pub(super) fn sample(&mut self) {
+        let stalls = self.stalls.sample();
+        self.journal.observe(Observed::Harness {
+            stall_p99_ms: stalls.stall_p99_ms,
+            stall_max_ms: stalls.stall_max_ms,
+            cpu_idle: stalls.cpu_idle,
+            cpu_steal: stalls.cpu_steal,
+            starved: stalls.starved,
+        });
+    }
+
+    /// Checks that no write to the run's files has failed so far.
+    ///
+    /// # Errors
+    /// When a line could not be written. The run can then not be judged.
+    pub(super) fn check_files(&self) -> Result<(), Failure> {
+        let revisions = self.revisions.as_ref().and_then(|revisions| revisions.failure());
+        let missing = self.journal.failure().or_else(|| self.nemesis_hooks.failure()).or(revisions);
+        match missing {
+            None => Ok(()),
+            Some(why) => {
+                Err(Failure::environment(format!("the run folder cannot be written: {why}")))
+            }
+        }
+    }
+}
+
+/// Records the starts and exits of nodes as they happen, so that the records survive if the harness
+/// is killed.
+pub(super) fn record_node_events(deployment: &Deployment, journal: Arc<Journal>) {
+    deployment.set_listener(Box::new(move |event| {
+        let (at, what) = match event.clone() {
+            NodeEvent::Ready { node, at, .. } => (at, Observed::Ready { node }),
+            NodeEvent::Exit(exit) => {
+                let NodeExit { node, at, status, cause, log, .. } = exit;
+                (at, Observed::Exit { node, status: status.to_string(), cause, log })
+            }
+        };
+        journal.observe_at(at, what);
+    }));
+}

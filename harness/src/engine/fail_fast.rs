@@ -1,0 +1,101 @@
+//! `--fail-fast`: checks for violations online, and ends the run at the first one.
+//!
+//! [`watch_nodes`] detects node crashes and malformed answers. [`watch`] judges the history while it is recorded.
+//!
+//! For most workloads, the online checker processes each event once and keeps only what may still matter, so it takes
+//! little CPU time from the nodes. A violation is found a fraction of a second after the last answer that proves it.
+//! The online checker has no false alarms, but it does not explain a violation. Keys that are too hard for it are left
+//! to the check at the end, which judges everything again.
+
+use crate::deployment::{Deployment, PanicSearch};
+use crate::engine::observer::ClusterView;
+use crate::records::recorder::Recorder;
+use checker::Limits;
+use history::Header;
+use std::sync::Arc;
+use std::time::Duration;
+use workloads::{OnlineError, OnlineJudge, Workload};
+
+/// How often to check the history.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The limits for judging one key. The step limit amounts to about a second, so it barely delays the end of the run.
+const LIMITS: Limits = Limits { steps: 50_000_000, bytes: 256 << 20 };
+
+/// Why [`watch`] returned.
+#[derive(Debug)]
+pub(super) enum WatchResult {
+    /// The history contains a violation.
+    Violation,
+    /// Online checking is unavailable for the rest of the run. Holds the reason.
+    Unavailable(String),
+}
+
+/// Returns at the first violation, or when online checking becomes unavailable.
+pub(super) async fn watch(
+    recorder: Arc<Recorder>,
+    workload: &'static dyn Workload,
+    header: Header,
+) -> WatchResult {
+    let judge = workloads::online_judge(workload, &header, LIMITS);
+    let mut watch = OnlineWatch { recorder, judge, seen: 0 };
+    loop {
+        tokio::time::sleep(PAUSE).await;
+        let checked = tokio::task::spawn_blocking(move || {
+            let checked = watch.check();
+            (watch, checked)
+        });
+        match checked.await {
+            Ok((_, Ok(true))) => return WatchResult::Violation,
+            Ok((same, Ok(false))) => watch = same,
+            Ok((_, Err(error))) => return WatchResult::Unavailable(error.to_string()),
+            Err(error) => return WatchResult::Unavailable(error.to_string()),
+        }
+    }
+}
+
+/// Returns once a node exits or panics unexpectedly, gives a malformed answer, or contradicts another node.
+pub(super) async fn watch_nodes(
+    recorder: Arc<Recorder>,
+    deployment: Deployment,
+    view: Arc<ClusterView>,
+) {
+    let mut search = PanicSearch::default();
+    while !recorder.has_wrong_answer() && !view.has_violation() {
+        tokio::time::sleep(PAUSE).await;
+        let deployment = deployment.clone();
+        let searched = tokio::task::spawn_blocking(move || {
+            let has_crashed = deployment.has_crashed(&mut search);
+            (search, has_crashed)
+        });
+        // The search cannot panic. If it did, the checks at the end would still find everything.
+        let Ok((same, has_crashed)) = searched.await else { return std::future::pending().await };
+        if has_crashed {
+            return;
+        }
+        search = same;
+    }
+}
+
+struct OnlineWatch {
+    recorder: Arc<Recorder>,
+    judge: Box<dyn OnlineJudge>,
+    /// How many events were judged.
+    seen: usize,
+}
+
+impl OnlineWatch {
+    /// Judges the new events and returns whether there is a violation.
+    fn check(&mut self) -> Result<bool, OnlineError> {
+        // Read the clock first. Every event up to `now` is then among the events that are read next.
+        let now = self.recorder.now();
+        let fresh = self.recorder.events_from(self.seen);
+        self.seen += fresh.len();
+        for event in &fresh {
+            self.judge.push(event)?;
+        }
+        if fresh.last().is_none_or(|last| last.time < now) {
+            self.judge.wait(now)?;
+        }
+        Ok(self.judge.is_violated())
+    }
+}

@@ -1,0 +1,190 @@
+//! The end of a run: the verdict, the counterexample, the report, and the removal of unneeded files.
+
+use super::context::RunContext;
+use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
+use crate::deployment::PanicSearch;
+use crate::output::report;
+use crate::output::terminal::status::history_size;
+use crate::records::event::{Event, Phase};
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::judging::{self, CheckInput, CheckOptions};
+use crate::verdicts::{Verdict, VerdictDocument};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// How often to update the progress line during the check.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real. A
+/// crash is a violation even before the first operation. If there is no violation, returns the failure. If nodes may
+/// have bypassed the proxies, nothing is judged.
+pub(super) async fn judge(
+    run: &mut RunContext<'_>,
+    ended: Result<EndReason, Failure>,
+) -> Result<RunResult, Failure> {
+    if let Err(failure) = &ended {
+        // Write this first, because the check reads the state of the run from the folder.
+        write_error(run.folder, failure);
+        let has_crashed = run.deployment.has_crashed(&mut PanicSearch::default());
+        let is_empty = run.worker_context.recorder.is_empty() && !has_crashed;
+        if is_empty || run.audits.found().is_some() {
+            return Err(failure.clone());
+        }
+    }
+    let judged = judge_files(run).await;
+    let interrupted = ended == Ok(EndReason::Interrupted) || run.signals.any();
+    if let (Err(failure), Ok(verdict)) = (&ended, &judged)
+        && verdict.verdict == Verdict::Invalid
+    {
+        run.emit(Event::Warning(failure.message.clone()));
+    }
+    outcome(ended, judged.inspect_err(|failure| write_error(run.folder, failure)), interrupted)
+}
+
+/// Derives the result of a run from how it ended and what the check found.
+fn outcome(
+    ended: Result<EndReason, Failure>,
+    judged: Result<VerdictDocument, Failure>,
+    interrupted: bool,
+) -> Result<RunResult, Failure> {
+    match (ended, judged) {
+        (_, Ok(verdict)) if verdict.verdict == Verdict::Invalid => {
+            Ok(RunResult { exit: Exit::Invalid, verdict })
+        }
+        (Err(failure), _) | (Ok(_), Err(failure)) => Err(failure),
+        (Ok(_), Ok(verdict)) => {
+            let exit = if interrupted { Exit::Interrupted } else { verdict.verdict.into() };
+            Ok(RunResult { exit, verdict })
+        }
+    }
+}
+
+/// Judges the files and writes the verdict, the counterexample and the report.
+async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failure> {
+    run.enter(Phase::Check);
+    let counts = run.worker_context.recorder.counts();
+    let operations = counts.values().map(crate::records::recorder::Count::total).sum();
+    let keys = run.worker_context.recorder.keys();
+    run.emit(Event::Checking { operations, keys });
+    let started = Instant::now();
+    let (recorded, verdict) = run_check(run, &history_size(operations, keys)).await?;
+    judging::save(run.folder, &recorded, &verdict)?;
+    if verdict.harness.starved {
+        run.warn(format!(
+            "this machine was starved (timers up to {:.0} ms late), so slowness says little about \
+             the cluster",
+            verdict.harness.stall_max_ms
+        ));
+    }
+    run.emit(Event::Checked { took: started.elapsed(), operations, keys });
+    run.enter(Phase::Report);
+    write_report(run).await;
+    if verdict.verdict == Verdict::Valid
+        && let Err(error) = run.folder.remove_data(run.plan.nodes)
+    {
+        run.warn(format!("the nodes' data was not removed: {error}"));
+    }
+    Ok(verdict)
+}
+
+/// Runs the search on a blocking thread. After a signal the search gets only a few more seconds.
+async fn run_check(
+    run: &RunContext<'_>,
+    with: &str,
+) -> Result<(CheckInput, VerdictDocument), Failure> {
+    let cancelled = Arc::new(AtomicBool::new(false));
+    let options = CheckOptions {
+        prove: run.options.prove,
+        budget: run.options.budget,
+        memory_bytes: run.options.memory_bytes,
+        cancelled: Arc::clone(&cancelled),
+        ..CheckOptions::default()
+    };
+    let folder = run.folder.clone();
+    let mut checking =
+        tokio::task::spawn_blocking(move || judging::judge_folder(&folder, &options));
+    let started = Instant::now();
+    let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
+    let late = interrupt_deadline(run);
+    tokio::pin!(late);
+    let checked = loop {
+        tokio::select! {
+            checked = &mut checking => break checked,
+            () = &mut late, if !cancelled.load(Ordering::Relaxed) => cancelled.store(true, Ordering::Relaxed),
+            _ = progress.tick() => {
+                let elapsed = started.elapsed();
+                run.emit(Event::Busy { word: "Checking", with: with.to_owned(), elapsed });
+            }
+        }
+    };
+    let judged =
+        checked.map_err(|e| Failure::environment(format!("the check itself failed: {e}")))?;
+    // The run took place, so a problem with its files is a harness error, not a usage error.
+    let judged = judged.map_err(|failure| Failure { exit: Exit::Error, ..failure })?;
+    Ok((judged.recorded, judged.document))
+}
+
+/// Waits for the first signal, if none has arrived yet, and then for a few more seconds.
+async fn interrupt_deadline(run: &RunContext<'_>) {
+    if !run.signals.any() {
+        run.signals.reached(1).await;
+        run.emit(Event::Stopping);
+    }
+    tokio::time::sleep(INTERRUPTED_CHECK_LIMIT).await;
+}
+
+/// Writes the HTML report. The verdict does not depend on it.
+async fn write_report(run: &RunContext<'_>) {
+    let folder = run.folder.clone();
+    let writing = tokio::task::spawn_blocking(move || report::write(&folder));
+    let problem = tokio::select! {
+        written = writing => match written {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(error) => error.to_string(),
+        },
+        () = interrupt_deadline(run) => "it took too long after the signal".to_owned(),
+    };
+    run.warn(format!("the report was not written: {problem}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{EndReason, Exit, Failure, Verdict, VerdictDocument, outcome};
+
+    fn judged(verdict: Verdict) -> Result<VerdictDocument, Failure> {
+        Ok(VerdictDocument { verdict, ..VerdictDocument::provisional("run") })
+    }
+
+    fn failed() -> Failure {
+        Failure::environment("the supervisor left something behind")
+    }
+
+    #[test]
+    fn a_failure_hides_no_violation_and_nothing_else_hides_a_failure() {
+        let found = outcome(Err(failed()), judged(Verdict::Invalid), false).unwrap();
+        assert_eq!(found.exit, Exit::Invalid);
+        for ruling in [Verdict::Valid, Verdict::Unknown, Verdict::Error] {
+            let failure = outcome(Err(failed()), judged(ruling), true).unwrap_err();
+            assert_eq!(failure, failed());
+        }
+        assert!(outcome(Ok(EndReason::Complete), Err(failed()), false).is_err());
+    }
+
+    #[test]
+    fn an_interrupted_run_is_invalid_or_interrupted() {
+        for (ruling, exit) in [
+            (Verdict::Valid, Exit::Interrupted),
+            (Verdict::Unknown, Exit::Interrupted),
+            (Verdict::Invalid, Exit::Invalid),
+        ] {
+            // The exit code is the same whether the signal arrived during the work or while the files were judged.
+            for ending in [EndReason::Complete, EndReason::Interrupted] {
+                assert_eq!(outcome(Ok(ending), judged(ruling), true).unwrap().exit, exit);
+            }
+        }
+        let violated = outcome(Ok(EndReason::Violated), judged(Verdict::Unknown), false);
+        assert_eq!(violated.unwrap().exit, Exit::Unknown);
+    }
+}

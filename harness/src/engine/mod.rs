@@ -1,0 +1,335 @@
+//! Executes one run, from a plan to a verdict.
+//!
+//! [`execute`] takes a resolved [`Plan`] and an empty run folder, and returns when everything that it started has
+//! ended. It reports progress as [`Event`]s and writes everything that the checks need to the folder as it happens.
+//! If the harness is killed at any moment, `harness check` can therefore still judge the folder.
+//!
+//! The phases are deploy → elect → work → heal → settle → final reads → stop → check → report. The larger ones have
+//! their own modules:
+//!
+//! 1. The nodes start behind their proxies (`start`), and the run waits until one of them leads.
+//! 2. The clients work while the nemesis plays the schedule (`work`).
+//! 3. All faults are healed, and the system has to recover within its limit (`settle`). If the
+//!    workload only promises that the nodes agree after a delay, the run then waits for that long.
+//! 4. Every key is read through every node (`final_reads`), and every node is asked for digests of
+//!    its own state (`replicas`).
+//! 5. The nodes stop (`stop`). Only then are the files judged, as `harness check` would judge them (`judge`).
+//!
+//! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The run then heals,
+//! stops and judges what it has. Every wait has a limit. If something outside the system under test fails, the run
+//! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
+//! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
+//! connected to each other without the proxies (`audits`).
+
+mod audits;
+mod client_notes;
+mod context;
+mod fail_fast;
+mod final_reads;
+mod judge;
+mod nemesis_hooks;
+pub mod observer;
+mod replicas;
+mod settle;
+mod signals;
+pub mod stall;
+mod start;
+mod stop;
+mod work;
+pub mod worker;
+
+use crate::deployment::supervisor::Supervisor;
+use crate::engine::observer::Nodes;
+use crate::plans::Plan;
+use crate::records::event::{Event, Phase, Sink};
+use crate::records::{RunFolder, write_json};
+use crate::values::exit::{Exit, Failure};
+use crate::verdicts::VerdictDocument;
+use crate::verdicts::judging::{self, CheckOptions};
+use context::RunContext;
+use replicas::Comparisons;
+pub use signals::Signals;
+use start::RunSetup;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long the first election may take once the nodes are ready.
+const ELECTION_LIMIT: Duration = Duration::from_secs(20);
+/// How long the final reads may take.
+const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
+/// How long nodes may take to stop cleanly before they are killed.
+const STOP_GRACE: Duration = Duration::from_secs(5);
+/// How long nodes may take to stop cleanly if the run ends early.
+const EARLY_STOP_GRACE: Duration = Duration::from_secs(1);
+/// The time limit of the final audit after an interruption.
+const EARLY_AUDIT_LIMIT: Duration = Duration::from_secs(1);
+/// How long judging may take after an interruption.
+const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
+
+/// Options that affect how a run is judged or shown, but not what it does. They are not part of the plan.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Options {
+    /// Whether the run ends at the first violation.
+    pub fail_fast: bool,
+    /// Whether violations are planted into copies of a valid history.
+    pub prove: bool,
+    /// The time limit of the search.
+    pub budget: Duration,
+    /// The memory limit of the search, in bytes.
+    pub memory_bytes: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        let CheckOptions { prove, budget, memory_bytes, .. } = CheckOptions::default();
+        Self { fail_fast: false, prove, budget, memory_bytes }
+    }
+}
+
+/// The result of a run that was not aborted by a failure.
+#[derive(Clone, Debug)]
+pub struct RunResult {
+    /// The exit code.
+    pub exit: Exit,
+    /// The verdict document.
+    pub verdict: VerdictDocument,
+}
+
+/// Why the work ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum EndReason {
+    /// The planned time is over.
+    Complete,
+    /// A signal arrived.
+    Interrupted,
+    /// The history recorded so far contains a violation.
+    Violated,
+}
+
+/// Executes `plan` in `folder`, which exists and is empty.
+///
+/// # Errors
+/// Fails if the harness or its environment fails, and records the verdict as `error`. If the
+/// history contains a violation, the violation is reported instead.
+pub fn execute(
+    plan: &Plan,
+    folder: &RunFolder,
+    options: &Options,
+    sink: Arc<dyn Sink>,
+    signals: &Signals,
+) -> Result<RunResult, Failure> {
+    let origin = Instant::now();
+    write_json(&folder.plan_json(), plan)?;
+    write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
+    let executable = Path::new("/proc/self/exe");
+    let start =
+        if plan.has_disk_faults() { Supervisor::start_with_disks } else { Supervisor::start };
+    let supervisor = start(executable)
+        .map_err(|e| Failure::environment(e.to_string()))
+        .inspect_err(|failure| write_error(folder, failure))?;
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()
+        .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
+    let ended = runtime.block_on(async {
+        let twice = signals.reached(2);
+        let signals = signals.clone();
+        let setup = RunSetup { plan, folder, options, sink, supervisor, signals, origin };
+        tokio::select! {
+            biased;
+            () = twice => Ok(interrupted(folder)),
+            ended = run_phases(setup) => ended,
+        }
+    });
+    // A search that was abandoned may still occupy a blocking thread. Do not wait for it.
+    runtime.shutdown_background();
+    ended
+}
+
+/// Runs all phases in order.
+async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
+    let (folder, sink, origin) = (setup.folder, Arc::clone(&setup.sink), setup.origin);
+    let early = setup.signals.reached(1);
+    let mut run = tokio::select! {
+        biased;
+        () = early => {
+            // The supervisor kills every process that was started.
+            sink.emit(origin.elapsed(), Event::Stopping);
+            return Ok(interrupted(folder));
+        }
+        started = start::start(setup) => started.inspect_err(|e| write_error(folder, e))?,
+    };
+    let ended = run_until_stop(&mut run).await;
+    let ended = final_audit(&run, ended).await;
+    run.enter(Phase::Stop);
+    let complete = matches!(ended, Ok(EndReason::Complete));
+    let grace = if complete { STOP_GRACE } else { EARLY_STOP_GRACE };
+    let stopped = stop::stop(&mut run, grace).await;
+    let ended = ended.and_then(|ending| stopped.map(|()| ending));
+    let ended = ended.and_then(|ending| run.check_files().map(|()| ending));
+    judge::judge(&mut run, ended).await
+}
+
+/// Audits the nodes' sockets one last time, even after a failure. If a connection bypasses the proxies, no part of
+/// the history is judged. After a signal the audit is limited to a short time.
+async fn final_audit(
+    run: &RunContext<'_>,
+    ended: Result<EndReason, Failure>,
+) -> Result<EndReason, Failure> {
+    let audit = run.audits.final_audit(ended.is_err());
+    match unless_interrupted(audit, run.signals.reached(1)).await {
+        Some(audited) => audits::with_final_audit(ended, audited),
+        None => {
+            run.warn("the last check for proxy bypasses was abandoned after the signal".to_owned());
+            ended
+        }
+    }
+}
+
+/// Returns the result of `audit`, or `None` if `audit` takes too long after `signal`.
+async fn unless_interrupted<T>(
+    audit: impl Future<Output = T>,
+    signal: impl Future<Output = ()>,
+) -> Option<T> {
+    tokio::select! {
+        biased;
+        audited = audit => Some(audited),
+        () = async {
+            signal.await;
+            tokio::time::sleep(EARLY_AUDIT_LIMIT).await;
+        } => None,
+    }
+}
+
+/// Returns the result of a run that was interrupted before anything was judged.
+fn interrupted(folder: &RunFolder) -> RunResult {
+    RunResult { exit: Exit::Interrupted, verdict: VerdictDocument::provisional(&folder.name()) }
+}
+
+/// Runs the phases between the deployment and the stop.
+async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> {
+    let interrupted = run.signals.reached(1);
+    tokio::select! {
+        biased;
+        () = interrupted => {
+            run.emit(Event::Stopping);
+            return Ok(EndReason::Interrupted);
+        }
+        elected = elect(run) => elected?,
+    }
+    let interrupted = run.signals.reached(1);
+    tokio::select! {
+        biased;
+        () = interrupted => {
+            run.emit(Event::Stopping);
+            return Ok(EndReason::Interrupted);
+        }
+        audited = run.audits.audit() => audited?,
+    }
+    let generator = work::generator(run)?;
+    let comparisons = compare_replicas(run);
+    let worked = work::work(run, &generator).await?;
+    drop(comparisons);
+    report_heal(run, &worked);
+    if worked.ending != EndReason::Complete {
+        return Ok(worked.ending);
+    }
+    if let Some(failure) = run.notes.never_answered() {
+        return Err(failure);
+    }
+    let interrupted = run.signals.reached(1);
+    tokio::select! {
+        biased;
+        () = interrupted => {
+            run.emit(Event::Stopping);
+            Ok(EndReason::Interrupted)
+        }
+        ended = settle_and_read(run, &generator) => ended.map(|()| EndReason::Complete),
+    }
+}
+
+fn compare_replicas(run: &RunContext<'_>) -> Comparisons {
+    let nodes = Arc::new(start::DirectNodes(run.deployment.clone()));
+    let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
+    Comparisons::start(nodes, run.nodes.clone(), view, journal, run.plan.rate_per_second)
+}
+
+/// Waits until a node leads, if the system reports leaders.
+async fn elect(run: &mut RunContext<'_>) -> Result<(), Failure> {
+    run.enter(Phase::Elect);
+    if !run.deployment.under_test().profile().nodes.has_leaders {
+        return Ok(());
+    }
+    let mut leader = run.view.watch();
+    let elected = tokio::time::timeout(ELECTION_LIMIT, leader.wait_for(Option::is_some)).await;
+    let Some(leader) = elected.ok().and_then(Result::ok).and_then(|leader| *leader) else {
+        let limit = ELECTION_LIMIT.as_secs();
+        return Err(Failure::environment(format!("no node led within {limit} s"))
+            .details(run.view.last_error())
+            .details(stop::log_lines(run))
+            .hint(format!("the logs of all nodes are in {}", run.folder.root().display())));
+    };
+    run.emit(Event::Elected { leader: leader.node, term: leader.term });
+    Ok(())
+}
+
+fn report_heal(run: &RunContext<'_>, worked: &work::WorkResult) {
+    let Some(played) = &worked.played else {
+        run.warn("healing did not end in time; what was left was released".to_owned());
+        return;
+    };
+    for (id, why) in &played.unhealed {
+        run.warn(format!("fault {id} was not healed: {why}"));
+    }
+}
+
+async fn settle_and_read(
+    run: &mut RunContext<'_>,
+    generator: &work::SharedGenerator,
+) -> Result<(), Failure> {
+    let unrecorded = |e: crate::records::recorder::RecordError| Failure::environment(e.to_string());
+    run.enter(Phase::Settle);
+    let live = run.deployment.live();
+    let limit = run.plan.recovery_limit;
+    let settled = settle::settle(&run.worker_context, run.workload, &live, limit)
+        .await
+        .map_err(unrecorded)?;
+    run.emit(Event::AllHealed { first_ok: settled.first_ok });
+    for node in &settled.late {
+        let asked = run.workload.recovery(*node, 1);
+        let asked: Vec<&str> = asked.iter().map(|step| step.f).collect();
+        let asked = asked.join(" and a ");
+        run.warn(format!("{node} did not serve a {asked} within {} s", limit.as_secs()));
+    }
+    tokio::time::sleep(run.workload.quiet()).await;
+    run.enter(Phase::FinalReads);
+    let reads = work::final_reads(generator);
+    let live = run.deployment.live();
+    let read = final_reads::final_reads(&run.worker_context, &live, reads, FINAL_READS_LIMIT)
+        .await
+        .map_err(unrecorded)?;
+    run.emit(Event::FinalReads { ok: read.ok, asked: read.asked });
+    if read.ok < read.asked {
+        run.warn(format!("{} of {} final reads got no answer", read.asked - read.ok, read.asked));
+    }
+    if live.len() > 1 {
+        let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));
+        // A system file does not promise that followers catch up in the absence of writes.
+        let limit = (!crate::systems::is_file(&run.plan.system)).then_some(limit);
+        let observed = replicas::observe(&nodes, &live, limit).await;
+        observed.into_iter().for_each(|one| run.journal.observe(one));
+    }
+    run.check_files()
+}
+
+/// Writes a verdict document with the error to the run folder, if possible.
+fn write_error(folder: &RunFolder, failure: &Failure) {
+    // Ignore a write error here: `failure` is reported anyway.
+    let _ = write_json(&folder.verdict(), &judging::error_document(&folder.name(), failure));
+}
+
+#[cfg(test)]
+mod tests;

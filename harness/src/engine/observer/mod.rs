@@ -1,0 +1,363 @@
+//! Tracks which node is the leader, by polling the nodes.
+//!
+//! One task per node polls its status several times a second. The request bypasses the proxies, so a partition does not
+//! affect the observer. The answers go to `cluster.jsonl`, to the live line on the terminal, and to faults that target
+//! the leader.
+//!
+//! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
+//! nodes claim to lead, the one with the highest term counts. No check of the clients' history uses any of this.
+//! If nodes report their exact Raft state, `safety` looks for contradictions in it.
+
+mod safety;
+
+use crate::records::Observed;
+use crate::records::recorder::Journal;
+use crate::systems::{NodeStatus, Probe, Role};
+use history::NodeId;
+use safety::SafetyMonitor;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// The poll interval once there is a leader.
+const PERIOD: Duration = Duration::from_millis(100);
+/// The poll interval while there is no leader. It is short because the first operation waits for a leader.
+const PERIOD_LEADERLESS: Duration = Duration::from_millis(20);
+/// The poll interval for nodes that report their exact Raft state. It is short because a contradiction may be
+/// transient.
+const PERIOD_EXACT: Duration = Duration::from_millis(32);
+/// The poll interval while a fault waits for a leader change, so that the fault strikes within milliseconds of the
+/// change.
+const PERIOD_WATCHED: Duration = Duration::from_millis(8);
+/// How long fast polling continues after the last call to [`ClusterView::watch_leader_changes`].
+const WATCH_DURATION: Duration = Duration::from_millis(130);
+/// The timeout of a status request.
+const LIMIT: Duration = Duration::from_millis(250);
+/// The minimum interval between recorded samples of a node when only its log indexes have changed.
+const WRITE_EVERY: Duration = Duration::from_millis(500);
+
+/// Gives the observer access to the nodes of a deployment.
+pub trait Nodes: Send + Sync {
+    /// Returns the address of `node`, or `None` while it is down.
+    fn address(&self, node: NodeId) -> Option<SocketAddr>;
+
+    /// Returns a client that asks the node at `address` for its status.
+    fn probe(&self, address: SocketAddr) -> Box<dyn Probe>;
+}
+
+/// A leader and its term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Leader {
+    /// The node that leads.
+    pub node: NodeId,
+    /// The term of the leader.
+    pub term: u64,
+}
+
+/// The latest status of the nodes, shared with every component that needs to know the leader.
+pub struct ClusterView {
+    last: Mutex<BTreeMap<NodeId, NodeStatus>>,
+    leader: watch::Sender<Option<Leader>>,
+    changes: Mutex<Changes>,
+    /// The last error of a status request.
+    last_error: Mutex<Option<String>>,
+    /// When [`ClusterView::watch_leader_changes`] was last called.
+    last_watched: Mutex<Option<Instant>>,
+    safety: Mutex<SafetyMonitor>,
+    has_violation: AtomicBool,
+}
+
+#[derive(Default)]
+struct Changes {
+    last: Option<Leader>,
+    count: u64,
+}
+
+impl ClusterView {
+    fn new() -> Self {
+        Self {
+            last: Mutex::default(),
+            leader: watch::Sender::new(None),
+            changes: Mutex::default(),
+            last_error: Mutex::default(),
+            last_watched: Mutex::default(),
+            safety: Mutex::default(),
+            has_violation: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the leader with the highest term, among the nodes that answered their last request.
+    #[must_use]
+    pub fn leader(&self) -> Option<Leader> {
+        *self.leader.borrow()
+    }
+
+    /// Returns the last error of a status request, with the name of the node.
+    #[must_use]
+    pub fn last_error(&self) -> Option<String> {
+        lock(&self.last_error).clone()
+    }
+
+    /// Returns a receiver that is notified when the leader changes, or when there is no leader any more.
+    #[must_use]
+    pub fn watch(&self) -> watch::Receiver<Option<Leader>> {
+        self.leader.subscribe()
+    }
+
+    /// Returns how often the leader or its term changed. The first leader does not count.
+    #[must_use]
+    pub fn leader_changes(&self) -> u64 {
+        lock(&self.changes).count
+    }
+
+    /// Like [`Self::leader_changes`], for a fault that waits for a leader change. Nodes are polled faster as long as
+    /// this keeps being called.
+    #[must_use]
+    pub fn watch_leader_changes(&self) -> u64 {
+        *lock(&self.last_watched) = Some(Instant::now());
+        self.leader_changes()
+    }
+
+    /// Returns whether the answers of the nodes prove a violation.
+    #[must_use]
+    pub fn has_violation(&self) -> bool {
+        self.has_violation.load(Ordering::Relaxed)
+    }
+
+    /// Records that the answers of the nodes prove a violation. Returns true for the first violation.
+    pub(crate) fn record_violation(&self) -> bool {
+        !self.has_violation.swap(true, Ordering::Relaxed)
+    }
+
+    fn period(&self) -> Duration {
+        if lock(&self.last_watched)
+            .is_some_and(|last_watched| last_watched.elapsed() < WATCH_DURATION)
+        {
+            PERIOD_WATCHED
+        } else if self.leader().is_some() && lock(&self.safety).answers() > 0 {
+            PERIOD_EXACT
+        } else if self.leader().is_some() || self.has_no_leaders() {
+            PERIOD
+        } else {
+            PERIOD_LEADERLESS
+        }
+    }
+
+    /// Returns whether the system is leaderless. This is known once a node has reported the role `running`.
+    fn has_no_leaders(&self) -> bool {
+        lock(&self.last).values().any(|status| status.role == Role::Running)
+    }
+
+    /// Returns the last status of `node`, or `None` if it did not answer the last request.
+    #[must_use]
+    pub fn status(&self, node: NodeId) -> Option<NodeStatus> {
+        lock(&self.last).get(&node).cloned()
+    }
+
+    fn update(&self, node: NodeId, status: Option<&NodeStatus>) {
+        let leader = {
+            let mut last = lock(&self.last);
+            match status {
+                Some(status) => last.insert(node, status.clone()),
+                None => last.remove(&node),
+            };
+            last.iter()
+                .filter(|(_, status)| status.role == Role::Leader)
+                .map(|(node, status)| Leader { node: *node, term: status.term })
+                .max_by_key(|leader| leader.term)
+        };
+        if let Some(leader) = leader {
+            let mut changes = lock(&self.changes);
+            if changes.last.is_none_or(|last| leader.term > last.term) {
+                changes.count += u64::from(changes.last.is_some());
+                changes.last = Some(leader);
+            }
+        }
+        self.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+    }
+}
+
+/// The polling tasks. Dropping the observer aborts them.
+pub struct Observer {
+    view: Arc<ClusterView>,
+    tasks: JoinSet<()>,
+}
+
+impl Observer {
+    /// Starts the tasks. This must be called within the async runtime.
+    #[must_use]
+    pub fn start(ids: &[NodeId], nodes: Arc<dyn Nodes>, journal: Arc<Journal>) -> Self {
+        let view = Arc::new(ClusterView::new());
+        let mut tasks = JoinSet::new();
+        for id in ids {
+            let (view, nodes, journal) =
+                (Arc::clone(&view), Arc::clone(&nodes), Arc::clone(&journal));
+            let poller = NodePoller { node: *id, nodes, view, journal, probe: None, written: None };
+            tasks.spawn(poller.run());
+        }
+        Self { view, tasks }
+    }
+
+    /// Stops polling. Called before the nodes are stopped.
+    pub fn stop(&mut self) {
+        self.tasks.abort_all();
+    }
+
+    /// Returns the latest status of the nodes.
+    #[must_use]
+    pub fn view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.view)
+    }
+}
+
+/// Polls the status of one node.
+struct NodePoller {
+    node: NodeId,
+    nodes: Arc<dyn Nodes>,
+    view: Arc<ClusterView>,
+    journal: Arc<Journal>,
+    probe: Option<(SocketAddr, Box<dyn Probe>)>,
+    /// The last sample that was written, and when.
+    written: Option<(Observed, Instant)>,
+}
+
+impl NodePoller {
+    async fn run(mut self) {
+        loop {
+            let asked = Instant::now();
+            let status = self.ask().await;
+            self.view.update(self.node, status.as_ref());
+            self.write(status);
+            // Sleep in short steps, because the period may become shorter meanwhile.
+            loop {
+                let left = (asked + self.view.period()).saturating_duration_since(Instant::now());
+                if left.is_zero() {
+                    break;
+                }
+                tokio::time::sleep(left.min(PERIOD_WATCHED)).await;
+            }
+        }
+    }
+
+    /// Returns the node's status, or `None` if it is down or does not answer in time.
+    async fn ask(&mut self) -> Option<NodeStatus> {
+        let address = self.nodes.address(self.node)?;
+        if self.probe.as_ref().is_none_or(|(known, _)| *known != address) {
+            self.probe = Some((address, self.nodes.probe(address)));
+        }
+        let (_, probe) = self.probe.as_mut()?;
+        let asked = lock(&self.view.safety).answers();
+        let answer = tokio::time::timeout(2 * LIMIT, probe.status(LIMIT)).await;
+        match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * LIMIT))) {
+            Ok(status) => {
+                let found =
+                    probe.raft_state().and_then(|state| lock(&self.view.safety).add(state, asked));
+                if let Some(text) = found.filter(|_| self.view.record_violation()) {
+                    self.journal.observe(Observed::Unsafe { text });
+                }
+                Some(status)
+            }
+            Err(why) => {
+                *lock(&self.view.last_error) = Some(format!("{}: {why}", self.node));
+                // Reconnect next time: a connection that fell silent may stay silent after the node has recovered.
+                self.probe = None;
+                None
+            }
+        }
+    }
+
+    fn write(&mut self, status: Option<NodeStatus>) {
+        let node = self.node;
+        let seen = match status {
+            None => Observed::Silent { node },
+            Some(status) => Observed::Status {
+                node,
+                role: status.role.to_string(),
+                term: status.term,
+                leader: status.leader,
+                commit: status.commit,
+                last: status.last,
+                counters: status.counters,
+            },
+        };
+        let due = self
+            .written
+            .as_ref()
+            .is_none_or(|(written, at)| changed(written, &seen) || at.elapsed() >= WRITE_EVERY);
+        if due {
+            self.journal.observe(seen.clone());
+            self.written = Some((seen, Instant::now()));
+        }
+    }
+}
+
+/// Returns whether two samples differ in more than their log indexes.
+fn changed(from: &Observed, to: &Observed) -> bool {
+    match (from, to) {
+        (
+            Observed::Status { role, term, leader, counters, .. },
+            Observed::Status {
+                role: new_role,
+                term: new_term,
+                leader: new_leader,
+                counters: new_counters,
+                ..
+            },
+        ) => (role, term, leader, counters) != (new_role, new_term, new_leader, new_counters),
+        (from, to) => from != to,
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn nodes_are_asked_often_only_while_somebody_waits_for_a_change() {
+        let view = ClusterView::new();
+        view.update(NodeId(1), Some(&NodeStatus::of(Role::Leader, 3)));
+        assert_eq!((view.leader_changes(), view.period()), (0, PERIOD));
+        assert_eq!((view.watch_leader_changes(), view.period()), (0, PERIOD_WATCHED));
+        tokio::time::advance(WATCH_DURATION).await;
+        assert_eq!(view.period(), PERIOD);
+    }
+
+    #[test]
+    fn only_a_leader_that_there_can_be_is_asked_for_often() {
+        let view = ClusterView::new();
+        view.update(NodeId(1), Some(&NodeStatus::of(Role::Follower, 3)));
+        assert_eq!(view.period(), PERIOD_LEADERLESS);
+        view.update(NodeId(2), Some(&NodeStatus::running()));
+        assert_eq!((view.period(), view.leader()), (PERIOD, None));
+    }
+
+    #[test]
+    fn the_highest_term_leads_and_an_old_claim_changes_nothing() {
+        let view = ClusterView::new();
+        let (old, new) = (NodeId(1), NodeId(2));
+        view.update(old, Some(&NodeStatus::of(Role::Leader, 3)));
+        assert_eq!(view.leader(), Some(Leader { node: old, term: 3 }));
+        assert_eq!(view.leader_changes(), 0, "the first leader is no change");
+        view.update(new, Some(&NodeStatus::of(Role::Candidate, 4)));
+        view.update(new, Some(&NodeStatus::of(Role::Leader, 4)));
+        assert_eq!(view.leader(), Some(Leader { node: new, term: 4 }));
+        view.update(new, None);
+        assert_eq!(view.leader(), Some(Leader { node: old, term: 3 }), "all that is heard of");
+        view.update(new, Some(&NodeStatus::of(Role::Leader, 4)));
+        assert_eq!(view.leader_changes(), 1, "a silence is not a change");
+        view.update(old, None);
+        view.update(new, Some(&NodeStatus::of(Role::Follower, 5)));
+        assert_eq!(view.leader(), None);
+        view.update(new, Some(&NodeStatus::of(Role::Leader, 6)));
+        assert_eq!(view.leader_changes(), 2, "the same node in a new term");
+    }
+}

@@ -1,0 +1,342 @@
+//! Asks every node for digests of its data.
+//!
+//! Clients cannot detect that a follower has diverged, because most systems serve all requests from the leader.
+//! Therefore each node is also asked for digests of its own state. Only states at the same index can be compared:
+//!
+//! * [`Comparisons`] asks while clients work, if a node can be asked in advance for its state at a future index.
+//!   It must ask often, because a wrong value is soon overwritten.
+//! * [`observe`] asks after all clients have stopped. The nodes get some time to apply the last
+//!   entries.
+//!
+//! This module only records the answers; the check `replicas` judges them.
+
+use crate::engine::observer::{ClusterView, Nodes};
+use crate::records::Observed;
+use crate::records::recorder::Journal;
+use crate::systems::ReplicaState;
+use history::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+/// How long the nodes may take to reach the same index.
+const LIMIT: Duration = Duration::from_secs(10);
+/// The timeout of one request to a node.
+const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+/// The poll interval.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The pause before retrying a node that did not answer during the work phase.
+const RETRY_PAUSE: Duration = Duration::from_millis(30);
+/// How many recent indexes to keep answers for.
+const RECENT: usize = 32;
+/// How long a node may take to reach the index of a comparison.
+const REACH_LIMIT: Duration = Duration::from_millis(1500);
+/// Roughly how many comparisons to make per second. The index step is the operation rate divided by this.
+const STEP_PART: u64 = 20;
+/// The maximum number of differing keys to record.
+const KEYS: usize = 10;
+
+type Answer = Result<Option<ReplicaState>, String>;
+
+/// Compares the replicas continuously until dropped.
+pub(super) struct Comparisons(
+    #[expect(dead_code, reason = "stops its task when dropped")] JoinSet<()>,
+);
+
+impl Comparisons {
+    pub(super) fn start(
+        nodes: Arc<dyn Nodes>,
+        ids: Vec<NodeId>,
+        view: Arc<ClusterView>,
+        journal: Arc<Journal>,
+        operations_per_second: u32,
+    ) -> Self {
+        let step = u64::from(operations_per_second) / STEP_PART + 1;
+        let shared = Arc::new(Comparer { nodes, view, journal, step, recent: Mutex::default() });
+        Self(ids.into_iter().map(|id| Arc::clone(&shared).follow(id)).collect())
+    }
+}
+
+/// Asks each node for its state after every `step` entries. No node waits for another one, so a node that is down
+/// delays nothing, and a node that catches up is compared with the earlier answers of the others.
+struct Comparer {
+    nodes: Arc<dyn Nodes>,
+    view: Arc<ClusterView>,
+    journal: Arc<Journal>,
+    step: u64,
+    /// The answers for the latest indexes.
+    recent: Mutex<BTreeMap<u64, BTreeMap<NodeId, Answer>>>,
+}
+
+impl Comparer {
+    /// Polls one node in a loop. Returns only if the system does not support the request.
+    async fn follow(self: Arc<Self>, id: NodeId) {
+        loop {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            let Some((address, status)) = self.nodes.address(id).zip(self.view.status(id)) else {
+                continue;
+            };
+            let (mut probe, mut index) = (self.nodes.probe(address), status.applied);
+            loop {
+                index = (index / self.step + 1) * self.step;
+                match probe.state_at(index, REACH_LIMIT).await {
+                    Ok(Some(state)) => self.add(id, state),
+                    Ok(None) => return,
+                    Err(_) => break,
+                }
+            }
+        }
+    }
+
+    fn add(&self, id: NodeId, state: ReplicaState) {
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let answers = recent.entry(state.index).or_default();
+        answers.insert(id, Ok(Some(state)));
+        let observed = compared(answers);
+        let differ = observed.iter().any(|one| matches!(one, Observed::Replica { .. }));
+        // Write the first difference of the run, and one line for each index without a difference.
+        let is_new = if differ { self.view.record_violation() } else { answers.len() == 2 };
+        if is_new {
+            observed.into_iter().for_each(|one| self.journal.observe(one));
+        }
+        if recent.len() > RECENT {
+            recent.pop_first();
+        }
+    }
+}
+
+/// Compares the answers at one index and returns the resulting observations. Ignores nodes that did not answer.
+fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
+    let Some((_, first)) = states(answers).next() else { return Vec::new() };
+    let (index, nodes) = (first.index, states(answers).count());
+    if states(answers).any(|(_, state)| state.digests != first.digests) {
+        return observations(
+            states(answers).map(|(id, state)| (id, Ok(Some(state.clone())))).collect(),
+        );
+    }
+    if nodes > 1 { vec![Observed::EqualReplicas { index, nodes }] } else { Vec::new() }
+}
+
+/// Asks each of `ids` for its state, until all have reached the same index or [`LIMIT`] has passed.
+/// A node that is behind must catch up within `recovery_limit`, if there is one. Returns nothing if
+/// the system does not provide digests.
+pub(super) async fn observe(
+    nodes: &Arc<dyn Nodes>,
+    ids: &[NodeId],
+    recovery_limit: Option<Duration>,
+) -> Vec<Observed> {
+    let mut answers = ask(nodes, ids).await;
+    let start = Instant::now();
+    let target = states(&answers).map(|(_, state)| state.index).max().unwrap_or(0);
+    loop {
+        let has_digests = states(&answers).next().is_some();
+        if !has_digests && answers.values().any(|answer| *answer == Ok(None)) {
+            return Vec::new();
+        }
+        let behind =
+            states(&answers).filter(|(_, state)| recovery_limit.is_some() && state.index < target);
+        let behind: Vec<Observed> = behind
+            .map(|(node, state)| Observed::Behind { node, index: state.index, target })
+            .collect();
+        if are_comparable(&answers) {
+            return observations(answers);
+        }
+        if start.elapsed() >= recovery_limit.filter(|_| !behind.is_empty()).unwrap_or(LIMIT) {
+            return [observations(answers), behind].concat();
+        }
+        tokio::time::sleep(PAUSE).await;
+        answers = ask(nodes, ids).await;
+    }
+}
+
+/// Asks all nodes for their current states.
+async fn ask(nodes: &Arc<dyn Nodes>, ids: &[NodeId]) -> BTreeMap<NodeId, Answer> {
+    let mut tasks = JoinSet::new();
+    for id in ids {
+        let (nodes, id) = (Arc::clone(nodes), *id);
+        tasks.spawn(async move {
+            let Some(address) = nodes.address(id) else {
+                return (id, Err("it is down".to_owned()));
+            };
+            let mut probe = nodes.probe(address);
+            let answer = tokio::time::timeout(ANSWER_LIMIT, probe.state(ANSWER_LIMIT)).await;
+            let late = || Err(format!("no answer in {} s", ANSWER_LIMIT.as_secs()));
+            (id, answer.unwrap_or_else(|_| late()))
+        });
+    }
+    // A probe that panics (a harness bug) leaves this default error as the node's answer.
+    let unasked = |id: &NodeId| (*id, Err("the probe failed".to_owned()));
+    let mut answers: BTreeMap<NodeId, Answer> = ids.iter().map(unasked).collect();
+    while let Some(answered) = tasks.join_next().await {
+        answers.extend(answered);
+    }
+    answers
+}
+
+/// Returns whether all nodes answered, and all states belong to the same index.
+fn are_comparable(answers: &BTreeMap<NodeId, Answer>) -> bool {
+    let indexes: BTreeSet<u64> = states(answers).map(|(_, state)| state.index).collect();
+    answers.values().all(|answer| matches!(answer, Ok(Some(_)))) && indexes.len() <= 1
+}
+
+fn states(answers: &BTreeMap<NodeId, Answer>) -> impl Iterator<Item = (NodeId, &ReplicaState)> {
+    answers.iter().filter_map(|(id, answer)| Some((*id, answer.as_ref().ok()?.as_ref()?)))
+}
+
+fn observations(answers: BTreeMap<NodeId, Answer>) -> Vec<Observed> {
+    if states(&answers).next().is_none() {
+        // No node answered. The system may not provide digests at all, so this is only a warning.
+        let errors = answers
+            .iter()
+            .filter_map(|(id, answer)| answer.as_ref().err().map(|error| format!("{id}: {error}")));
+        let errors = errors.collect::<Vec<_>>().join(", ");
+        return vec![Observed::Note { text: format!("the states were not compared: {errors}") }];
+    }
+    let keys = differing_keys(&answers);
+    let observation = |(node, answer): (NodeId, Answer)| match answer {
+        Ok(None) => Observed::ReplicaUnknown { node, text: "it gave no digest".to_owned() },
+        Err(text) => Observed::ReplicaUnknown { node, text },
+        Ok(Some(ReplicaState { index, digests, content })) => {
+            let keys = keys.get(&index).filter(|_| content.is_some());
+            let values = content.unwrap_or_default();
+            let of = |key: &String| (key.clone(), values.get(key).cloned());
+            let differing = keys.into_iter().flatten().map(of).collect();
+            Observed::Replica { node, index, digests, differing }
+        }
+    };
+    answers.into_iter().map(observation).collect()
+}
+
+/// Returns the first keys whose values differ between nodes at the same index, for each index.
+fn differing_keys(answers: &BTreeMap<NodeId, Answer>) -> BTreeMap<u64, Vec<String>> {
+    let mut contents: BTreeMap<u64, Vec<&BTreeMap<String, String>>> = BTreeMap::new();
+    for (_, state) in states(answers) {
+        contents.entry(state.index).or_default().extend(&state.content);
+    }
+    let keys_of = |contents: Vec<&BTreeMap<String, String>>| -> Vec<String> {
+        let all: BTreeSet<&String> = contents.iter().flat_map(|content| content.keys()).collect();
+        let differs = |key: &&String| {
+            contents.iter().any(|content| content.get(*key) != contents[0].get(*key))
+        };
+        all.into_iter().filter(differs).take(KEYS).cloned().collect()
+    };
+    contents.into_iter().map(|(index, contents)| (index, keys_of(contents))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::systems::{NodeStatus, Probe};
+    use std::net::SocketAddr;
+    use std::sync::atomic::{AtomicU64, Ordering};
+    use workloads::BoxFuture;
+
+    /// Three fake nodes, each with its node number as its port. n3 applies one entry per request, up to index 5, and
+    /// then holds `value`. The value "none" simulates a node without digests.
+    struct Three {
+        applied: Arc<AtomicU64>,
+        value: &'static str,
+    }
+
+    struct Replica(u64, &'static str);
+
+    impl Nodes for Three {
+        fn address(&self, node: NodeId) -> Option<SocketAddr> {
+            (node.0 <= 3).then(|| ([127, 0, 0, 1], node.0).into())
+        }
+
+        fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
+            match address.port() {
+                3 => {
+                    let applied = self.applied.fetch_add(1, Ordering::Relaxed).min(5);
+                    Box::new(Replica(applied, self.value))
+                }
+                _ => Box::new(Replica(5, "1")),
+            }
+        }
+    }
+
+    impl Probe for Replica {
+        fn status<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
+            Box::pin(async { Ok(NodeStatus::running()) })
+        }
+
+        fn state<'a>(&'a mut self, _: Duration) -> BoxFuture<'a, Answer> {
+            if self.1 == "none" {
+                return Box::pin(async { Ok(None) });
+            }
+            let (index, value) = (self.0, self.1.to_owned());
+            let digests = BTreeMap::from([("data".to_owned(), value.clone())]);
+            let content =
+                BTreeMap::from([("a".to_owned(), "0".to_owned()), ("b".to_owned(), value)]);
+            Box::pin(
+                async move { Ok(Some(ReplicaState { index, digests, content: Some(content) })) },
+            )
+        }
+    }
+
+    async fn observed(value: &'static str, ids: &[u16]) -> Vec<Observed> {
+        let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value });
+        observe(&nodes, &ids.iter().copied().map(NodeId).collect::<Vec<_>>(), None).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_lags_is_awaited_and_equal_nodes_have_no_differing_keys() {
+        let observed = observed("1", &[1, 2, 3]).await;
+        assert_eq!(observed.len(), 3);
+        for one in observed {
+            let Observed::Replica { index, differing, .. } = one else { panic!("{one:?}") };
+            assert_eq!((index, differing.len()), (5, 0));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_the_values_of_keys_that_differ_are_recorded() {
+        for one in observed("2", &[1, 3]).await {
+            let Observed::Replica { node, differing, .. } = one else { panic!("{one:?}") };
+            let value = if node.0 == 3 { "2" } else { "1" };
+            assert_eq!(differing, BTreeMap::from([("b".to_owned(), Some(value.to_owned()))]));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_misses_the_recovery_limit_is_behind() {
+        let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value: "1" });
+        let observed = observe(&nodes, &[NodeId(1), NodeId(3)], Some(PAUSE * 2)).await;
+        assert_eq!(observed[2..], [Observed::Behind { node: NodeId(3), index: 2, target: 5 }]);
+    }
+
+    #[test]
+    fn a_comparison_records_states_only_if_they_differ() {
+        let state = |value: &str| {
+            let digests = BTreeMap::from([("data".to_owned(), value.to_owned())]);
+            Ok(Some(ReplicaState { index: 7, digests, content: None }))
+        };
+        let late = || Err("no answer in 1.5 s".to_owned());
+        let judged = |answers: [Answer; 3]| compared(&(1..).map(NodeId).zip(answers).collect());
+        let equal = judged([state("1"), late(), state("1")]);
+        assert_eq!(equal, [Observed::EqualReplicas { index: 7, nodes: 2 }]);
+        assert_eq!(judged([state("1"), late(), late()]), []);
+        let different = judged([state("1"), state("2"), late()]);
+        let is_state = |one: &Observed| matches!(one, Observed::Replica { index: 7, .. });
+        assert!(different.len() == 2 && different.iter().all(is_state), "{different:?}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_node_is_recorded_with_the_reason() {
+        let observed = observed("1", &[1, 2, 4]).await;
+        let text = "it is down".to_owned();
+        assert_eq!(observed[2], Observed::ReplicaUnknown { node: NodeId(4), text });
+    }
+
+    /// If the system provides no digests, a node that does not answer does not make the verdict
+    /// unknown.
+    #[tokio::test(start_paused = true)]
+    async fn without_digests_there_is_at_most_a_note() {
+        assert_eq!(observed("none", &[3, 4]).await, []);
+        let text = "the states were not compared: n4: it is down".to_owned();
+        assert_eq!(observed("1", &[4]).await, [Observed::Note { text }]);
+    }
+}

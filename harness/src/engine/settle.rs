@@ -1,0 +1,88 @@
+//! The recovery phase: does every live node serve requests again?
+//!
+//! After the last heal, one process per live node invokes the operations that the workload defines for this phase,
+//! usually a write and then a read. It repeats them until all are ok or the system's recovery limit has passed. These
+//! operations are recorded and judged like all others. If the workload has keys, each node gets its own key. Otherwise
+//! many operations with unknown outcomes could pile up on one key, which makes the search expensive. This module only
+//! gives the system the chance to recover; the check `recovery` decides from the history whether it did.
+
+use crate::engine::worker::{Session, WorkerContext};
+use crate::records::recorder::RecordError;
+use history::NodeId;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use workloads::{Completion, Workload};
+
+/// Time between two attempts on one node.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The result of the recovery phase.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Recovery {
+    /// Time from the start of the phase to the first ok operation on any node.
+    pub(super) first_ok: Option<Duration>,
+    /// Nodes that did not serve all operations in time.
+    pub(super) late: Vec<NodeId>,
+}
+
+/// Invokes the workload's recovery operations on each of `nodes` until they succeed or `limit` has
+/// passed.
+pub(super) async fn settle(
+    context: &WorkerContext,
+    workload: &'static dyn Workload,
+    nodes: &[NodeId],
+    limit: Duration,
+) -> Result<Recovery, RecordError> {
+    let start = Instant::now();
+    let mut tasks = JoinSet::new();
+    for node in nodes {
+        let (context, node) = (context.clone(), *node);
+        tasks.spawn(
+            async move { (node, recover_node(context, workload, node, start + limit).await) },
+        );
+    }
+    let mut settled = Recovery::default();
+    while let Some(ended) = tasks.join_next().await {
+        // A panic would be a harness bug. The node then counts as not asked.
+        let Ok((node, served)) = ended else { continue };
+        let served = served?;
+        if !served.complete {
+            settled.late.push(node);
+        }
+        let first = served.first_ok.map(|at| at - start);
+        settled.first_ok = settled.first_ok.into_iter().chain(first).min();
+    }
+    settled.late.sort_unstable();
+    Ok(settled)
+}
+
+struct NodeRecovery {
+    first_ok: Option<Instant>,
+    complete: bool,
+}
+
+async fn recover_node(
+    context: WorkerContext,
+    workload: &dyn Workload,
+    node: NodeId,
+    end: Instant,
+) -> Result<NodeRecovery, RecordError> {
+    let mut session = Session::open(context, Some(node));
+    let mut served = NodeRecovery { first_ok: None, complete: false };
+    let (mut done, mut attempt) = (0, 0);
+    while !served.complete && Instant::now() < end {
+        attempt += 1;
+        let steps = workload.recovery(node, attempt);
+        let Some(step) = steps.get(done) else { break };
+        match session.perform(step).await? {
+            Completion::Ok(_) => {
+                served.first_ok.get_or_insert_with(Instant::now);
+                done += 1;
+                served.complete = done == steps.len();
+            }
+            _ => tokio::time::sleep(PAUSE).await,
+        }
+    }
+    Ok(served)
+}

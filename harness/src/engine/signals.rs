@@ -1,0 +1,89 @@
+//! Handles Ctrl-C and SIGTERM. The first signal asks a run to heal, stop and judge what it has. The second ends the
+//! command at once.
+//!
+//! One [`Signals`] exists for the whole command, from before the first run until the last one has ended. Signals are
+//! therefore counted in every phase and also between two runs. The handlers only count; the phases read the count.
+
+use crate::values::exit::Failure;
+use std::sync::mpsc;
+use std::{io, thread};
+use tokio::runtime;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
+
+/// Counts the signals that arrived. It is shared by everything that must end early.
+#[derive(Clone, Debug)]
+pub struct Signals {
+    count: watch::Receiver<u32>,
+}
+
+impl Signals {
+    /// Starts a thread that counts signals. From then on, SIGINT and SIGTERM do not end the process
+    /// by themselves.
+    ///
+    /// # Errors
+    /// When the operating system refuses to create a thread or a handler.
+    pub fn listen() -> Result<Self, Failure> {
+        let refused = |e: io::Error| Failure::environment(format!("signals cannot be caught: {e}"));
+        let (counted, count) = watch::channel(0);
+        let (ready, listening) = mpsc::channel();
+        thread::Builder::new()
+            .name("signals".to_owned())
+            .spawn(move || {
+                // Ignore the error: the receiver may have been dropped.
+                let _ = match runtime::Builder::new_current_thread().enable_all().build() {
+                    Ok(runtime) => runtime.block_on(listen(&ready, &counted)),
+                    Err(error) => ready.send(Err(error)),
+                };
+            })
+            .map_err(refused)?;
+        match listening.recv() {
+            Ok(Ok(())) => Ok(Self { count }),
+            Ok(Err(error)) => Err(refused(error)),
+            Err(_) => Err(refused(io::Error::other("the thread that listens ended"))),
+        }
+    }
+
+    /// Returns whether at least one signal arrived.
+    #[must_use]
+    pub fn any(&self) -> bool {
+        *self.count.borrow() > 0
+    }
+
+    /// Completes when `wanted` signals have arrived.
+    pub(crate) fn reached(&self, wanted: u32) -> impl Future<Output = ()> + Send + use<> {
+        let mut count = self.count.clone();
+        async move {
+            if count.wait_for(|count| *count >= wanted).await.is_err() {
+                // The counting thread has ended, so the count never changes again.
+                std::future::pending::<()>().await;
+            }
+        }
+    }
+}
+
+/// Reports on `ready` that the handlers are installed, then counts signals for ever.
+async fn listen(
+    ready: &mpsc::Sender<io::Result<()>>,
+    counted: &watch::Sender<u32>,
+) -> Result<(), mpsc::SendError<io::Result<()>>> {
+    let (mut interrupt, mut terminate) = match handlers() {
+        Ok(handlers) => handlers,
+        Err(error) => return ready.send(Err(error)),
+    };
+    ready.send(Ok(()))?;
+    loop {
+        let received = tokio::select! {
+            received = interrupt.recv() => received,
+            received = terminate.recv() => received,
+        };
+        if received.is_none() {
+            return Ok(());
+        }
+        counted.send_modify(|count| *count += 1);
+    }
+}
+
+fn handlers() -> io::Result<(Signal, Signal)> {
+    Ok((signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?))
+}

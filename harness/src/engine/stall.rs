@@ -1,0 +1,225 @@
+//! Measures the harness's scheduling delays and the machine's CPU load.
+//!
+//! If the harness itself is not scheduled, the cluster looks slow although it is not. A run therefore measures its
+//! own delays. One thread and one task of the async runtime repeatedly sleep for a few milliseconds and record how
+//! late they wake up. The thread measures the machine, and the task measures the runtime that the clients use.
+//! `/proc/stat` adds how busy the processors were.
+//!
+//! Delays never change a safety verdict, because late timestamps are still correct. They are reported, and if the
+//! machine was [starved](Stalls::starved), a missed recovery is unknown instead of invalid.
+
+use crate::values::histogram::Histogram;
+use serde::Serialize;
+use std::fs;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// How long the measuring thread and the measuring task sleep at a time.
+const PERIOD: Duration = Duration::from_millis(5);
+
+/// The harness counts as starved if the p99 wake-up delay reaches this value, half the reference cluster's heartbeat
+/// interval.
+const STARVED_P99: Duration = Duration::from_millis(50);
+
+/// The minimum number of wake-ups for a meaningful p99. With fewer, the p99 is ignored.
+const MIN_SAMPLES: u64 = 100;
+
+/// The minimum number of clock ticks for computing the idle and steal fractions. The ticks of all processors are
+/// summed, and a tick usually takes 10 ms.
+const MIN_TICKS: u64 = 50;
+
+/// The harness counts as starved after a single delay this long. An election can take about as long.
+const STARVED_MAX: Duration = Duration::from_secs(2);
+
+/// The machine counts as starved if CPU steal reaches this fraction.
+const STARVED_STEAL: f64 = 0.25;
+
+/// Measurements over one part of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct Stalls {
+    /// The median wake-up delay, in milliseconds.
+    pub stall_p50_ms: f64,
+    /// The p99 wake-up delay, in milliseconds.
+    pub stall_p99_ms: f64,
+    /// The maximum wake-up delay, in milliseconds.
+    pub stall_max_ms: f64,
+    /// The fraction of CPU time that was idle, 0 to 1; `None` if `/proc/stat` cannot be read.
+    pub cpu_idle: Option<f64>,
+    /// The fraction of CPU time stolen by the hypervisor, 0 to 1.
+    pub cpu_steal: Option<f64>,
+    /// Whether the machine was so overloaded that a missed time limit proves nothing.
+    pub starved: bool,
+}
+
+/// Measures delays until it is dropped.
+pub struct StallMonitor {
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+    last: Option<CpuTicks>,
+}
+
+struct Shared {
+    stop: AtomicBool,
+    lateness: Mutex<Histogram>,
+}
+
+impl Shared {
+    fn record(&self, lateness: Duration) {
+        self.lateness.lock().unwrap_or_else(PoisonError::into_inner).add(lateness);
+    }
+
+    fn stopped(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+}
+
+impl StallMonitor {
+    /// Starts the thread that measures delays.
+    ///
+    /// # Errors
+    /// When the operating system cannot create a thread.
+    pub fn start() -> std::io::Result<Self> {
+        let shared = Arc::new(Shared {
+            stop: AtomicBool::new(false),
+            lateness: Mutex::new(Histogram::default()),
+        });
+        let probe = Arc::clone(&shared);
+        let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
+            while !probe.stopped() {
+                let due = Instant::now() + PERIOD;
+                std::thread::sleep(PERIOD);
+                probe.record(due.elapsed());
+            }
+        })?;
+        Ok(Self { shared, thread: Some(thread), last: CpuTicks::read() })
+    }
+
+    /// Returns the task that measures the runtime. It must be spawned on the runtime that the clients use, and ends
+    /// when the monitor is dropped.
+    pub fn probe(&self) -> impl Future<Output = ()> + Send + use<> {
+        let shared = Arc::clone(&self.shared);
+        async move {
+            // tokio's timer has a resolution of 1 ms, so shorter delays do not count.
+            let grain = Duration::from_millis(1);
+            while !shared.stopped() {
+                let due = Instant::now() + PERIOD + grain;
+                tokio::time::sleep(PERIOD).await;
+                shared.record(due.elapsed());
+            }
+        }
+    }
+
+    /// Returns the measurements since the last sample, or since the start.
+    #[must_use]
+    pub fn sample(&mut self) -> Stalls {
+        let lateness = std::mem::take(
+            &mut *self.shared.lateness.lock().unwrap_or_else(PoisonError::into_inner),
+        );
+        let (p50, p99, max) = (lateness.quantile(0.5), lateness.quantile(0.99), lateness.max());
+        let processors = CpuTicks::read();
+        let used = self.last.zip(processors).map(|(from, to)| to.since(from));
+        let used = used.filter(|used| used.total >= MIN_TICKS);
+        self.last = processors;
+        let idle = used.map(|used| used.share(used.idle));
+        let steal = used.map(|used| used.share(used.steal));
+        Stalls {
+            stall_p50_ms: millis(p50),
+            stall_p99_ms: millis(p99),
+            stall_max_ms: millis(max),
+            cpu_idle: idle.map(round_to_thousandth),
+            cpu_steal: steal.map(round_to_thousandth),
+            starved: (lateness.count() >= MIN_SAMPLES && p99 >= STARVED_P99)
+                || max >= STARVED_MAX
+                || steal.is_some_and(|steal| steal >= STARVED_STEAL),
+        }
+    }
+}
+
+impl Drop for StallMonitor {
+    fn drop(&mut self) {
+        self.shared.stop.store(true, Ordering::Relaxed);
+        if let Some(thread) = self.thread.take() {
+            // The thread wakes up within one period. A panic in it is ignored.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// The processor time since boot in clock ticks, from the first line of `/proc/stat`.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct CpuTicks {
+    total: u64,
+    idle: u64,
+    steal: u64,
+}
+
+impl CpuTicks {
+    fn read() -> Option<Self> {
+        Self::parse(&fs::read_to_string("/proc/stat").ok()?)
+    }
+
+    /// Parses `cpu user nice system idle iowait irq softirq steal …` (proc_stat(5)). Waiting for a disk counts as
+    /// idle.
+    fn parse(text: &str) -> Option<Self> {
+        let mut fields = text.lines().next()?.split_ascii_whitespace();
+        if fields.next() != Some("cpu") {
+            return None;
+        }
+        let ticks: Vec<u64> = fields.take(8).map_while(|field| field.parse().ok()).collect();
+        let at = |place: usize| ticks.get(place).copied();
+        Some(Self { total: ticks.iter().sum(), idle: at(3)? + at(4)?, steal: at(7)? })
+    }
+
+    fn since(self, earlier: Self) -> Self {
+        Self {
+            total: self.total.saturating_sub(earlier.total),
+            idle: self.idle.saturating_sub(earlier.idle),
+            steal: self.steal.saturating_sub(earlier.steal),
+        }
+    }
+
+    fn share(self, part: u64) -> f64 {
+        if self.total == 0 { 0.0 } else { part as f64 / self.total as f64 }
+    }
+}
+
+fn millis(duration: Duration) -> f64 {
+    round_to_thousandth(duration.as_secs_f64() * 1000.0)
+}
+
+fn round_to_thousandth(value: f64) -> f64 {
+    (value * 1000.0).round() / 1000.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proc_stat_is_read_field_by_field() {
+        let from = CpuTicks::parse("cpu  10 0 10 70 10 0 0 0 0 0\ncpu0 1 2 3").unwrap();
+        assert_eq!(from, CpuTicks { total: 100, idle: 80, steal: 0 });
+        let to = CpuTicks::parse("cpu  60 0 10 100 10 0 0 20 0 0").unwrap();
+        let used = to.since(from);
+        assert_eq!((used.share(used.idle), used.share(used.steal)), (0.3, 0.2));
+        assert_eq!(CpuTicks::parse("intr 1 2 3"), None);
+        assert_eq!(CpuTicks::parse("cpu 1 2"), None);
+    }
+
+    #[test]
+    fn a_blocked_runtime_is_seen() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let mut watch = StallMonitor::start().unwrap();
+        runtime.block_on(async {
+            tokio::spawn(watch.probe());
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            std::thread::sleep(Duration::from_millis(300));
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        });
+        let seen = watch.sample();
+        assert!(seen.stall_max_ms >= 200.0, "{seen:?}");
+        assert!(watch.sample().stall_max_ms < seen.stall_max_ms);
+    }
+}

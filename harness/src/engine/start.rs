@@ -1,0 +1,320 @@
+//! Starts a run: opens the files, starts the nodes behind their proxies, and starts everything that observes them.
+
+use super::Options;
+use super::audits::Audits;
+use super::client_notes::RunNotes;
+use super::context::RunContext;
+use super::nemesis_hooks::NemesisHooks;
+use super::signals::Signals;
+use crate::deployment::supervisor::Supervisor;
+use crate::deployment::{Deployment, DeploymentRecord, NodePaths, Settings};
+use crate::engine::observer::{Nodes, Observer};
+use crate::engine::stall::StallMonitor;
+use crate::engine::worker::{Clients, WorkerContext, affinity};
+use crate::plans::Plan;
+use crate::records::event::{Event, Phase, Sink};
+use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog};
+use crate::records::{Observed, RunFolder, write_json};
+use crate::systems::{
+    ClientObservers, ClientSettings, Companion, NodeSettings, Probe, Route, System,
+};
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use history::{Header, NodeId};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+use workloads::{KvClient, Workload};
+
+/// Everything that exists before the run starts: plan, folder, options.
+pub(super) struct RunSetup<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) folder: &'a RunFolder,
+    pub(super) options: &'a Options,
+    pub(super) sink: Arc<dyn Sink>,
+    pub(super) supervisor: Supervisor,
+    pub(super) signals: Signals,
+    pub(super) origin: Instant,
+}
+
+/// Starts everything that the phases need. All nodes serve requests when this returns.
+pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
+    let RunSetup { plan, folder, options, sink, supervisor, signals, origin } = setup;
+    let workload = plan
+        .workload()
+        .ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))?;
+    let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
+    let mut settings = settings(plan, folder, &nodes)?;
+    let companion = companion(settings.system, plan)?;
+    settings.node.companion = companion.as_ref().map(|companion| companion.address);
+    let files = Files::create(plan, workload, folder, options, origin)?;
+    let Files { header, recorder, journal, receipts } = files;
+    let revisions = revisions(settings.system, folder, &recorder)?;
+    let stalls = StallMonitor::start()
+        .map_err(|e| Failure::environment(format!("a thread cannot be started: {e}")))?;
+    tokio::spawn(stalls.probe());
+
+    journal.observe(Observed::Phase { phase: Phase::Deploy });
+    sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
+    let deployment = deploy(supervisor, settings, Arc::clone(&recorder)).await?;
+    super::context::record_node_events(&deployment, Arc::clone(&journal));
+    let record = DeploymentRecord { directory: plan.directory(), ..deployment.record() };
+    write_json(&folder.deployment_json(), &record)?;
+
+    let direct = Arc::new(DirectNodes(deployment.clone()));
+    // If the system has no leaders, no node is asked for its status.
+    let asked = if deployment.under_test().profile().nodes.has_leaders { &nodes[..] } else { &[] };
+    let observer = Observer::start(asked, direct, Arc::clone(&journal));
+    let view = observer.view();
+    let clients = plan.clients.total();
+    let notes = Arc::new(RunNotes::new(Arc::clone(&journal), clients, folder.clients_log()));
+    let hears = Arc::clone(&notes);
+    let observers = ClientObservers { notes: hears, revisions: revisions.clone() };
+    let worker_context =
+        worker_context(plan, workload, &deployment, Arc::clone(&recorder), observers);
+    let nemesis_hooks = NemesisHooks::new(recorder, Arc::clone(&view), receipts, Arc::clone(&sink));
+    let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
+    let run = RunContext {
+        plan,
+        folder,
+        options,
+        sink,
+        workload,
+        header,
+        nodes,
+        deployment,
+        worker_context,
+        journal,
+        revisions,
+        notes,
+        observer,
+        view,
+        nemesis_hooks,
+        audits,
+        signals,
+        stalls,
+        companion,
+    };
+    let links = run.nodes.len() * run.nodes.len().saturating_sub(1);
+    run.emit(Event::Deployed { nodes: run.nodes.clone(), links });
+    Ok(run)
+}
+
+/// The files that grow during the run, and the header of the history.
+struct Files {
+    header: Header,
+    recorder: Arc<Recorder>,
+    journal: Arc<Journal>,
+    receipts: JsonLines,
+}
+
+impl Files {
+    fn create(
+        plan: &Plan,
+        workload: &dyn Workload,
+        folder: &RunFolder,
+        options: &Options,
+        origin: Instant,
+    ) -> Result<Self, Failure> {
+        let mut header = Header::new(plan.workload.clone());
+        header.initial = workload.initial();
+        header.consistency.clone_from(&plan.consistency);
+        header.seed = Some(plan.seed.to_string());
+        header.start = Some(jiff::Timestamp::now().to_string());
+        header.operations = (!plan.operations.is_empty()).then(|| plan.operations.clone());
+        let recorder = Recorder::start_at(origin, create(&folder.history())?, &header)
+            .map_err(|e| Failure::environment(e.to_string()))?;
+        // Only `--fail-fast` needs the events in memory.
+        let recorder = if options.fail_fast { recorder.keep_events() } else { recorder };
+        let recorder = Arc::new(recorder);
+        let refused = |path: &Path, e: std::io::Error| {
+            Failure::environment(format!("cannot write {}: {e}", path.display()))
+        };
+        let journal = Journal::start(Arc::clone(&recorder), create(&folder.cluster())?)
+            .map_err(|e| refused(&folder.cluster(), e))?;
+        let receipts = JsonLines::start(create(&folder.faults())?, &json!({"faults": 1}))
+            .map_err(|e| refused(&folder.faults(), e))?;
+        Ok(Self { header, recorder, journal: Arc::new(journal), receipts })
+    }
+}
+
+async fn deploy(
+    supervisor: Supervisor,
+    settings: Settings,
+    recorder: Arc<Recorder>,
+) -> Result<Deployment, Failure> {
+    let start = move || Deployment::start(supervisor, settings, Arc::new(move || recorder.now()));
+    match tokio::task::spawn_blocking(start).await {
+        Ok(started) => Ok(started?),
+        Err(e) => Err(Failure::environment(format!("the deployment failed: {e}"))),
+    }
+}
+
+/// Opens the file of revisions, if the system has revisions.
+fn revisions(
+    system: &dyn System,
+    folder: &RunFolder,
+    recorder: &Arc<Recorder>,
+) -> Result<Option<Arc<RevisionLog>>, Failure> {
+    if !system.profile().clients.has_revisions {
+        return Ok(None);
+    }
+    let path = folder.revisions();
+    let started = RevisionLog::start(Arc::clone(recorder), create(&path)?);
+    let started = started
+        .map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
+    Ok(Some(Arc::new(started)))
+}
+
+/// Starts the system's auxiliary service, if it has one.
+fn companion(system: &dyn System, plan: &Plan) -> Result<Option<Companion>, Failure> {
+    let started = system.profile().companion.map(|start| start(plan.seed.derive("companion")));
+    started.transpose().map_err(|e| {
+        let name = system.name();
+        Failure::environment(format!("what {name} needs beside its nodes cannot start: {e}"))
+    })
+}
+
+fn worker_context(
+    plan: &Plan,
+    workload: &'static dyn Workload,
+    deployment: &Deployment,
+    recorder: Arc<Recorder>,
+    observers: ClientObservers,
+) -> WorkerContext {
+    let (system, addresses) = (deployment.under_test(), deployment.client_addresses());
+    let stays = affinity::judges_sessions(
+        workload,
+        plan.consistency.as_deref(),
+        system.profile().clients.is_store,
+    );
+    let clients = SystemClients {
+        system,
+        session_nodes: if stays { addresses.keys().copied().collect() } else { Vec::new() },
+        addresses,
+        attempt: plan.attempt,
+        leases: plan.lease_drift_ppm.is_some(),
+        workload: workload.name(),
+        observers,
+        next: AtomicUsize::new(0),
+    };
+    WorkerContext { workload, recorder, clients: Arc::new(clients), deadline: plan.deadline }
+}
+
+fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Settings, Failure> {
+    let system = plan.system()?;
+    let lost = |e| Failure::environment(format!("the working directory is gone: {e}"));
+    let shim = std::path::absolute(folder.clock_shim()).map_err(lost)?;
+    let mut paths = BTreeMap::new();
+    for node in nodes {
+        folder.create_node(*node)?;
+        let of = NodePaths::of(folder, *node).map_err(lost)?;
+        paths.insert(*node, of);
+    }
+    Ok(Settings {
+        system,
+        nodes: paths,
+        node: NodeSettings {
+            heartbeat: plan.heartbeat,
+            election: plan.election,
+            segment_bytes: plan.segment_bytes,
+            snapshot_every: plan.snapshot_every,
+            snapshot_seed: plan.varies_snapshots.then(|| plan.seed.derive("snapshots")),
+            replaceable: plan.schedules().any(|one| one.classes().contains(&"membership")),
+            lease_drift_ppm: plan.lease_drift_ppm,
+            pre_vote: plan.pre_vote,
+            bug: plan.bug.clone(),
+            companion: None,
+            token: token()?,
+        },
+        slow_node: plan.slow_node,
+        clock_shim: plan.has_clock_faults().then_some(shim),
+        relays: plan.faults.iter().any(|class| class == "message"),
+        shared_network: plan.shared_network.is_some(),
+    })
+}
+
+/// Returns an unguessable random token.
+fn token() -> Result<String, Failure> {
+    let drawn = Seed::draw();
+    let drawn = drawn.map_err(|e| Failure::environment(format!("nothing can be drawn: {e}")))?;
+    Ok(format!("{:x}", drawn.0))
+}
+
+/// Creates a file that is appended to during the run. It must not exist yet.
+fn create(path: &Path) -> Result<File, Failure> {
+    File::options()
+        .append(true)
+        .create_new(true)
+        .open(path)
+        .map_err(|e| Failure::environment(format!("cannot create {}: {e}", path.display())))
+}
+
+/// Direct access to the nodes, bypassing the proxies.
+pub(super) struct DirectNodes(pub(super) Deployment);
+
+impl Nodes for DirectNodes {
+    fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.0.address(node)
+    }
+
+    fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
+        self.0.probe(address)
+    }
+}
+
+/// Creates the clients of the workers, which connect through the proxies.
+struct SystemClients {
+    system: &'static dyn System,
+    addresses: BTreeMap<NodeId, SocketAddr>,
+    /// All nodes if each process must stay with one node; otherwise empty.
+    session_nodes: Vec<NodeId>,
+    attempt: Duration,
+    /// Whether read-only clients use lease reads. All other reads, including the final ones, are quorum reads.
+    leases: bool,
+    workload: &'static str,
+    /// Receives findings, logs and revisions from the clients.
+    observers: ClientObservers,
+    /// Counts the clients, so that leader-following clients do not all ask the same node first.
+    next: AtomicUsize,
+}
+
+impl Clients for SystemClients {
+    fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
+        let settings = ClientSettings {
+            route: node.map_or(Route::Leader, Route::Node),
+            addresses: self.addresses.clone(),
+            attempt: self.attempt,
+            lease_reads: self.leases && reader,
+            first: self.next.fetch_add(1, Ordering::Relaxed),
+            workload: self.workload,
+        };
+        self.system.client(&settings, &self.observers)
+    }
+
+    fn session_nodes(&self) -> &[NodeId] {
+        &self.session_nodes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Without these links, all nodes would reach a replacement node through one proxy, and partitions would cut the
+    /// wrong links.
+    #[test]
+    fn nodes_get_a_link_to_each_replacement_in_rounds_too() {
+        let request =
+            crate::plans::Request { faults: Some("all".to_owned()), ..Default::default() };
+        let plan = Plan::resolve(&request, Seed(1)).unwrap();
+        let results = tempfile::tempdir().unwrap();
+        let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();
+        assert!(!plan.rounds.is_empty() && settings(&plan, &folder, &[]).unwrap().node.replaceable);
+    }
+}

@@ -1,0 +1,78 @@
+//! Stops the nodes and records the last facts about them: exits, panics, protocol violations and counters of seeded
+//! bugs.
+
+use super::context::RunContext;
+use crate::deployment::ProtocolReport;
+use crate::records::{ExitCause, Observed};
+use crate::values::exit::Failure;
+use history::NodeId;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// Stops every node and records what is known only after the stop.
+///
+/// # Errors
+/// When a process cannot be stopped.
+pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<(), Failure> {
+    run.observer.stop();
+    let stopped = run.deployment.stop(grace).await?;
+    drop(run.companion.take());
+    for node in stopped.forced {
+        run.warn(format!("{node} did not stop when asked to and was killed"));
+    }
+    run.sample();
+    write_panics(run);
+    write_protocol_reports(run);
+    write_marks(run);
+    Ok(())
+}
+
+/// Records panics that did not end the process. If only one task of a node panics, the process continues, but this is
+/// still a crash.
+fn write_panics(run: &RunContext<'_>) {
+    let reported: BTreeSet<NodeId> = run
+        .deployment
+        .exits()
+        .into_iter()
+        .filter(|exit| exit.cause == ExitCause::Unexplained)
+        .map(|exit| exit.node)
+        .collect();
+    for panic in run.deployment.panics() {
+        if !reported.contains(&panic.node) {
+            run.journal.observe(Observed::Exit {
+                node: panic.node,
+                status: "a panic that its process survived".to_owned(),
+                cause: ExitCause::Unexplained,
+                log: panic.lines,
+            });
+        }
+    }
+}
+
+/// Records every node's protocol report. Clean reports are included, to show that the output was checked.
+fn write_protocol_reports(run: &RunContext<'_>) {
+    for (node, report) in run.deployment.protocol_reports() {
+        let ProtocolReport { broken, lines, unread } = report;
+        run.journal.observe(Observed::Protocol { node, broken, lines, unread });
+    }
+}
+
+fn write_marks(run: &RunContext<'_>) {
+    for (node, count) in run.deployment.marks() {
+        run.journal.observe(Observed::Mark {
+            node,
+            bug: count.bug.to_owned(),
+            reached: count.reached,
+            triggered: count.triggered,
+        });
+    }
+}
+
+/// Returns the last log lines of the first node that has a log. Each line starts with the node's name.
+pub(super) fn log_lines(run: &RunContext<'_>) -> Vec<String> {
+    let lines = run.nodes.iter().map(|node| {
+        let lines = run.deployment.log_tail(*node);
+        lines.into_iter().map(|line| format!("{node}: {line}")).collect::<Vec<_>>()
+    });
+    lines.into_iter().find(|lines| !lines.is_empty()).unwrap_or_default()
+}

@@ -1,0 +1,270 @@
+//! The work phase: clients work while the nemesis plays its schedule.
+
+use super::EndReason;
+use super::context::RunContext;
+use super::fail_fast::{self, WatchResult};
+use crate::deployment::RealEnvironment;
+use crate::engine::worker::{Pace, Worker, WorkerContext, handover, makes_single_attempts, roles};
+use crate::records::event::{self, Event, Phase};
+use crate::records::recorder::RecordError;
+use crate::values::exit::Failure;
+use faults::{Nemesis, PlayedSchedule};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::Instant;
+use workloads::{Generator, Settings};
+
+/// How often to update the live line.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+/// How often to sample the harness's timer delays.
+const STALL_SAMPLE: Duration = Duration::from_secs(2);
+/// How long healing may take if the run ends early.
+const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
+/// How long healing may take at the planned end of the run. The nemesis needs less, because each of
+/// its steps has a limit.
+const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from_secs(5));
+
+/// The generator of the operations. The final reads use it after the work.
+pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
+
+/// The result of the work phase.
+pub(super) struct WorkResult {
+    /// Why the phase ended.
+    pub(super) ending: EndReason,
+    /// What the nemesis did; `None` if it did not end in time.
+    pub(super) played: Option<PlayedSchedule>,
+}
+
+/// Creates the generator that the plan defines.
+pub(super) fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
+    let plan = run.plan;
+    let settings = Settings {
+        seed: plan.seed.derive("operations"),
+        keys: plan.keys,
+        retire_operations: plan.retire_operations,
+        retire_unknown: plan.retire_unknown,
+    };
+    let mut generator = run.workload.generator(&settings).ok_or_else(|| {
+        let name = run.workload.name();
+        Failure::usage(format!("histories of workload `{name}` can only be judged"))
+    })?;
+    let asked = plan.functions(run.workload);
+    for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
+        generator.exclude(f);
+    }
+    Ok(Arc::new(Mutex::new(generator)))
+}
+
+/// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
+/// faults.
+pub(super) async fn work(
+    run: &mut RunContext<'_>,
+    generator: &SharedGenerator,
+) -> Result<WorkResult, Failure> {
+    run.enter(Phase::Work);
+    run.emit(Event::Working { faults: run.plan.faults.clone() });
+    let start = Instant::now();
+    let (stop, stopped) = watch::channel(false);
+    let mut workers = spawn_workers(run, generator, &stopped);
+    let mut nemesis = spawn_nemesis(run, &stopped);
+    let ending = await_end(run, start, &mut workers).await;
+    stop.send_replace(true);
+
+    run.enter(Phase::Heal);
+    if ending.is_err() {
+        nemesis.abort();
+    }
+    let mut ending = ending?;
+    if ending == EndReason::Interrupted {
+        run.emit(Event::Stopping);
+    }
+    let limit = if ending == EndReason::Complete { HEAL_LIMIT } else { EARLY_HEAL_LIMIT };
+    let interrupted = run.signals.reached(1);
+    let played = tokio::select! {
+        played = tokio::time::timeout(limit, &mut nemesis) => played,
+        () = interrupted, if ending == EndReason::Complete => {
+            ending = EndReason::Interrupted;
+            run.emit(Event::Stopping);
+            tokio::time::timeout(EARLY_HEAL_LIMIT, &mut nemesis).await
+        }
+    };
+    if played.is_err() {
+        nemesis.abort();
+    }
+    if ending == EndReason::Complete {
+        let interrupted = run.signals.reached(1);
+        tokio::select! {
+            drained = drain(run, workers) => drained?,
+            () = interrupted => {
+                ending = EndReason::Interrupted;
+                run.emit(Event::Stopping);
+            }
+        }
+    } else {
+        // Outstanding operations stay open in the history, so their outcomes are unknown.
+        workers.abort_all();
+    }
+    // The receipts reveal a nemesis that finished late, but only this error reveals a panic.
+    let played = played
+        .ok()
+        .transpose()
+        .map_err(|error| Failure::environment(format!("the nemesis failed: {error}")))?;
+    Ok(WorkResult { ending, played })
+}
+
+fn spawn_workers(
+    run: &RunContext<'_>,
+    generator: &SharedGenerator,
+    stopped: &watch::Receiver<bool>,
+) -> JoinSet<Result<(), RecordError>> {
+    let plan = run.plan;
+    let rng = plan.seed.stream("pace");
+    let pace = Pace::new(f64::from(plan.rate_per_second), rng);
+    let pace = Arc::new(if plan.rounds.is_empty() { pace } else { pace.in_bursts() });
+    let mut workers = JoinSet::new();
+    for (number, role) in roles(plan.clients, &run.nodes).into_iter().enumerate() {
+        let mut context = run.worker_context.clone();
+        context.deadline = role.deadline_in(plan);
+        let worker = Worker {
+            number,
+            role,
+            single_attempts: makes_single_attempts(plan.clients, number),
+            pace: Arc::clone(&pace),
+            generator: Arc::clone(generator),
+            context,
+        };
+        workers.spawn(worker.run(stopped.clone()));
+    }
+    if !plan.rounds.is_empty() && run.workload.is_key_value() {
+        let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
+        workers.spawn(handover::follow(context, run.view.watch(), stopped.clone()));
+    }
+    workers
+}
+
+fn spawn_nemesis(
+    run: &RunContext<'_>,
+    stopped: &watch::Receiver<bool>,
+) -> JoinHandle<PlayedSchedule> {
+    let schedule = run.plan.schedule.clone();
+    let (rounds, time) = (run.plan.rounds.clone(), run.plan.time);
+    let (repeats, budget) = (run.plan.repeat_ineffective, run.plan.fault_budget);
+    let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone());
+    let mut stopped = stopped.clone();
+    tokio::spawn(async move {
+        let stop = async move {
+            // An error means that the sender was dropped, which happens only when the run has ended.
+            let _ = stopped.wait_for(|stopped| *stopped).await;
+        };
+        if !rounds.is_empty() {
+            Nemesis::play_rounds(&rounds, time, &environment, stop).await
+        } else if repeats {
+            Nemesis::play_repeating(&schedule, &budget, &environment, stop).await
+        } else {
+            Nemesis::play(&schedule, &environment, stop).await
+        }
+    })
+}
+
+/// Waits until the planned time has passed or something ends the work early.
+async fn await_end(
+    run: &mut RunContext<'_>,
+    start: Instant,
+    workers: &mut JoinSet<Result<(), RecordError>>,
+) -> Result<EndReason, Failure> {
+    let end = start + run.plan.time;
+    let interrupted = run.signals.reached(1);
+    let recorder = Arc::clone(&run.worker_context.recorder);
+    let watch_nodes = fail_fast::watch_nodes(
+        Arc::clone(&recorder),
+        run.deployment.clone(),
+        Arc::clone(&run.view),
+    );
+    let watch = fail_fast::watch(recorder, run.workload, run.header.clone());
+    let fail_fast = run.options.fail_fast;
+    let mut watching = fail_fast;
+    let (leak, not_a_client) = (run.audits.leak(), run.notes.not_a_client());
+    tokio::pin!(interrupted, watch_nodes, watch, leak, not_a_client);
+    let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
+    let mut sample = tokio::time::interval(STALL_SAMPLE);
+    sample.reset();
+    loop {
+        tokio::select! {
+            biased;
+            () = &mut interrupted => return Ok(EndReason::Interrupted),
+            leak = &mut leak => return Err(leak),
+            failure = &mut not_a_client => return Err(failure),
+            () = tokio::time::sleep_until(end) => return Ok(EndReason::Complete),
+            () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
+            seen = &mut watch, if watching => match seen {
+                WatchResult::Violation => return Ok(EndReason::Violated),
+                WatchResult::Unavailable(why) => {
+                    watching = false;
+                    run.warn(format!("the history will not end the run early: {why}"));
+                }
+            },
+            Some(ended) = workers.join_next() => check(ended)?,
+            _ = progress.tick() => emit_progress(run, start),
+            _ = sample.tick() => {
+                // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
+                if fail_fast && run.nemesis_hooks.waiting_time() > run.plan.recovery_limit {
+                    run.warn("the work ended early, because the cluster was not seen to recover".to_owned());
+                    return Ok(EndReason::Complete);
+                }
+                run.sample();
+                run.check_files()?;
+            }
+        }
+    }
+}
+
+/// Waits for the operations that were outstanding at the end of the work.
+async fn drain(
+    run: &RunContext<'_>,
+    mut workers: JoinSet<Result<(), RecordError>>,
+) -> Result<(), Failure> {
+    let limit = run.plan.deadline + Duration::from_secs(2);
+    let drained = tokio::time::timeout(limit, async {
+        while let Some(ended) = workers.join_next().await {
+            check(ended)?;
+        }
+        Ok(())
+    });
+    match drained.await {
+        Ok(ended) => ended,
+        Err(_) => {
+            run.warn(format!("{} clients did not end in time", workers.len()));
+            Ok(())
+        }
+    }
+}
+
+fn check(ended: Result<Result<(), RecordError>, tokio::task::JoinError>) -> Result<(), Failure> {
+    match ended {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) => Err(Failure::environment(error.to_string())),
+        Err(error) => Err(Failure::environment(format!("a client of the harness failed: {error}"))),
+    }
+}
+
+fn emit_progress(run: &RunContext<'_>, start: Instant) {
+    let seen = run.worker_context.recorder.take_throughput();
+    let leader = run.view.leader();
+    run.emit(Event::Progress(event::WorkProgress {
+        elapsed: start.elapsed(),
+        total: run.plan.time,
+        operations: seen.operations,
+        rate_per_second: seen.rate_per_second,
+        p99: seen.p99,
+        leader: leader.map(|leader| leader.node),
+        term: leader.map_or(0, |leader| leader.term),
+        faults: run.nemesis_hooks.active(),
+    }));
+}
+
+/// Returns the final reads to perform through each node.
+pub(super) fn final_reads(generator: &SharedGenerator) -> Vec<workloads::Invocation> {
+    generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads()
+}

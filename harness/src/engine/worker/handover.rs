@@ -1,0 +1,54 @@
+//! Probes each leader change for stale reads: writes through the new leader, then immediately reads the same key
+//! through the old one.
+//!
+//! A deposed leader can return stale values only until it notices its successor, often for a few milliseconds. The
+//! ordinary clients seldom hit this window, because most of them are waiting for requests to the old leader to time
+//! out.
+
+use super::session::{Session, WorkerContext};
+use crate::engine::observer::Leader;
+use crate::records::recorder::RecordError;
+use history::NodeId;
+use serde_json::Value;
+use tokio::sync::watch;
+use workloads::{Completion, Invocation};
+
+/// Probes each change of `leader` until `end` becomes true. Requires a key-value workload.
+pub(crate) async fn follow(
+    context: WorkerContext,
+    mut leader: watch::Receiver<Option<Leader>>,
+    mut end: watch::Receiver<bool>,
+) -> Result<(), RecordError> {
+    let mut last = *leader.borrow();
+    loop {
+        let is_newer = |new: &Option<Leader>| new.map(|new| new.term) > last.map(|old| old.term);
+        let new = tokio::select! {
+            biased;
+            _ = end.wait_for(|ended| *ended) => None,
+            new = leader.wait_for(is_newer) => new.ok().and_then(|new| *new),
+        };
+        let Some(new) = new else { return Ok(()) };
+        if let Some(old) = last.replace(new).filter(|old| old.node != new.node) {
+            write_and_read(&context, new, old.node).await?;
+        }
+    }
+}
+
+async fn write_and_read(
+    context: &WorkerContext,
+    new: Leader,
+    old: NodeId,
+) -> Result<(), RecordError> {
+    let key = Some(format!("term-{}", new.term));
+    let write = Invocation { f: "write", key: key.clone(), value: 1.into() };
+    if let Completion::Ok(_) =
+        Session::open(context.clone(), Some(new.node)).perform(&write).await?
+    {
+        let read = Invocation { f: "read", key, value: Value::Null };
+        // Only a session with the reader role uses lease reads.
+        let mut reader = Session::of(context.clone(), super::role::ClientRole::Reader(old));
+        let mut other = Session::open(context.clone(), Some(old));
+        tokio::try_join!(reader.perform(&read), other.perform(&read))?;
+    }
+    Ok(())
+}

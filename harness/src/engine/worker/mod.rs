@@ -1,0 +1,87 @@
+//! A client of a run: a task that invokes operations one after the other and records them.
+//!
+//! A worker has at most one outstanding operation, and each operation has a deadline. The worker records the invocation
+//! before it sends the request, and the completion after it has read the answer. If the outcome is unknown, the process
+//! number is retired, and the worker continues with a new number and a new client, and so with a new session. A request
+//! still in flight therefore cannot be mistaken for one from the new process.
+//!
+//! The run's generator decides what a worker does next, the run's [`Pace`] decides when, and the worker's
+//! [`ClientRole`] decides which node it asks. A worker ends between two operations when the work phase ends.
+
+pub(crate) mod affinity;
+pub(crate) mod handover;
+mod pace;
+mod role;
+mod session;
+
+pub use pace::Pace;
+pub use role::{ClientRole, makes_single_attempts, roles};
+pub use session::{Clients, Session, WorkerContext};
+
+use crate::records::recorder::RecordError;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use workloads::{Caller, Completion, Generator};
+
+/// The initial backoff after a definite failure. It doubles with each consecutive failure, so that a node that refuses
+/// immediately is not retried in a tight loop.
+const FIRST_PAUSE_AFTER_FAIL: Duration = Duration::from_millis(10);
+/// The maximum backoff after a definite failure.
+const LONGEST_PAUSE_AFTER_FAIL: Duration = Duration::from_millis(160);
+
+/// One client of the work phase.
+pub struct Worker {
+    /// The number of the worker, from 0.
+    pub number: usize,
+    /// Which node the worker asks, and whether it only reads.
+    pub role: ClientRole,
+    /// Whether the worker never retries mutating operations.
+    pub single_attempts: bool,
+    /// When operations start; shared by all workers.
+    pub pace: Arc<Pace>,
+    /// Which operations are invoked; shared by all workers.
+    pub generator: Arc<Mutex<Box<dyn Generator>>>,
+    /// The recorder and the clients.
+    pub context: WorkerContext,
+}
+
+impl Worker {
+    /// Invokes operations until `end` becomes true. An operation in flight at that point may run until its deadline.
+    ///
+    /// # Errors
+    /// When an operation could not be recorded. The run then cannot continue.
+    pub async fn run(self, mut end: watch::Receiver<bool>) -> Result<(), RecordError> {
+        let caller = Caller { worker: self.number, reads_only: self.role.reads_only() };
+        let mut session = Session::of(self.context.clone(), self.role);
+        if self.single_attempts {
+            session = session.with_single_attempts();
+        }
+        let mut pause = FIRST_PAUSE_AFTER_FAIL;
+        loop {
+            let next = self.pace.take(Instant::now());
+            tokio::select! {
+                biased;
+                _ = end.wait_for(|ended| *ended) => return Ok(()),
+                () = tokio::time::sleep_until(next) => {}
+            }
+            let invocation = self.generator().next(&caller);
+            let completion = session.perform(&invocation).await?;
+            self.generator().complete(&caller, &invocation, &completion);
+            if matches!(&completion, Completion::Fail { error } if session::is_refusal(error)) {
+                tokio::time::sleep(pause).await;
+                pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);
+            } else {
+                pause = FIRST_PAUSE_AFTER_FAIL;
+            }
+        }
+    }
+
+    fn generator(&self) -> std::sync::MutexGuard<'_, Box<dyn Generator>> {
+        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,219 @@
+//! Tests a worker with scripted clients.
+
+use super::*;
+use crate::records::recorder::Recorder;
+use crate::values::seed::Seed;
+use history::{Event, Kind};
+use history::{NodeId, Process};
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvOperation, Settings};
+use workloads::{Invocation, KvClient};
+
+/// A client that hangs on every third operation, and answers the others immediately.
+struct Flaky {
+    node: Option<NodeId>,
+    asked: u64,
+    /// Counts the clients that no longer retry.
+    single_attempts: Arc<AtomicU64>,
+}
+
+impl KvClient for Flaky {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        _deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        self.asked += 1;
+        let silent = self.asked.is_multiple_of(3);
+        Box::pin(async move {
+            if silent {
+                std::future::pending::<()>().await;
+            }
+            tokio::task::yield_now().await;
+            match operation {
+                KvOperation::Read { .. } => Ok(KvAnswer::Value(None)),
+                KvOperation::Cas { .. } => Ok(KvAnswer::Mismatch),
+                KvOperation::Delete { .. } => Err(ClientError {
+                    class: ErrorClass::Definite,
+                    code: "overloaded",
+                    message: String::new(),
+                }),
+                KvOperation::Write { .. } => Ok(KvAnswer::Done),
+            }
+        })
+    }
+
+    fn stop_retrying(&mut self) {
+        self.single_attempts.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.node
+    }
+}
+
+#[derive(Default)]
+struct FlakyClients {
+    created: AtomicU64,
+    single_attempts: Arc<AtomicU64>,
+}
+
+impl Clients for FlakyClients {
+    fn client(&self, node: Option<NodeId>, _reader: bool) -> Box<dyn KvClient> {
+        self.created.fetch_add(1, Ordering::Relaxed);
+        Box::new(Flaky { node, asked: 0, single_attempts: Arc::clone(&self.single_attempts) })
+    }
+}
+
+fn context(clients: &Arc<FlakyClients>) -> WorkerContext {
+    let header = serde_json::from_value(json!({"history": 1, "workload": "kv"})).unwrap();
+    let recorder = Recorder::start(tempfile::tempfile().unwrap(), &header).unwrap().keep_events();
+    WorkerContext {
+        workload: workloads::by_name("kv").unwrap(),
+        recorder: Arc::new(recorder),
+        clients: Arc::clone(clients) as Arc<dyn Clients>,
+        deadline: Duration::from_secs(2),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unknown_outcome_retires_the_process_and_its_client() {
+    let clients = Arc::new(FlakyClients::default());
+    let context = context(&clients);
+    let settings = Settings { seed: 7, keys: 3, retire_operations: 300, retire_unknown: 10 };
+    let workload = workloads::by_name("kv").unwrap();
+    let worker = Worker {
+        number: 0,
+        role: ClientRole::Pinned(NodeId(3)),
+        single_attempts: true,
+        pace: Arc::new(Pace::new(100.0, Seed(7).stream("pace"))),
+        generator: Arc::new(Mutex::new(workload.generator(&settings).unwrap())),
+        context: context.clone(),
+    };
+    let (stop, end) = watch::channel(false);
+    let task = tokio::spawn(worker.run(end));
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    stop.send(true).unwrap();
+    tokio::time::timeout(Duration::from_secs(3), task).await.unwrap().unwrap().unwrap();
+
+    let events = context.recorder.events_from(0);
+    let retired: Vec<&Event> = events.iter().filter(|e| e.kind == Kind::Info).collect();
+    assert!(retired.len() > 10, "{}", retired.len());
+    let created = clients.created.load(Ordering::Relaxed);
+    assert_eq!(created, 1 + retired.len() as u64);
+    assert_eq!(clients.single_attempts.load(Ordering::Relaxed), created, "the new ones too");
+    let processes: BTreeSet<Process> = retired.iter().map(|e| e.process).collect();
+    assert_eq!(processes.len(), retired.len(), "a process is retired once");
+    for pair in events.windows(2) {
+        let sequential = (pair[0].kind == Kind::Invoke) != (pair[1].kind == Kind::Invoke);
+        assert!(sequential, "one operation outstanding: {pair:?}");
+    }
+    assert!(events.iter().all(|e| e.node == Some(NodeId(3))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_says_how_each_operation_ended() {
+    let clients = Arc::new(FlakyClients::default());
+    let context = context(&clients);
+    let mut session = Session::open(context.clone(), None);
+    let read = Invocation { f: "read", key: Some("k1".to_owned()), value: json!(null) };
+    assert_eq!(session.perform(&read).await.unwrap(), Completion::Ok(json!(null)));
+    let delete = Invocation { f: "delete", ..read.clone() };
+    let refused = Completion::Fail { error: "overloaded".to_owned() };
+    assert_eq!(session.perform(&delete).await.unwrap(), refused);
+    let silent = Completion::Info { error: "timeout".to_owned() };
+    assert_eq!(session.perform(&read).await.unwrap(), silent);
+    assert_eq!(session.perform(&read).await.unwrap(), Completion::Ok(json!(null)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_through_a_fixed_node_proves_nothing_while_messages_are_duplicated() {
+    let context = context(&Arc::default());
+    let is_definite = async |f, value, node| {
+        let invocation = Invocation { f, key: Some("k1".to_owned()), value };
+        let completion = Session::open(context.clone(), node).perform(&invocation).await.unwrap();
+        matches!(completion, Completion::Fail { .. })
+    };
+    let pinned = Some(NodeId(1));
+    context.recorder.nemesis("kill", json!({"phase": "start"})).unwrap();
+    assert!(is_definite("delete", json!(null), pinned).await);
+    context.recorder.nemesis("message", json!({"phase": "start"})).unwrap();
+    assert!(!is_definite("delete", json!(null), pinned).await);
+    assert!(is_definite("delete", json!(null), None).await, "its requests are not forwarded");
+    assert!(is_definite("cas", json!([1, 2]), pinned).await, "a mismatch was executed");
+    let message = |phase| context.recorder.nemesis("message", json!({ "phase": phase })).unwrap();
+    message("start");
+    assert!(!is_definite("delete", json!(null), pinned).await, "two faults overlap");
+    message("end");
+    message("end");
+    assert!(is_definite("delete", json!(null), pinned).await);
+    let delete_late = is_definite("delete", json!(null), pinned);
+    let whole_fault = async { (message("start"), message("end")) };
+    assert!(!tokio::join!(biased; delete_late, whole_fault).0, "a fault began and ended meanwhile");
+}
+
+/// Clients of three nodes whose processes must stay with one node. n1 refuses everything, n2 reports a conflict for
+/// every write, and n3 sends its writes to n2.
+struct Replicas;
+
+struct ReplicaClient(Option<NodeId>);
+
+impl Clients for Replicas {
+    fn client(&self, node: Option<NodeId>, _reader: bool) -> Box<dyn KvClient> {
+        Box::new(ReplicaClient(node))
+    }
+
+    fn session_nodes(&self) -> &[NodeId] {
+        &[NodeId(1), NodeId(2), NodeId(3)]
+    }
+}
+
+impl KvClient for ReplicaClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        _deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        Box::pin(std::future::ready(match (self.0, operation) {
+            (Some(NodeId(1)), _) => Err(ClientError::definite("not-leader", "")),
+            (_, KvOperation::Read { .. }) => Ok(KvAnswer::Value(None)),
+            _ => Err(ClientError::definite("txn-conflict", "")),
+        }))
+    }
+
+    fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
+        (self.0 == Some(NodeId(3)) && invocation.f == "write").then_some(NodeId(2))
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.0
+    }
+}
+
+/// Performs reads (`r`) and writes (`w`) in one session. Returns the process and the node of each.
+async fn processes_and_nodes(node: Option<NodeId>, operations: &str) -> String {
+    let context = WorkerContext { clients: Arc::new(Replicas), ..context(&Arc::default()) };
+    let mut session = Session::open(context.clone(), node);
+    for letter in operations.chars() {
+        let (f, value) = if letter == 'r' { ("read", json!(null)) } else { ("write", json!(1)) };
+        session.perform(&Invocation { f, key: Some("k1".to_owned()), value }).await.unwrap();
+    }
+    let events = context.recorder.events_from(0);
+    let ends = events.iter().filter(|event| event.kind != Kind::Invoke);
+    let ends = ends.map(|event| format!("{}{}", event.process, event.node.unwrap()));
+    ends.collect::<Vec<_>>().join(" ")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_leaves_a_refusing_node_as_a_new_process_and_stays_after_conflicts() {
+    let moved = processes_and_nodes(None, "rrrwwwwr").await;
+    assert_eq!(moved, "c0n1 c0n1 c0n1 c1n2 c1n2 c1n2 c1n2 c1n2");
+    assert_eq!(processes_and_nodes(Some(NodeId(1)), "rrrr").await, "c0n1 c0n1 c0n1 c0n1");
+}
+
+#[tokio::test(start_paused = true)]
+async fn operations_that_go_to_another_node_have_their_own_process() {
+    assert_eq!(processes_and_nodes(Some(NodeId(3)), "rwrw").await, "c0n3 c1n3 c0n3 c1n3");
+}

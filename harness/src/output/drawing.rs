@@ -1,0 +1,197 @@
+//! The layout of a counterexample, which the terminal draws with characters and the report as SVG.
+//!
+//! Positions are nanoseconds since the first invocation, or event indexes if the history has no clock. The axis is
+//! linear, except for long gaps in which no operation is in flight.
+
+use crate::values::text::{duration, label};
+use crate::verdicts::explanation::fault_text;
+use crate::verdicts::{Explanation, OperationRow, OutcomeKind, Violation};
+use serde::Serialize;
+
+/// The maximum number of operations to draw.
+const BARS_LIMIT: usize = 40;
+/// The maximum number of faults to draw.
+const BANDS_LIMIT: usize = 6;
+/// The maximum length of a transaction's description. A longer one is cut down to the steps on the keys of its
+/// dependency edges.
+const TRANSACTION_LIMIT: usize = 60;
+/// No test lasts 30 days, so a larger timestamp must have another origin, such as the Unix epoch.
+pub(crate) const LONGEST_RUN_NANOS: u64 = 30 * 86_400 * 1_000_000_000;
+
+/// The unit of an axis.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Unit {
+    /// Time on one clock.
+    #[default]
+    Time,
+    /// Events, in the order of the file.
+    Events,
+    /// No unit: the history does not record when its operations ran.
+    None,
+}
+
+/// A counterexample on an axis from 0 to `length`.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Drawing {
+    pub(crate) unit: Unit,
+    /// The time or event of the history at position 0.
+    pub(crate) origin: u64,
+    pub(crate) length: u64,
+    /// The parts of the axis that are compressed, in ascending order.
+    pub(crate) gaps: Vec<(u64, u64)>,
+    pub(crate) bars: Vec<Bar>,
+    /// The number of operations that are not drawn.
+    pub(crate) omitted: usize,
+    pub(crate) bands: Vec<Band>,
+}
+
+/// An operation.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct Bar {
+    pub(crate) index: u64,
+    /// The client and its node: `c5 → n2`.
+    pub(crate) caller: String,
+    /// The role of the node. Empty if unknown.
+    pub(crate) role: String,
+    pub(crate) is_deposed: bool,
+    pub(crate) text: String,
+    pub(crate) outcome: OutcomeKind,
+    pub(crate) start: u64,
+    /// `None` if the outcome is unknown.
+    pub(crate) end: Option<u64>,
+}
+
+/// A fault, clipped to the range of the axis.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) struct Band {
+    pub(crate) text: String,
+    pub(crate) start: u64,
+    pub(crate) end: u64,
+}
+
+impl Drawing {
+    pub(crate) fn new(violation: &Violation, explanation: &Explanation) -> Self {
+        let rows = drawn_rows(violation, explanation);
+        let origin = rows.iter().map(|row| span(row).0).min().unwrap_or_default();
+        let bars: Vec<Bar> =
+            rows.iter().map(|row| bar(row, origin, violation, explanation)).collect();
+        let mut spans: Vec<(u64, u64)> =
+            bars.iter().map(|bar| (bar.start, bar.end.unwrap_or(bar.start))).collect();
+        spans.sort_unstable();
+        let length = spans.iter().map(|(_, end)| *end).max().unwrap_or_default();
+        let unit = match length {
+            _ if rows.iter().all(|row| row.place.is_some()) => Unit::Events,
+            0 => Unit::None,
+            _ => Unit::Time,
+        };
+        let faults =
+            violation.faults.iter().skip(violation.faults.len().saturating_sub(BANDS_LIMIT));
+        let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
+        let since = |start| match start < origin.min(LONGEST_RUN_NANOS) {
+            true => format!(", since {}", duration(start)),
+            false => String::new(),
+        };
+        let bands = faults.filter(|_| unit == Unit::Time).map(|fault| Band {
+            text: fault_text(&fault.fault, &fault.detail) + &since(fault.start.0),
+            start: position(fault.start),
+            end: fault.end.map_or(length, position),
+        });
+        Self {
+            unit,
+            origin: if origin > LONGEST_RUN_NANOS { 0 } else { origin },
+            length: length.max(1),
+            gaps: gaps(&spans),
+            omitted: violation.operations.len() - bars.len(),
+            bars,
+            bands: bands.collect(),
+        }
+    }
+}
+
+/// Returns the operations to draw: the first ones of the violation, always including the one with the wrong answer.
+pub(crate) fn drawn_rows<'a>(
+    violation: &'a Violation,
+    explanation: &Explanation,
+) -> Vec<&'a OperationRow> {
+    let (first, rest) = violation.operations.split_at(violation.operations.len().min(BARS_LIMIT));
+    first.iter().chain(rest.iter().find(|row| Some(row.operation) == explanation.culprit)).collect()
+}
+
+fn span(row: &OperationRow) -> (u64, Option<u64>) {
+    let (start, end) = match row.place {
+        Some(place) => (place.start, place.end),
+        None => (row.invoked.0, row.completed.map(|time| time.0)),
+    };
+    (start, end.filter(|_| row.outcome != OutcomeKind::Info).map(|end| end.max(start)))
+}
+
+fn bar(row: &OperationRow, origin: u64, violation: &Violation, explanation: &Explanation) -> Bar {
+    let (start, end) = span(row);
+    let role = explanation.roles.iter().find(|role| role.operation == row.operation);
+    let node = row.node.map_or(String::new(), |node| format!(" → {node}"));
+    Bar {
+        index: row.operation,
+        caller: format!("{}{node}", row.process),
+        role: role.map(|role| role.text.clone()).unwrap_or_default(),
+        is_deposed: role.is_some_and(|role| role.is_deposed),
+        text: label(relevant_steps(row, violation).as_ref().unwrap_or(&row.text), 150),
+        outcome: row.outcome,
+        start: start - origin,
+        end: end.map(|end| end - origin),
+    }
+}
+
+/// Shortens a long transaction to the steps on the keys of its dependency edges. For a transaction outside the cycle,
+/// uses the keys of all edges.
+fn relevant_steps(row: &OperationRow, violation: &Violation) -> Option<String> {
+    let (name, steps) = row.text.split_once("  ").filter(|_| row.text.len() > TRANSACTION_LIMIT)?;
+    let is_outside = violation.cycle.iter().all(|one| one.from != row.operation);
+    let own = violation
+        .cycle
+        .iter()
+        .filter(|one| is_outside || [one.from, one.to].contains(&row.operation));
+    let keys: Vec<&str> = own.filter_map(|one| Some(one.why.split_once(' ')?.1)).collect();
+    let steps = ["read ", "append ", "write "].iter().fold(steps.to_owned(), |text, verb| {
+        text.replace(&format!(", {verb}"), &format!("\n{verb}"))
+    });
+    let uses = |step: &str, key| {
+        step.starts_with(&format!("read {key} ")) || step.ends_with(&format!(" to {key}"))
+    };
+    let kept =
+        steps.lines().map(|step| if keys.iter().any(|key| uses(step, key)) { step } else { "…" });
+    let mut kept: Vec<&str> = kept.collect();
+    kept.dedup_by(|one, other| *one == "…" && *other == "…");
+    (kept != ["…"]).then(|| format!("{name}  {}", kept.join(", ")))
+}
+
+/// Returns up to three gaps between the sorted spans. A gap counts only if it is much longer than the rest of the
+/// axis.
+fn gaps(spans: &[(u64, u64)]) -> Vec<(u64, u64)> {
+    let (mut gaps, mut length) = (Vec::new(), 0);
+    for &(start, end) in spans {
+        gaps.extend((start > length).then_some((length, start)));
+        length = length.max(end);
+    }
+    gaps.sort_by_key(|(from, to)| std::cmp::Reverse(to - from));
+    let last = gaps.iter().take(3).position(|(from, to)| {
+        length -= to - from;
+        length > 0 && (to - from) / 4 > length
+    });
+    gaps.truncate(last.map_or(0, |last| last + 1));
+    gaps.sort_unstable();
+    gaps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::gaps;
+
+    #[test]
+    fn only_long_gaps_between_operations_are_compressed() {
+        assert_eq!(gaps(&[(0, 10), (30, 40)]), []);
+        assert_eq!(gaps(&[(0, 900), (5, 10), (905, 910)]), []);
+        assert_eq!(gaps(&[(0, 10), (900, 910)]), [(10, 900)]);
+        assert_eq!(gaps(&[(0, 10), (900, 910), (2000, 2010)]), [(10, 900), (910, 2000)]);
+    }
+}

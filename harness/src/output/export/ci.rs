@@ -1,0 +1,55 @@
+//! The checks of a run for CI services: JUnit XML and GitHub's annotations. An unknown verdict is never a pass.
+
+use crate::output::junit::{self, TestCase};
+use crate::output::report::page::Page;
+use crate::values::text::printable;
+use crate::verdicts::{Check, Verdict};
+
+/// Returns a test for each check, and one for the run as a whole if no check has its verdict.
+fn cases(page: &Page) -> Vec<TestCase> {
+    let checks = page.checks.iter().enumerate();
+    let mut cases: Vec<_> = checks.map(|(number, check)| case(page, number, check)).collect();
+    if !cases.iter().any(|case| case.verdict == page.verdict) {
+        let (message, lines) = (page.headline.clone(), page.notes.clone());
+        cases.push(TestCase { name: "run".to_owned(), verdict: page.verdict, message, lines });
+    }
+    cases
+}
+
+fn case(page: &Page, number: usize, check: &Check) -> TestCase {
+    // Only the workload's check, which comes first, has counterexamples.
+    let (message, mut lines) = match page.violations.first().filter(|_| number == 0) {
+        Some(violation) => {
+            let explanation = &violation.explanation;
+            let mut lines = vec![format!("Broken promise: {}", explanation.promise)];
+            lines.extend(
+                violation.drawing.bars.iter().map(|bar| format!("{}  {}", bar.caller, bar.text)),
+            );
+            lines.extend(explanation.reasons.iter().chain(&explanation.circumstances).cloned());
+            (&explanation.headline, lines)
+        }
+        None => (&check.message, check.hints.clone()),
+    };
+    // A warning of any check may cast doubt on a violation.
+    lines.extend(page.checks.iter().flat_map(|check| &check.warnings).cloned());
+    TestCase { name: check.name.clone(), verdict: check.verdict, message: message.clone(), lines }
+}
+
+/// Renders a JUnit test suite. Invalid checks become failures, and unknown checks become errors.
+pub(crate) fn junit(page: &Page) -> String {
+    junit::suite(&page.workload, &page.run, &cases(page))
+}
+
+/// Renders a GitHub workflow command for each check that decided the verdict. A valid run has none.
+pub(crate) fn annotations(page: &Page) -> String {
+    let data = |text: &str| printable(text).replace('%', "%25").replace("##[", "##\\[");
+    let level = if page.verdict == Verdict::Unknown { "warning" } else { "error" };
+    let annotation = |case: &TestCase| {
+        let title = data(&format!("{} is {} in {}", case.name, case.verdict, page.run));
+        let title = title.replace(':', "%3A").replace(',', "%2C");
+        let lines: String = case.lines.iter().map(|line| format!("%0A{}", data(line))).collect();
+        format!("::{level} title={title}::{}{lines}\n", data(&case.message))
+    };
+    let decides = |case: &&TestCase| case.verdict == page.verdict && case.verdict != Verdict::Valid;
+    cases(page).iter().filter(decides).map(annotation).collect()
+}

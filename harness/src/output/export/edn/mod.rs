@@ -1,0 +1,239 @@
+//! Exports a history in Jepsen's format: one EDN map per event, with indexes from 0.
+//!
+//! With several keys, each value is a pair `[key value]`, as in `jepsen.independent`. Knossos has no deletion, so a
+//! delete becomes a write of `nil`, and no initial value, so a register begins with a write of it. Jepsen orders events
+//! by line, so two operations are written as overlapping if one starts at the instant the other ends.
+//!
+//! The format has no header. The first operation therefore has the field `:harness`, with which `harness check` gives
+//! the export the verdict of the original. Other checkers ignore that field, and `warnings` says what they miss.
+
+mod values;
+mod warnings;
+
+use crate::values::exit::Failure;
+use history::{Event, History, Kind, Nanos, Order, Process};
+use serde_json::Value;
+use std::collections::{BTreeSet, HashMap};
+use values::{keyword, map, steps, value};
+
+/// A history in EDN.
+pub(crate) struct EdnExport {
+    pub(crate) text: String,
+    /// What the format cannot tell other checkers, in sentences.
+    pub(crate) warnings: Vec<String>,
+}
+
+/// The events to export, and how they are written.
+struct Layout<'a> {
+    history: &'a History,
+    events: Vec<Event>,
+    keys: BTreeSet<Option<&'a str>>,
+    is_register: bool,
+    has_transactions: bool,
+    /// Whether the keys are written within the values. Otherwise they are in the field `:key`.
+    has_pairs: bool,
+    /// Whether the lines put an operation before another although the two are concurrent.
+    invents_order: bool,
+}
+
+/// Returns the history, or only the events of the key `only`.
+pub(crate) fn edn(history: &History, only: Option<&str>) -> Result<EdnExport, Failure> {
+    let layout = Layout::new(history, only)?;
+    let initial = layout.initial_writes();
+    let marked = initial.iter().map(|event| (event, ", :initial? true"));
+    let mut settings = Some(format!(", :harness {}", layout.settings()));
+    let lines = marked.chain(layout.events.iter().map(|event| (event, ""))).enumerate();
+    let text = lines.map(|(index, (event, mark))| {
+        let fields = layout.fields(event);
+        format!("{{:index {index}, {fields}{mark}{}}}\n", settings.take().unwrap_or_default())
+    });
+    Ok(EdnExport { text: text.collect(), warnings: warnings::warnings(&layout) })
+}
+
+impl<'a> Layout<'a> {
+    fn new(history: &'a History, only: Option<&'a str>) -> Result<Self, Failure> {
+        let mut keys: BTreeSet<_> =
+            history.operations.iter().map(|one| one.key.as_deref()).collect();
+        let mut events = history.events();
+        if let Some(key) = only {
+            if !keys.contains(&only) {
+                return Err(Failure::usage(format!("the history has no key `{key}`"))
+                    .hint("the report lists its keys"));
+            }
+            keys = BTreeSet::from([only]);
+            events.retain(|event| event.key.as_deref() == only);
+        }
+        let mut invents_order = false;
+        if history.order == Order::Time {
+            for simultaneous in events.chunk_by_mut(|one, next| one.time == next.time) {
+                invocations_first(simultaneous);
+                invents_order |= orders_processes(simultaneous);
+            }
+        }
+        let workload = workloads::by_name(&history.header.workload);
+        let is_register = workload.is_some_and(|workload| workload.is_key_value());
+        repeat_arguments(&mut events, is_register);
+        Ok(Self {
+            history,
+            events,
+            is_register,
+            has_transactions: workload.is_some_and(|workload| workload.check() == "isolation"),
+            has_pairs: keys.len() > 1 && !keys.contains(&None),
+            keys,
+            invents_order,
+        })
+    }
+
+    /// Returns a completed write for each register that starts with a value, by a process of its own.
+    fn initial_writes(&self) -> Vec<Event> {
+        let numbers = self.events.iter().filter_map(|event| match event.process {
+            Process::Client(number) => Some(number),
+            Process::Nemesis => None,
+        });
+        let process = Process::Client(numbers.max().map_or(0, |last| last.saturating_add(1)));
+        let initial = self.keys.iter().map(|key| (key, self.history.header.initial_of(*key)));
+        let write = |(key, value): (&Option<&str>, &Value)| {
+            [Kind::Invoke, Kind::Ok].map(|kind| Event {
+                index: 0,
+                time: Nanos(0),
+                process,
+                kind,
+                f: "write".to_owned(),
+                key: key.map(str::to_owned),
+                value: value.clone(),
+                node: None,
+                error: None,
+            })
+        };
+        initial.filter(|(_, value)| self.is_register && !value.is_null()).flat_map(write).collect()
+    }
+
+    /// Returns the value of the field `:harness`. `history/src/foreign/exported.rs` reads it.
+    fn settings(&self) -> String {
+        let history = self.history;
+        let mut settings = serde_json::json!(history.header);
+        // The fast reader for transactions knows only the lines and their values, and is used unless `by-time` is set.
+        let needs_more = self.invents_order
+            || history.lists_only_completions()
+            || self.events.iter().any(|one| self.marks(one).is_some());
+        let by_time = history.order == Order::Time && (needs_more || !self.has_transactions);
+        let flags = [
+            ("by-time", by_time),
+            ("independent", self.has_pairs),
+            ("workload-assumed", history.workload_assumed),
+            ("initial-assumed", history.initial_assumed),
+            ("nil-reads-unknown", history.null_reads_are_unknown),
+            ("completions-only", history.lists_only_completions()),
+            ("cut", history.left_out),
+        ];
+        for (name, _) in flags.into_iter().filter(|(_, is_set)| *is_set) {
+            settings[name] = true.into();
+        }
+        settings.as_object().map(|fields| map(fields, keyword)).unwrap_or_default()
+    }
+
+    /// Returns the third element of each read that a transaction invokes, such as `"final"`, and null for its other
+    /// steps. Returns `None` if no read is marked. Elle would take a mark within the value for a result.
+    fn marks(&self, event: &Event) -> Option<Vec<Value>> {
+        let may_have = self.has_transactions && self.history.order == Order::Time;
+        let steps = event.value.as_array().filter(|_| may_have && event.kind != Kind::Ok)?;
+        let mark = |step: &Value| if is_marked(step) { step[2].clone() } else { Value::Null };
+        steps.iter().any(is_marked).then(|| steps.iter().map(mark).collect())
+    }
+
+    /// Returns the fields of an event, except its index.
+    fn fields(&self, event: &Event) -> String {
+        let kind = match event.kind {
+            Kind::Invoke => "invoke",
+            Kind::Ok => "ok",
+            Kind::Fail => "fail",
+            Kind::Info => "info",
+        };
+        let (process, is_client) = match event.process {
+            Process::Client(number) => (number.to_string(), true),
+            Process::Nemesis => (":nemesis".to_owned(), false),
+        };
+        let is_final = event.f == "read" && event.kind != Kind::Ok && event.value == "final";
+        let has_steps = self.has_transactions || self.history.header.workload == "kafka";
+        let marks = self.marks(event);
+        let (f, mut text) = match (event.f.as_str(), &event.value) {
+            ("delete", _) if is_client => ("write", "nil".to_owned()),
+            (f, _) if is_final => (f, "nil".to_owned()),
+            (f, Value::Array(items)) if marks.is_some() => {
+                let plain = |step: &Value| match is_marked(step) {
+                    true => serde_json::json!(["r", step[1], null]),
+                    false => step.clone(),
+                };
+                (f, steps(&items.iter().map(plain).collect::<Vec<_>>()))
+            }
+            (f, Value::Array(items)) if has_steps => (f, steps(items)),
+            (f @ "transfer", Value::Object(fields)) => (f, map(fields, keyword)),
+            (f, other) => (f, value(other)),
+        };
+        match event.key.as_deref().map(|key| value(&key.into())) {
+            Some(key) if self.has_pairs && is_client => text = format!("[{key} {text}]"),
+            Some(key) => text += &format!(", :key {key}"),
+            None => {}
+        }
+        text.extend(marks.map(|marks| format!(", :marks {}", value(&marks.into()))));
+        text.extend(is_final.then_some(", :final? true"));
+        text.extend(event.node.map(|node| format!(", :node \"{node}\"")));
+        text.extend(event.error.as_ref().map(|error| format!(", :error {}", keyword(error))));
+        let (time, f) = (event.time.0, keyword(f));
+        format!(":time {time}, :type :{kind}, :process {process}, :f {f}, :value {text}")
+    }
+}
+
+fn is_marked(step: &Value) -> bool {
+    step[0] == "r" && step[2].is_string()
+}
+
+/// Reorders simultaneous events so that invocations come first, preserving the order within each process.
+fn invocations_first(events: &mut [Event]) {
+    let mut last = BTreeSet::new();
+    let closing = events
+        .iter()
+        .rev()
+        .filter(|event| last.insert(event.process) && event.kind != Kind::Invoke);
+    let closing: BTreeSet<u64> = closing.map(|event| event.index).collect();
+    let mut first = BTreeSet::new();
+    let opening =
+        events.iter().filter(|event| first.insert(event.process) && event.kind == Kind::Invoke);
+    let opening: BTreeSet<u64> = opening.map(|event| event.index).collect();
+    events.sort_by_key(|event| (!opening.contains(&event.index), closing.contains(&event.index)));
+}
+
+/// Returns whether, among simultaneous events, one process has its answer before another invokes. That cannot be
+/// avoided if two processes both complete an operation and invoke the next one at the same instant.
+fn orders_processes(events: &[Event]) -> bool {
+    let mut answered = BTreeSet::new();
+    events.iter().any(|event| {
+        if matches!(event.kind, Kind::Ok | Kind::Fail) {
+            answered.insert(event.process);
+        }
+        event.kind == Kind::Invoke && answered.iter().any(|process| *process != event.process)
+    })
+}
+
+/// Gives each completion that has no answer the argument of its invocation. Knossos takes the value of a write from its
+/// completion.
+fn repeat_arguments(events: &mut [Event], is_register: bool) {
+    let mut arguments = HashMap::new();
+    for event in events {
+        let is_acknowledgement = event.value.is_null()
+            || event.value == true
+            || event.value.as_str().is_some_and(|text| text.eq_ignore_ascii_case("ok"));
+        match event.kind {
+            Kind::Invoke => _ = arguments.insert(event.process, event.value.clone()),
+            Kind::Ok if !is_register || event.f == "read" || !is_acknowledgement => {}
+            _ => {
+                if let Some(argument) = arguments.remove(&event.process) {
+                    event.value = argument;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,114 @@
+//! Exports a run in the Trace Event format, for Perfetto: counterexamples, faults, nodes and all operations.
+//!
+//! Slices on one track must not overlap, so every process has a track, and concurrent faults get separate tracks.
+
+use crate::output::report::page::Page;
+use crate::output::report::{Clock, describe};
+use history::{History, Outcome, Process};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The groups of tracks. The format calls them processes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Group {
+    Violations = 1,
+    Faults,
+    Nodes,
+    Clients,
+}
+
+/// The lowest track ID. Track IDs must differ from group IDs, or Perfetto treats the track as the group's main
+/// thread.
+const FIRST_TRACK: usize = 10;
+
+#[derive(Default)]
+struct Trace {
+    events: Vec<String>,
+    tracks: BTreeMap<(Group, String), usize>,
+}
+
+impl Trace {
+    fn slice(&mut self, group: Group, track: String, name: &str, span: (u64, u64), args: &Value) {
+        let (pid, next) = (group as u8, FIRST_TRACK + self.tracks.len());
+        let tid = *self.tracks.entry((group, track)).or_insert_with_key(|(_, track)| {
+            for (kind, name) in [("process_name", &format!("{group:?}")), ("thread_name", track)] {
+                let event = json!({"ph": "M", "name": kind, "pid": pid, "tid": next, "args": {"name": name}});
+                self.events.push(event.to_string());
+            }
+            next
+        });
+        let (ts, dur) = (span.0, span.1.saturating_sub(span.0));
+        let event = json!({"ph": "X", "name": name, "pid": pid, "tid": tid, "ts": ts, "dur": dur, "args": args});
+        self.events.push(event.to_string());
+    }
+
+    fn violations(&mut self, page: &Page) {
+        for (number, violation) in (1..).zip(&page.violations) {
+            let args = json!({"violation": violation.explanation.headline});
+            for (one, bar) in violation.operations.iter().zip(&violation.drawing.bars) {
+                let track = format!("violation {number}, {}", one.process);
+                self.slice(
+                    Group::Violations,
+                    track,
+                    &bar.text,
+                    (one.start, one.end.unwrap_or(page.end)),
+                    &args,
+                );
+            }
+        }
+    }
+
+    fn faults(&mut self, page: &Page) {
+        let mut ends: Vec<u64> = Vec::new();
+        for fault in &page.faults {
+            let lane = ends.iter().position(|end| *end <= fault.start).unwrap_or(ends.len());
+            ends.resize(ends.len().max(lane + 1), 0);
+            ends[lane] = fault.end.unwrap_or(page.end);
+            let name = format!("{} {}", fault.fault, fault.detail);
+            let args = json!({"effective": fault.effective, "evidence": fault.reason});
+            self.slice(
+                Group::Faults,
+                format!("faults {}", lane + 1),
+                &name,
+                (fault.start, ends[lane]),
+                &args,
+            );
+        }
+    }
+}
+
+pub(crate) fn trace(page: &Page, history: &History, clock: Clock) -> String {
+    let mut trace = Trace::default();
+    trace.violations(page);
+    trace.faults(page);
+    for lane in &page.nodes {
+        for one in &lane.stretches {
+            trace.slice(
+                Group::Nodes,
+                lane.node.to_string(),
+                &one.role,
+                (one.start, one.end),
+                &json!({"term": one.term}),
+            );
+        }
+    }
+    for operation in history.operations.iter().filter(|one| one.process != Process::Nemesis) {
+        let (outcome, error) = match &operation.outcome {
+            Outcome::Ok { .. } => ("ok", None),
+            Outcome::Fail { error, .. } => ("fail", error.as_deref()),
+            Outcome::Info { error, .. } => ("info", error.as_deref()),
+        };
+        let (index, key, node) = (operation.index, operation.key.as_deref(), operation.node);
+        let args =
+            json!({"index": index, "key": key, "node": node, "outcome": outcome, "error": error});
+        let ((start, end), name) = (clock.span(operation), describe(history, operation));
+        trace.slice(
+            Group::Clients,
+            operation.process.to_string(),
+            &name,
+            (start, end.unwrap_or(page.end)),
+            &args,
+        );
+    }
+    format!("{{\"traceEvents\":[\n{}\n]}}\n", trace.events.join(",\n"))
+}

@@ -1,0 +1,11 @@
+//! Everything that people and other programs read: the terminal, the page of a run, and exports.
+//!
+//! [`terminal`] is the only module that prints. [`report`] builds the page, and `export` and `junit` write the same
+//! facts in the formats of other programs. [`drawing`] lays out a violation for both the terminal and the page.
+//! Nothing here judges: it shows verdicts that exist.
+
+pub mod drawing;
+pub(crate) mod export;
+pub(crate) mod junit;
+pub mod report;
+pub mod terminal;

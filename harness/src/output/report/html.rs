@@ -1,0 +1,98 @@
+//! Renders the page as a single HTML document: the failure, the checks, the whole run, and the details.
+//!
+//! Text and tables are written here. The scripts draw everything else into empty elements, from data that the
+//! document contains as JSON. The document only refers to the files next to it and to nothing on the network.
+
+use super::markdown::markdown;
+use super::markup::{badge, document, paragraphs, table};
+use super::page::Page;
+use super::{details, failure};
+use crate::output::terminal::status::thousands;
+use crate::values::text::{escape, printable};
+use crate::verdicts::Check;
+use serde_json::{Value, json};
+
+/// The scripts, in dependency order.
+const SCRIPTS: [&str; 10] = [
+    include_str!("assets/data.js"),
+    include_str!("assets/axis.js"),
+    include_str!("assets/panels.js"),
+    include_str!("assets/charts.js"),
+    include_str!("assets/clients.js"),
+    include_str!("assets/violation.js"),
+    include_str!("assets/share.js"),
+    include_str!("assets/detail.js"),
+    include_str!("assets/timeline.js"),
+    include_str!("assets/page.js"),
+];
+
+/// How many undecided keys of a check are listed.
+const UNDECIDED_LIMIT: usize = 20;
+
+/// Renders the whole document.
+pub(crate) fn html(page: &Page) -> String {
+    let body = format!(
+        "{}<script type=\"application/json\" id=\"data\">{}</script>\n",
+        body(page),
+        data(page).to_string().replace('<', "\\u003c")
+    );
+    document(&format!("{} · {}", page.title, page.run), &body, &SCRIPTS.concat())
+}
+
+/// Renders everything that can be read without scripts.
+pub(super) fn body(page: &Page) -> String {
+    let sampled = Some(&page.operations.sampled).filter(|note| !note.is_empty());
+    [
+        "<main>\n",
+        &failure::first_screen(page),
+        &checks(&page.checks),
+        &failure::others(page),
+        include_str!("assets/timeline.html"),
+        &paragraphs("note", sampled),
+        "</section>\n",
+        &details::sections(page),
+        include_str!("assets/legend.html"),
+        "</main>\n",
+    ]
+    .concat()
+}
+
+/// Returns the data for the scripts. All text is made printable, except the Markdown and the counterexample
+/// that the page exports.
+fn data(page: &Page) -> Value {
+    let mut data = json!(page);
+    make_printable(&mut data);
+    data["markdown"] = markdown(page).into();
+    data["counterexample"] = page.counterexample.clone().into();
+    data
+}
+
+fn make_printable(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = printable(text),
+        Value::Array(items) => items.iter_mut().for_each(make_printable),
+        Value::Object(fields) => fields.values_mut().for_each(make_printable),
+        _ => {}
+    }
+}
+
+fn checks(checks: &[Check]) -> String {
+    if checks.is_empty() {
+        return String::new();
+    }
+    let rows =
+        checks.iter().map(|check| [escape(&check.name), badge(check.verdict), finding(check)]);
+    let table = table(["check", "verdict", "finding"], rows);
+    format!("<section id=\"checks\">\n<h2>Checks</h2>\n{table}</section>\n")
+}
+
+fn finding(check: &Check) -> String {
+    let warnings = check.warnings.iter().map(|warning| format!("Warning: {warning}"));
+    let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|one| {
+        let key = one.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
+        format!("{key}{}; {} states, {}", one.reason, thousands(one.explored), one.reached)
+    });
+    let strongest = check.facts.get("strongest_level").and_then(Value::as_str);
+    let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
+    escape(&check.message) + &paragraphs("note", warnings.chain(undecided).chain(strongest))
+}

@@ -1,0 +1,142 @@
+//! Word wrapping, so that the terminal does not break lines inside words.
+//!
+//! Colour codes have no width. Paths and `quoted commands` stay in one piece, so that they can be copied.
+
+use unicode_width::UnicodeWidthChar;
+
+/// Returns each character with its display width.
+fn cells(text: &str) -> impl Iterator<Item = (char, usize)> {
+    let mut is_code = false;
+    text.chars().map(move |c| {
+        is_code |= c == '\x1b';
+        let width = if is_code { 0 } else { c.width().unwrap_or(0) };
+        is_code &= c != 'm';
+        (c, width)
+    })
+}
+
+/// Returns the display width of a text, in columns.
+pub(super) fn width(text: &str) -> usize {
+    cells(text).map(|(_, width)| width).sum()
+}
+
+/// Pads a text with spaces to `columns`.
+pub(super) fn padded(text: &str, columns: usize) -> String {
+    format!("{text}{}", " ".repeat(columns.saturating_sub(width(text))))
+}
+
+/// Puts `text` after `prefix`, and indents further lines by the width of the prefix.
+pub(crate) fn hanging(prefix: &str, text: &str, columns: usize) -> String {
+    indented(prefix, &lines(text, columns.saturating_sub(width(prefix)).max(10), true), columns)
+}
+
+/// Puts the first line after `prefix`, and indents the others by the width of the prefix.
+pub(super) fn indented(prefix: &str, lines: &[String], columns: usize) -> String {
+    let indent = width(prefix);
+    let mut out = prefix.to_owned();
+    for (number, line) in lines.iter().enumerate() {
+        // Indent a long path less, so that it fits.
+        let fitting = indent.min(columns.saturating_sub(width(line)));
+        if number > 0 || fitting < indent {
+            // Only the prefix is trimmed: a line of a command may end in an escaped space.
+            if out == prefix {
+                out.truncate(out.trim_end_matches(' ').len());
+            }
+            out.extend((!out.is_empty()).then_some('\n'));
+            out.push_str(&" ".repeat(fitting));
+        }
+        out.push_str(line);
+    }
+    if lines.last().is_none_or(String::is_empty) {
+        out.truncate(out.trim_end().len());
+    }
+    out
+}
+
+/// Breaks a command between its words, which are quoted by [`history::shell_word`]. A long word stays whole.
+pub(super) fn command_lines(command: &str, columns: usize) -> Vec<String> {
+    let is_gap =
+        |at: &usize| !command[..*at].ends_with('\\') && !command[..*at].ends_with("\"$(printf");
+    let ends = command.match_indices(' ').map(|(at, _)| at).filter(is_gap).chain([command.len()]);
+    let (mut lines, mut start, mut last_end) = (Vec::new(), 0, 0);
+    for end in ends {
+        if last_end > start && width(&command[start..end]) > columns {
+            lines.push(command[start..last_end].to_owned());
+            start = last_end + 1;
+        }
+        last_end = end;
+    }
+    lines.push(command[start..].to_owned());
+    lines
+}
+
+/// Breaks a text into lines. With `keeps_paths`, a line that holds only a path or a command may be longer than `columns`.
+pub(super) fn lines(text: &str, columns: usize, keeps_paths: bool) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut line = String::new();
+    let mut used = 0;
+    for word in words(text, columns, keeps_paths) {
+        if used > 0 && used + width(word.trim_end()) > columns {
+            lines.push(std::mem::take(&mut line));
+            used = 0;
+        }
+        let is_path = keeps_paths
+            && (is_command(word) || word.contains('/') && !word.contains(['…', '"', '<']));
+        for (c, width) in cells(word) {
+            if used + width > columns && c != ' ' && !is_path {
+                lines.push(std::mem::take(&mut line));
+                used = 0;
+            }
+            line.push(c);
+            used += width;
+        }
+    }
+    lines.push(line);
+    lines.iter().map(|line| line.trim_end().to_owned()).collect()
+}
+
+/// Returns whether a text has a span in backticks that holds flags or a command.
+fn is_command(text: &str) -> bool {
+    let span = text.split_once('`').and_then(|(_, rest)| rest.rsplit_once('`'));
+    span.is_some_and(|(span, _)| {
+        let program = span.split_once(' ').map(|(program, _)| program);
+        let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_lowercase());
+        (span.starts_with('-') || program.is_some_and(is_name)) && !span.contains('…')
+    })
+}
+
+/// Splits a text after each unescaped space. A span in backticks stays whole if it fits on one line, and with
+/// `keeps_commands` also if it is a command.
+fn words(text: &str, columns: usize, keeps_commands: bool) -> impl Iterator<Item = &str> {
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    let parts = text.split_inclusive(move |c| {
+        let was_escaped = is_escaped;
+        is_escaped = c == '\\' && !was_escaped;
+        is_quoted ^= c == '`' && !was_escaped;
+        c == ' ' && !was_escaped && !is_quoted
+    });
+    parts.flat_map(move |part| {
+        let is_long =
+            part.contains('`') && width(part) > columns && !(keeps_commands && is_command(part));
+        part.split_inclusive(move |c| is_long && c == ' ')
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{command_lines, hanging, indented};
+
+    #[test]
+    fn a_command_is_broken_only_between_words() {
+        let lines = command_lines(r#"ls a\ b\  "$(printf 'c')""#, 5);
+        assert_eq!(indented("", &lines, 5), "ls\na\\ b\\ \n\"$(printf 'c')\"");
+    }
+
+    #[test]
+    fn commands_and_paths_stay_whole() {
+        assert_eq!(hanging("a: ", "try it `--keys 3` now", 18), "a: try it\n   `--keys 3` now");
+        assert_eq!(hanging("", "try `chmod +x a\\`\\ b` now", 10), "try\n`chmod +x a\\`\\ b`\nnow");
+        assert_eq!(hanging("a: ", "results/latest/x", 17), "a:\n results/latest/x");
+        assert_eq!(hanging("a: ", "日本語日本語", 13), "a: 日本語日本\n   語");
+    }
+}

@@ -1,0 +1,157 @@
+//! Checks that this machine can run the nodes of a system.
+//!
+//! The check runs when a plan is made and when a plan is loaded, so a missing capability is reported before anything
+//! starts. The report is a usage error that names what the kernel forbids. A short-lived process probes for network
+//! namespaces by creating one. Nodes that listen on one known address ([`Addressing::OneAddress`]) get a namespace each
+//! if possible. Otherwise they share this machine's network, if the system supports that and the kernel reports which
+//! process owns a connection.
+
+use crate::deployment::check_caller_search;
+use crate::systems::{Addressing, System};
+use crate::values::exit::Failure;
+use faults::netns::{self, Namespaces};
+use history::NodeId;
+
+/// Checks that this machine has the networks that the nodes of `system` need. If the nodes need network namespaces but have to
+/// share a network, returns the reason.
+///
+/// # Errors
+/// When a requirement is missing. The error says what to do about it.
+pub(super) fn check(system: &dyn System) -> Result<Option<String>, Failure> {
+    check_networks(system.name(), &system.profile().nodes.addressing)
+}
+
+/// Checks that the harness can put this system's data folders on its simulated disks. The error says why not.
+pub(super) fn check_disks(system: &dyn System) -> Result<(), String> {
+    match system.profile().nodes.addressing {
+        Addressing::Pairs => Ok(()),
+        // Without namespaces the nodes share a network, and disk faults work.
+        Addressing::OneAddress { .. } => needs_user_namespace()
+            .map_or(Ok(()), |needs| check_disks_with_namespaces(system.name(), needs)),
+    }
+}
+
+fn check_networks(name: &str, addressing: &Addressing) -> Result<Option<String>, Failure> {
+    let Addressing::OneAddress { unshared, .. } = addressing else { return Ok(None) };
+    let Err(error) = Namespaces::start(&[NodeId(1)]) else { return Ok(None) };
+    let shared = match unshared {
+        Some(why) => Err(why.clone()),
+        None => check_caller_search(),
+    };
+    match shared {
+        Ok(()) => Ok(Some(error.reason())),
+        Err(why) => {
+            let needs = netns::NEEDS;
+            let (apart, together) = ("need", "nor can they share the network of this machine");
+            Err(Failure::usage(format!(
+                "the nodes of system `{name}` {apart} {needs}: {error}; {together}: {why}"
+            ))
+            .hint("`--system reference` needs none"))
+        }
+    }
+}
+
+/// Refuses disk faults for nodes in network namespaces, unless the user is root. For other users,
+/// the disks and the network namespaces belong to two different user namespaces, and a process in
+/// one cannot enter the other.
+fn check_disks_with_namespaces(name: &str, in_user_namespace: bool) -> Result<(), String> {
+    if !in_user_namespace {
+        return Ok(());
+    }
+    Err(format!(
+        "without root, disk faults cannot be combined with a system in namespaces (system `{name}`)"
+    ))
+}
+
+/// Returns whether network namespaces need a user namespace here, or `None` if they cannot be created at all.
+fn needs_user_namespace() -> Option<bool> {
+    let node = NodeId(1);
+    let made = Namespaces::start(&[node]).ok()?;
+    Some(made.handle(node).is_some_and(|door| door.descriptors().0.is_some()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{check_disks_with_namespaces, check_networks, needs_user_namespace};
+    use crate::systems::Addressing;
+    use crate::values::exit::Exit;
+    use faults::netns;
+    use nix::fcntl::{OFlag, open};
+    use nix::sched::{CloneFlags, unshare};
+    use nix::sys::stat::Mode;
+    use std::io::Write;
+    use std::os::unix::process::CommandExt;
+    use std::process::Command;
+
+    /// The environment variable that tells a copy of this test program to run without permission to create network
+    /// namespaces.
+    const FORBIDDEN: &str = "MACHINE_TEST_FORBIDDEN";
+
+    fn addressing(unshared: Option<&str>) -> Addressing {
+        let unshared = unshared.map(str::to_owned);
+        Addressing::OneAddress { peers: vec![2380], client: 2379, unshared }
+    }
+
+    #[test]
+    fn disks_and_networks_need_the_same_rights() {
+        let why = check_disks_with_namespaces("pond", true).unwrap_err();
+        let wanted = "without root, disk faults cannot be combined with a system in namespaces";
+        assert!(why.starts_with(wanted) && why.contains("`pond`"), "{why}");
+        assert_eq!(check_disks_with_namespaces("pond", false), Ok(()));
+        if let Err(why) = netns::probe() {
+            return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
+        }
+        let is_root = nix::unistd::geteuid().is_root();
+        assert!(needs_user_namespace().unwrap() || is_root, "only root needs no user namespace");
+    }
+
+    #[test]
+    fn what_the_kernel_forbids_is_told_as_bad_arguments() {
+        if let Err(why) = netns::probe() {
+            return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
+        }
+        let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
+        // In its own user namespace a process can set the limit of network namespaces to zero.
+        let files = [
+            ("/proc/self/setgroups", "deny".to_owned()),
+            ("/proc/self/uid_map", format!("{user} {user} 1")),
+            ("/proc/self/gid_map", format!("{group} {group} 1")),
+            ("/proc/sys/user/max_net_namespaces", "0".to_owned()),
+        ];
+        let forbid = move || {
+            unshare(CloneFlags::CLONE_NEWUSER)?;
+            for (file, text) in &files {
+                let file = open(*file, OFlag::O_WRONLY, Mode::empty())?;
+                nix::unistd::write(file, text.as_bytes())?;
+            }
+            Ok(())
+        };
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", "plan::machine::tests::forbidden", "--ignored", "--nocapture"]);
+        command.env(FORBIDDEN, "");
+        // SAFETY: only system calls run between fork and exec; the strings are allocated beforehand.
+        unsafe { command.pre_exec(forbid) };
+        let said = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        let wanted = "254 the nodes of system `pond` need network namespaces: entering a network namespace is not possible here";
+        assert!(said.contains(wanted) && said.contains("run as root, or allow"), "{said}");
+        let wanted = "; nor can they share the network of this machine: they name themselves";
+        assert!(said.contains(wanted), "{said}");
+        let wanted = "shared: entering a network namespace is not possible here (ENOSPC";
+        assert!(said.contains(wanted), "{said}");
+    }
+
+    /// Not a test: a subprocess of another test, which prints the error from the machine check.
+    #[test]
+    #[ignore = "a program that another test starts"]
+    fn forbidden() {
+        if std::env::var(FORBIDDEN).is_err() {
+            return;
+        }
+        let failure =
+            check_networks("pond", &addressing(Some("they name themselves"))).unwrap_err();
+        assert_eq!(failure.exit, Exit::Usage);
+        assert_eq!(check_networks("pond", &Addressing::Pairs), Ok(None));
+        println!("{} {failure}", failure.exit.code());
+        println!("shared: {}", check_networks("pond", &addressing(None)).unwrap().unwrap());
+    }
+}

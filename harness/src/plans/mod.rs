@@ -1,0 +1,326 @@
+//! The plan of a run: everything that is decided before the run starts.
+//!
+//! All defaults, options and random choices in a plan are resolved. A plan holds no port, process id or clock
+//! reading, and no path except those on the command line. The same seed and command line therefore give the same
+//! `plan.json`, byte for byte, on every machine, and `harness run --replay RUN` repeats it. A plan fixes what is
+//! done, not how the operating system interleaves it.
+
+mod budget;
+mod choice;
+mod lossy;
+mod machine;
+mod request;
+mod resolve;
+mod rounds;
+mod schedule_file;
+mod schedule_text;
+mod single_node;
+mod subject;
+mod workload;
+
+pub use request::Request;
+pub(crate) use request::consistency;
+pub(crate) use resolve::check_range;
+pub(crate) use schedule_text::schedule_text;
+pub(crate) use subject::Subject;
+
+use crate::systems::{self, Isolation, Selection, System};
+use crate::values::duration::as_text;
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use faults::Power;
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+use workloads::Workload;
+
+/// The plan of one run; `plan.json`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Plan {
+    /// The format version.
+    pub plan: u32,
+    /// The system under test.
+    pub system: String,
+    /// The version of the system under test. `None` if the system is a part of the harness and has
+    /// no version of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// A caveat that users should know before they trust a verdict on this version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// The program that the nodes run, as it was typed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<PathBuf>,
+    /// Additional arguments for every node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arguments: Vec<String>,
+    /// Why the nodes share this machine's network: the kernel's error when a network namespace was created. `None` if
+    /// each node has its own namespace or does not need one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_network: Option<String>,
+    /// What clients do.
+    pub workload: String,
+    /// The subset of the workload's operations that the system supports. Empty if it supports all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<String>,
+    /// The isolation level that transactions request, if the system offers a choice.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<Isolation>,
+    /// The consistency model to check the history against. `None` means the workload's default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<String>,
+    /// The source of all random choices.
+    pub seed: Seed,
+    /// The number of nodes.
+    pub nodes: u16,
+    /// How many clients there are of each kind.
+    pub clients: ClientCounts,
+    /// Operations invoked per second, over all clients together.
+    pub rate_per_second: u32,
+    /// Length of the work phase.
+    #[serde(with = "as_text")]
+    pub time: Duration,
+    /// Keys in use at once.
+    pub keys: usize,
+    /// A key is retired and replaced after this many operations.
+    pub retire_operations: u64,
+    /// A key is retired and replaced after this many unknown outcomes.
+    pub retire_unknown: u64,
+    /// The timeout of an operation, including all its attempts.
+    #[serde(with = "as_text")]
+    pub deadline: Duration,
+    /// The timeout of a single attempt.
+    #[serde(with = "as_text")]
+    pub attempt: Duration,
+    /// The leader's heartbeat interval.
+    #[serde(with = "as_text")]
+    pub heartbeat: Duration,
+    /// The minimum election timeout. The maximum is twice that.
+    #[serde(with = "as_text")]
+    pub election: Duration,
+    /// Size of a log segment of a node, in bytes.
+    pub segment_bytes: u64,
+    /// The snapshot interval, in log entries. If unset, only the log size triggers snapshots.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_every: Option<u64>,
+    /// Whether a node multiplies `snapshot_every` by a random factor each time it starts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub varies_snapshots: bool,
+    /// The maximum clock drift in parts per million, if lease reads are enabled. Read-only clients then use lease
+    /// reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_drift_ppm: Option<u32>,
+    /// Whether nodes use pre-vote; `None` if the system does not let the user choose.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pre_vote: Option<bool>,
+    /// A node that is slow for the whole run, independent of any fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_node: Option<NodeId>,
+    /// The seeded bug that every node has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bug: Option<String>,
+    /// How long the system may take, after the last heal, to serve requests through every live node.
+    #[serde(with = "as_text")]
+    pub recovery_limit: Duration,
+    /// Whether the recovery limit is the harness's default, because the system does not state one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovery_unclaimed: bool,
+    /// The faults that the system claims to survive at the same time.
+    pub fault_budget: faults::Budget,
+    /// Classes of faults that will be injected, sorted by name.
+    pub faults: Vec<String>,
+    /// The intensity of each fault class. Classes with the default intensity are omitted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub intensities: BTreeMap<String, faults::Intensity>,
+    /// With `--faults swarm`, the classes that the seed chose from.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub swarm: Vec<String>,
+    /// The classes of faults that `--faults all` or `--faults swarm` left out, each with the reason. A class may be
+    /// left out only for this seed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub omitted: Vec<Omitted>,
+    /// Whether to retry an ineffective fault until its class has had an effect. Only random schedules do this;
+    /// schedules from files are played as written.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub repeat_ineffective: bool,
+    /// The faults with their times and targets.
+    pub schedule: faults::Schedule,
+    /// Short schedules that replace `schedule`. Each round starts once the cluster has recovered.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<faults::Round>,
+    /// The base directory for the plan's relative paths, if it is not the working directory. Not part of `plan.json`.
+    #[serde(skip)]
+    pub base_directory: Option<PathBuf>,
+    /// The system and the workload, if a test brings its own. Not part of `plan.json`.
+    #[serde(skip)]
+    pub(crate) subject: Subject,
+}
+
+impl Plan {
+    /// The format version that this version of the harness writes.
+    pub const FORMAT: u32 = 3;
+    /// The oldest format version that can be replayed. Fields added since then have defaults that preserve the old
+    /// behaviour.
+    pub const OLDEST_REPLAYABLE_VERSION: u32 = 2;
+
+    /// Returns the system with its program and arguments.
+    #[must_use]
+    pub fn selection(&self) -> Selection {
+        let typed = Selection {
+            name: self.system.clone(),
+            program: self.program.clone(),
+            arguments: self.arguments.clone(),
+            isolation: self.isolation,
+        };
+        match &self.base_directory {
+            Some(folder) => typed.typed_in(folder),
+            None => typed,
+        }
+    }
+
+    /// Returns the system under test.
+    pub(crate) fn system(&self) -> Result<&'static dyn System, Failure> {
+        self.subject.system.map_or_else(|| systems::select(&self.selection()), Ok)
+    }
+
+    /// Returns the workload, or `None` if this version of the harness does not know it.
+    pub(crate) fn workload(&self) -> Option<&'static dyn Workload> {
+        self.subject.workload.or_else(|| workloads::by_name(&self.workload))
+    }
+
+    /// Returns the system's own name, or its name in the plan if the system is unavailable.
+    #[must_use]
+    pub fn system_name(&self) -> String {
+        self.system().map_or_else(|_| self.system.clone(), |system| system.name().to_owned())
+    }
+
+    /// Returns how the nodes are named in the system's own messages and logs, if the names differ from those in the
+    /// report.
+    #[must_use]
+    pub fn node_names(&self) -> Option<&'static str> {
+        self.system().ok()?.profile().nodes.names
+    }
+
+    /// Returns the base directory for relative paths on the command line, or `None` if the working directory no longer
+    /// exists.
+    #[must_use]
+    pub fn directory(&self) -> Option<PathBuf> {
+        self.base_directory.clone().or_else(|| std::env::current_dir().ok())
+    }
+
+    /// Returns the operations that clients invoke.
+    #[must_use]
+    pub fn functions(&self, workload: &dyn Workload) -> Vec<&'static str> {
+        let is_asked =
+            |f: &&str| self.operations.is_empty() || self.operations.iter().any(|one| one == f);
+        workload.functions().iter().copied().filter(is_asked).collect()
+    }
+
+    /// Returns whether the schedule has disk faults. The nodes' data must then be on disks that the
+    /// harness serves.
+    #[must_use]
+    pub fn has_disk_faults(&self) -> bool {
+        self.schedules().flat_map(faults::Schedule::classes).any(faults::registry::is_of_disk)
+    }
+
+    /// Returns whether the schedule has clock faults. Each node then needs its own clock.
+    #[must_use]
+    pub fn has_clock_faults(&self) -> bool {
+        let needs = |class: &str| {
+            faults::registry::by_name(class).is_some_and(|fault| fault.power() == Power::Clock)
+        };
+        self.schedules().flat_map(faults::Schedule::classes).any(needs)
+    }
+
+    /// Returns the main schedule, followed by the schedule of each round.
+    pub(crate) fn schedules(&self) -> impl Iterator<Item = &faults::Schedule> {
+        std::iter::once(&self.schedule).chain(self.rounds.iter().map(|round| &round.schedule))
+    }
+
+    fn schedule_settings(&self) -> faults::Settings {
+        faults::Settings {
+            classes: self.faults.clone(),
+            intensities: self.intensities.clone(),
+            nodes: usize::from(self.nodes),
+            budget: self.fault_budget,
+            work: self.time,
+            seed: self.seed.derive("schedule"),
+        }
+    }
+}
+
+/// How many clients there are of each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientCounts {
+    /// Read-only clients, each pinned to one node, so that a deposed leader keeps receiving reads.
+    pub pinned_readers: usize,
+    /// Read-write clients, each pinned to one node.
+    pub pinned: usize,
+    /// Read-write clients that follow the leader.
+    pub following: usize,
+    /// How many of the read-write clients never retry, so that the history shows what the node answered.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub single_attempt: usize,
+}
+
+impl ClientCounts {
+    /// Divides `total` clients over `nodes` nodes. There is one reader per node, but at most half of the clients are
+    /// readers. Of the other clients, fewer than half are pinned, and at most half never retry.
+    #[must_use]
+    pub fn divide(total: usize, nodes: u16) -> Self {
+        let pinned_readers = usize::from(nodes).min(total / 2);
+        let rest = total - pinned_readers;
+        let pinned = rest.saturating_sub(1) / 2;
+        Self { pinned_readers, pinned, following: rest - pinned, single_attempt: rest / 2 }
+    }
+
+    /// Returns the total number of clients.
+    #[must_use]
+    pub fn total(&self) -> usize {
+        self.pinned_readers + self.pinned + self.following
+    }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &usize) -> bool {
+    *count == 0
+}
+
+/// A class of faults that a plan leaves out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Omitted {
+    /// The name of the class.
+    pub fault: String,
+    /// The reason.
+    pub reason: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ClientCounts;
+
+    #[test]
+    fn someone_always_writes() {
+        for nodes in 1..=9 {
+            for total in 1..=60 {
+                let clients = ClientCounts::divide(total, nodes);
+                assert_eq!(clients.total(), total);
+                assert!(clients.following > 0, "{total} clients, {nodes} nodes");
+            }
+        }
+        let usual = ClientCounts { pinned_readers: 5, pinned: 2, following: 3, single_attempt: 2 };
+        assert_eq!(ClientCounts::divide(10, 5), usual);
+    }
+
+    #[test]
+    fn in_an_old_plan_every_client_tries_again() {
+        let old = r#"{"pinned_readers":5,"pinned":2,"following":3}"#;
+        let clients: ClientCounts = serde_json::from_str(old).unwrap();
+        assert_eq!(clients.single_attempt, 0);
+        assert_eq!(serde_json::to_string(&clients).unwrap(), old);
+    }
+}

@@ -1,0 +1,118 @@
+//! What the user asks of a run. A plan is a request with every default and every random choice decided.
+//!
+//! The command line and the builder for tests both fill in a [`Request`]. Its doc comments are the help of
+//! `harness run`, and its defaults are declared once, for both.
+
+use crate::systems::{Isolation, Selection};
+use crate::values::duration;
+use crate::values::seed::Seed;
+use clap::{Args, FromArgMatches};
+use history::NodeId;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The settings of a run, as the user gave them.
+#[derive(Clone, Debug, Args)]
+#[non_exhaustive]
+pub struct Request {
+    /// The system under test, or a FILE.toml that describes yours; `harness list systems`
+    #[arg(long, value_name = "NAME|FILE", default_value = "reference")]
+    pub system: String,
+    /// The program that the nodes run, for systems such as `maelstrom`
+    #[arg(long, value_name = "PATH")]
+    pub bin: Option<PathBuf>,
+    /// What clients do; `harness list workloads` [default: mostly kv]
+    #[arg(long, value_name = "NAME")]
+    pub workload: Option<String>,
+    /// PostgreSQL's read-committed, repeatable-read or serializable (default)
+    #[arg(long, value_name = "LEVEL", hide_possible_values = true)]
+    pub isolation: Option<Isolation>,
+    /// Judge by this level instead of what the system promises
+    #[arg(long, value_name = "LEVEL", value_parser = consistency)]
+    pub consistency: Option<String>,
+    /// Faults to inject, separated by commas, or `none`, `all` or `swarm` (a random part of all);
+    /// `harness list faults` [default: partition]
+    ///
+    /// A system that is a single server is killed and paused by default.
+    #[arg(long, value_name = "NAMES")]
+    pub faults: Option<String>,
+    /// Number of nodes, 1 to 9 [default: the system's, or 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
+    #[arg(long, value_name = "N")]
+    pub nodes: Option<u16>,
+    /// Number of concurrent clients, 1 to 1000
+    ///
+    /// With the default, each node of a usual cluster has clients of its own
+    #[arg(long, value_name = "N", default_value = "20")]
+    pub clients: usize,
+    /// Operations per second, of all clients together [default: 500]
+    #[arg(long, value_name = "N")]
+    pub rate: Option<u32>,
+    /// How long clients work
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
+    pub time: Duration,
+    /// Fixes the plan of the run, but not its timing; random by default
+    #[arg(long, value_name = "SEED")]
+    pub seed: Option<Seed>,
+    /// Start every node with a seeded bug; `harness list bugs`
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Number of keys in use at a time
+    #[arg(long, value_name = "N", default_value = "8")]
+    pub keys: usize,
+    /// Timeout of one attempt of an operation [default: 500ms; in rounds less]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    pub attempt: Option<Duration>,
+    /// Make one node slow for the whole run
+    #[arg(long, hide_short_help = true, value_name = "NODE")]
+    pub slow_node: Option<NodeId>,
+    /// Take a snapshot and compact the log after this many entries
+    ///
+    /// Nodes of the reference cluster do so about once a second by default. In rounds, each start of a node draws its own interval.
+    #[arg(long, value_name = "N")]
+    pub snapshot_every: Option<u64>,
+    /// Allow lease reads, with this maximum clock drift in parts per million
+    ///
+    /// Clients that only read use lease reads. All other reads, and the final ones, ask a quorum. Clock faults stay
+    /// within this drift.
+    #[arg(long, value_name = "PPM")]
+    pub lease_drift: Option<u32>,
+    /// Heartbeat interval of a leader; the system's own default if not given
+    #[arg(long, hide_short_help = true, value_name = "DURATION", value_parser = duration::parse)]
+    pub heartbeat: Option<Duration>,
+    /// Minimum election timeout; the system's own default if not given
+    #[arg(long, hide_short_help = true, value_name = "DURATION", value_parser = duration::parse)]
+    pub election: Option<Duration>,
+    /// Whether nodes hold a pre-vote before an election, for systems that let you choose [default: true]
+    #[arg(long, hide_short_help = true, value_name = "BOOL")]
+    pub pre_vote: Option<bool>,
+    /// Inject the faults of this file (TOML or JSON) instead of random ones
+    #[arg(long, value_name = "FILE", conflicts_with = "faults")]
+    pub schedule: Option<PathBuf>,
+    /// Arguments for every node, for a system that takes some
+    #[arg(last = true, value_name = "ARGS")]
+    pub arguments: Vec<String>,
+}
+
+impl Default for Request {
+    /// Returns the request of `harness run` without flags.
+    fn default() -> Self {
+        let matches = Self::augment_args(clap::Command::new("run")).get_matches_from(["run"]);
+        Self::from_arg_matches(&matches).expect("every flag is optional")
+    }
+}
+
+impl Request {
+    /// Returns the system with its program and arguments.
+    pub(super) fn selection(&self) -> Selection {
+        let (name, program) = (self.system.clone(), self.bin.clone());
+        Selection { name, program, arguments: self.arguments.clone(), isolation: self.isolation }
+    }
+}
+
+/// Parses the name of a consistency model.
+pub(crate) fn consistency(text: &str) -> Result<String, String> {
+    history::Header::consistency_model(text).map(str::to_owned).ok_or_else(|| {
+        let known = Vec::from_iter(history::Header::consistency_models()).join(", ");
+        format!("no such consistency model; there are {known}")
+    })
+}

@@ -1,0 +1,572 @@
+//! Turns a request into a plan, in which every default and every random choice is decided.
+
+use super::Request;
+use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
+use super::schedule_file::WrittenSchedule;
+use super::workload::{find_consistency, find_operations, find_workload};
+use super::{
+    ClientCounts, Omitted, Plan, Subject, budget, choice, machine, rounds, schedule_file,
+    single_node,
+};
+use crate::systems::{self, Installation, SeededBug, Setting, System, Timing};
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use faults::{Budget, Fault, Power, Schedule, ScheduleError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+use workloads::Workload;
+
+/// The number of nodes, unless the seed chooses it.
+const USUAL_NODES: u16 = 5;
+const NODES: std::ops::RangeInclusive<u64> = 1..=9;
+const CLIENTS: std::ops::RangeInclusive<u64> = 1..=1_000;
+const RATE: std::ops::RangeInclusive<u64> = 1..=100_000;
+const KEYS: std::ops::RangeInclusive<u64> = 1..=10_000;
+/// The allowed clock drift for leases, in parts per million. With more drift, a lease would expire before the next
+/// heartbeat.
+const LEASE_DRIFT: std::ops::RangeInclusive<u64> = 0..=400_000;
+const TIME: std::ops::RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
+const DEADLINE: Duration = Duration::from_secs(2);
+const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
+/// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
+const SHORTEST_TIMING: Duration = Duration::from_millis(5);
+const SEGMENT_BYTES: u64 = 4 << 20;
+/// The size of a log segment in plans with disk faults. At the default rate, clients write about a hundred entries of
+/// seventy bytes a second. A node therefore rolls over to a new segment about every second. Some disk faults only have
+/// an effect if nodes create new files so often.
+const SMALL_SEGMENT_BYTES: u64 = 8 << 10;
+const RETIRE_OPERATIONS: u64 = 300;
+const RETIRE_UNKNOWN: u64 = 10;
+
+impl Plan {
+    /// Resolves a request. All random choices come from `seed`.
+    ///
+    /// # Errors
+    /// When a name is unknown, a number is out of range, or a fault could have no effect.
+    pub fn resolve(request: &Request, seed: Seed) -> Result<Self, Failure> {
+        Self::resolve_for(request, seed, Subject::default())
+    }
+
+    /// Like [`Self::resolve`], but the system and the workload of `subject` replace those that the request names.
+    pub(crate) fn resolve_for(
+        request: &Request,
+        seed: Seed,
+        subject: Subject,
+    ) -> Result<Self, Failure> {
+        let selection = request.selection();
+        let system = subject.system.map_or_else(|| systems::select(&selection), Ok)?;
+        let profile = system.profile();
+        let name = request.workload.as_deref().unwrap_or(profile.clients.default_workload);
+        let workload = subject.workload.map_or_else(|| find_workload(name, system), Ok)?;
+        let nodes = find_nodes(request, system, seed);
+        check_ranges(request, nodes)?;
+        system.check(Setting::Nodes(nodes))?;
+        system.check(Setting::Clients { clients: request.clients, nodes })?;
+        let Installation { version, warning } = system.check_prerequisites()?;
+        let shared_network = machine::check(system)?;
+        let timing = find_timing(request, system)?;
+        let bug =
+            request.bug.as_deref().map(|name| find_bug(name, system, workload)).transpose()?;
+        let round_timing = rounds::timing(request, system, nodes, timing);
+        let (timing, in_rounds) = (round_timing.unwrap_or(timing), round_timing.is_some());
+        let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
+        let lease_drift_ppm = find_lease_drift(request, system)?.or(needed);
+        let SelectedFaults { classes, intensities, swarm, omitted } =
+            find_faults(request, system, nodes, seed, in_rounds)?;
+        let mut plan = Self {
+            plan: Self::FORMAT,
+            system: selection.name,
+            version,
+            warning,
+            program: selection.program,
+            arguments: selection.arguments,
+            shared_network,
+            workload: workload.name().to_owned(),
+            operations: find_operations(workload, system),
+            isolation: profile.clients.isolation,
+            consistency: find_consistency(request.consistency.as_deref(), system, workload, nodes),
+            seed,
+            nodes,
+            clients: ClientCounts::divide(request.clients, nodes),
+            rate_per_second: request.rate.unwrap_or(USUAL_RATE),
+            time: request.time,
+            keys: request.keys,
+            retire_operations: RETIRE_OPERATIONS,
+            retire_unknown: RETIRE_UNKNOWN,
+            deadline: DEADLINE.max(request.attempt.unwrap_or(USUAL_ATTEMPT)),
+            attempt: request.attempt.unwrap_or(USUAL_ATTEMPT),
+            heartbeat: timing.heartbeat,
+            election: timing.election,
+            segment_bytes: SEGMENT_BYTES,
+            snapshot_every: find_snapshot_every(request, system, seed),
+            varies_snapshots: false,
+            lease_drift_ppm,
+            pre_vote: find_pre_vote(request, system)?,
+            slow_node: request.slow_node,
+            bug: bug.map(|bug| bug.name.to_owned()),
+            recovery_limit: profile.faults.recovery.limit(timing.election),
+            recovery_unclaimed: !profile.faults.recovery.is_claimed,
+            fault_budget: claimed_budget(system, nodes, lease_drift_ppm),
+            faults: classes,
+            intensities,
+            swarm,
+            omitted,
+            repeat_ineffective: false,
+            schedule: Schedule::default(),
+            rounds: Vec::new(),
+            base_directory: None,
+            subject,
+        };
+        plan.add_faults(request, system, in_rounds)?;
+        Ok(plan)
+    }
+
+    /// Loads or draws the schedule, and adapts the settings of the nodes to it.
+    fn add_faults(
+        &mut self,
+        request: &Request,
+        system: &dyn System,
+        in_rounds: bool,
+    ) -> Result<(), Failure> {
+        match &request.schedule {
+            Some(path) => self.load_schedule(path)?,
+            None if in_rounds => self.draw_rounds(request, system)?,
+            None => self.draw_schedule(is_drawn(request))?,
+        }
+        self.lose_held_messages(system);
+        self.vary_snapshots(request, system);
+        self.size_segments();
+        Ok(())
+    }
+
+    /// Sets the segment size. Some classes of faults need small segments.
+    fn size_segments(&mut self) {
+        let mut classes = self.faults.iter().filter_map(|class| faults::registry::by_name(class));
+        let small = classes.any(Fault::wants_new_files);
+        self.segment_bytes = match (small, self.varies_snapshots) {
+            (false, _) => SEGMENT_BYTES,
+            (true, false) => SMALL_SEGMENT_BYTES,
+            // Only rounds vary the snapshots, and their faults are shorter.
+            (true, true) => SMALL_SEGMENT_BYTES / 2,
+        };
+    }
+
+    /// Draws the schedule. With `may_omit`, drops classes if the run is too short for all of them.
+    fn draw_schedule(&mut self, may_omit: bool) -> Result<(), Failure> {
+        while !self.faults.is_empty() {
+            match single_node::schedule(self.schedule_settings()) {
+                Ok(schedule) => {
+                    self.schedule = schedule;
+                    self.repeat_ineffective = true;
+                    return Ok(());
+                }
+                Err(ScheduleError::TooShort { .. }) if may_omit && self.faults.len() > 1 => {
+                    self.omit_class();
+                }
+                Err(error @ ScheduleError::TooShort { .. }) => {
+                    return Err(Failure::usage(error.to_string()).hint("try a longer `--time`"));
+                }
+                Err(error) => return Err(Failure::usage(error.to_string())),
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops one fault class. Core classes are dropped last.
+    fn omit_class(&mut self) {
+        let is_core = |class: &String| faults::registry::by_name(class).is_some_and(Fault::is_core);
+        let place = self.faults.iter().position(|class| !is_core(class)).unwrap_or(0);
+        let fault = self.faults.remove(place);
+        self.intensities.remove(&fault);
+        let time = crate::values::duration::text(self.time);
+        self.omitted
+            .push(Omitted { fault, reason: format!("{time} is too short for more classes") });
+        self.omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
+    }
+
+    /// Uses the schedule in the file at `path`. Its classes replace those of `--faults`.
+    fn load_schedule(&mut self, path: &Path) -> Result<(), Failure> {
+        let refuse = |why: String| {
+            Failure::usage(format!("cannot use the schedule {}: {why}", path.display()))
+                .hint("`harness help faults` shows how one is written; a run's plan holds one under `schedule`")
+        };
+        let WrittenSchedule { schedule, repeats, .. } =
+            schedule_file::read(path).map_err(refuse)?;
+        self.faults = schedule.classes().into_iter().map(str::to_owned).collect();
+        self.faults.sort_unstable();
+        self.omitted.clear();
+        self.swarm.clear();
+        self.intensities.clear();
+        if repeats {
+            budget::check_round(&schedule, usize::from(self.nodes), &self.fault_budget)
+                .map_err(refuse)?;
+            self.repeat_in_rounds(&schedule);
+            if self.rounds[0].length() + Duration::from_secs(1) > self.time {
+                return Err(refuse(
+                    "`--time` must be at least 1s longer than one round".to_owned(),
+                ));
+            }
+        } else {
+            self.schedule = schedule;
+        }
+        self.check_schedule()
+            .map_err(|failure| Failure { hints: failure.hints, ..refuse(failure.message) })
+    }
+
+    /// Checks that a plan from a file can be run: its names are known, and its schedule, which may be edited by hand,
+    /// stays within the fault budget. This also re-evaluates whether nodes share a network, because that depends on
+    /// this machine.
+    ///
+    /// # Errors
+    /// When the plan cannot be run.
+    pub fn check(&mut self) -> Result<(), Failure> {
+        let system = self.system()?;
+        system.check(Setting::Nodes(self.nodes))?;
+        system.check_prerequisites()?;
+        self.shared_network = machine::check(system)?;
+        let workload = find_workload(&self.workload, system)?;
+        // The file that describes the system may have changed since the plan was written.
+        let asked = self.functions(workload);
+        let there = find_operations(workload, system);
+        if !there.is_empty() {
+            self.operations = there.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
+        }
+        self.check_schedule()
+    }
+
+    fn check_schedule(&self) -> Result<(), Failure> {
+        let system = self.system()?;
+        self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
+        for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
+            check_applicable(find_fault(class, "--schedule")?, system, self.nodes)
+                .map_err(|why| Failure::usage(format!("`{class}` would have no effect: {why}")))?;
+        }
+        let claimed = claimed_budget(system, self.nodes, self.lease_drift_ppm);
+        let nodes = usize::from(self.nodes);
+        for entry in self.schedules().flat_map(|schedule| &schedule.entries) {
+            if matches!(entry.target, faults::Target::Node(node) if !(1..=self.nodes).contains(&node.0))
+            {
+                let (id, node) = (entry.id, entry.target);
+                return Err(Failure::usage(format!(
+                    "entry {id}: there is no {node}; the nodes are n1 to n{nodes}"
+                )));
+            }
+            find_fault(&entry.fault, "--schedule")?
+                .check(entry, nodes, &claimed)
+                .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
+        }
+        for round in self.rounds.iter().filter(|_| !claimed.survives_outage(nodes)) {
+            budget::check(&round.schedule, nodes, &claimed).map_err(Failure::usage)?;
+        }
+        budget::check(&self.schedule, nodes, &claimed).map_err(Failure::usage)
+    }
+}
+
+/// Checks the entries of a schedule, and their references to each other.
+fn check_entries(schedule: &Schedule, work: Duration) -> Result<(), Failure> {
+    let mut starts = BTreeMap::new();
+    for entry in &schedule.entries {
+        if starts.insert(entry.id, entry.trigger.earliest()).is_some() {
+            return Err(Failure::usage(format!("two entries have the id {}", entry.id)));
+        }
+        check_entry(entry, work)
+            .map_err(|why| Failure::usage(format!("entry {}: {why}", entry.id)))?;
+    }
+    for entry in &schedule.entries {
+        let is_earlier =
+            |id: &u64| starts.get(id).is_some_and(|start| *start < entry.trigger.latest());
+        if let Some(other) = entry.same_as.filter(|other| !is_earlier(other)) {
+            let (id, why) = (entry.id, "no entry with this id strikes earlier");
+            return Err(Failure::usage(format!("entry {id}: `same_as = {other}`: {why}")));
+        }
+    }
+    Ok(())
+}
+
+/// Validates an entry for a work phase of length `work`.
+fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
+    let fault = find_fault(&entry.fault, "--schedule").map_err(|unknown| unknown.message)?;
+    if entry.duration.is_zero() {
+        return Err("its duration is zero".to_owned());
+    }
+    if let faults::Trigger::OnLeaderChange { armed, after, latest } = entry.trigger
+        && latest < armed.saturating_add(after)
+    {
+        return Err("its latest start is before its earliest start".to_owned());
+    }
+    if entry.latest_end() > work {
+        return Err("it ends after the work does".to_owned());
+    }
+    if entry.shape.is_some() && !fault.has_shapes() {
+        return Err(format!("a {} has no `shape`; leave it out", entry.fault));
+    }
+    if entry.heal.is_some() && !fault.has_heals() {
+        return Err(format!("a {} has no `heal`; leave it out", entry.fault));
+    }
+    Ok(())
+}
+
+fn find_timing(request: &Request, system: &dyn System) -> Result<Timing, Failure> {
+    let usual = system.profile().nodes.timing;
+    let given = [
+        ("--heartbeat", request.heartbeat.is_some()),
+        ("--election", request.election.is_some()),
+        ("--snapshot-every", request.snapshot_every.is_some()),
+    ];
+    if let Some((flag, _)) =
+        given.iter().find(|(_, given)| *given && !system.profile().nodes.takes_settings)
+    {
+        let message = format!("`{flag}`: system `{}` does not take it", system.name());
+        return Err(Failure::usage(message).hint("set it in the command that starts its nodes"));
+    }
+    let heartbeat = request.heartbeat.unwrap_or(usual.heartbeat);
+    let election = request.election.unwrap_or(usual.election);
+    for (flag, given) in [("--heartbeat", heartbeat), ("--election", election)] {
+        if !(SHORTEST_TIMING..=Duration::from_secs(60)).contains(&given) {
+            let given = crate::values::duration::text(given);
+            return Err(Failure::usage(format!("`{flag} {given}` is out of range: 5ms to 1m")));
+        }
+    }
+    if election < heartbeat * 2 {
+        let [heartbeat, election] = [heartbeat, election].map(crate::values::duration::text);
+        return Err(Failure::usage(format!(
+            "`--election {election}` with heartbeats of {heartbeat}: one late heartbeat would depose a leader"
+        ))
+        .hint("give it at least twice the time between heartbeats"));
+    }
+    let timing = Timing { heartbeat, election };
+    system.check(Setting::Timing(timing)).map(|()| timing)
+}
+
+fn find_pre_vote(request: &Request, system: &dyn System) -> Result<Option<bool>, Failure> {
+    match (request.pre_vote, system.profile().nodes.has_pre_vote) {
+        (Some(_), false) => {
+            let message =
+                format!("`--pre-vote`: system `{}` does not support this option", system.name());
+            Err(Failure::usage(message))
+        }
+        (given, true) => Ok(Some(given.unwrap_or(true))),
+        (None, false) => Ok(None),
+    }
+}
+
+fn find_bug(
+    name: &str,
+    system: &dyn System,
+    workload: &dyn Workload,
+) -> Result<SeededBug, Failure> {
+    let bugs = &system.profile().bugs;
+    let known: Vec<&str> = bugs.iter().map(|bug| bug.name).collect();
+    let found = bugs.iter().find(|bug| bug.name == name).copied();
+    let bug = found.ok_or_else(|| Failure::unknown_name("bug", name, "--bug", &known))?;
+    match bug.workloads.first() {
+        Some(best) if !bug.workloads.contains(&workload.name()) => {
+            let message = format!("workload `{}` cannot show the bug `{name}`", workload.name());
+            Err(Failure::usage(message).hint(format!("use `--workload {best}`")))
+        }
+        _ => Ok(bug),
+    }
+}
+
+/// Returns the system's claimed fault budget. Lease reads are only correct up to the declared clock drift, so with
+/// leases the budget's drift is capped at that value.
+fn claimed_budget(system: &dyn System, nodes: u16, lease_drift_ppm: Option<u32>) -> Budget {
+    let budget = system.fault_budget(nodes);
+    let drift_ppm = lease_drift_ppm.map_or(budget.drift_ppm, |ppm| ppm.min(budget.drift_ppm));
+    Budget { drift_ppm, ..budget }
+}
+
+fn find_fault(name: &str, flag: &str) -> Result<&'static dyn Fault, Failure> {
+    let known: Vec<&str> = faults::registry::all().iter().map(|fault| fault.name()).collect();
+    faults::registry::by_name(name)
+        .ok_or_else(|| Failure::unknown_name("fault", name, flag, &known))
+}
+
+/// The classes that `--faults` selects.
+#[derive(Default)]
+struct SelectedFaults {
+    /// The selected classes, sorted and without duplicates.
+    classes: Vec<String>,
+    /// For `swarm`, the intensity of each class.
+    intensities: BTreeMap<String, faults::Intensity>,
+    /// For `swarm`, the classes from which the seed chooses.
+    swarm: Vec<String>,
+    /// Classes that are left out, with the reason.
+    omitted: Vec<Omitted>,
+}
+
+/// Returns the number of nodes: `--nodes` or the system's default. For `all` and `swarm`, the seed may choose it.
+fn find_nodes(request: &Request, system: &dyn System, seed: Seed) -> u16 {
+    let is_possible = |nodes: u16| {
+        // A system file may state a fixed number of failures, which assumes a cluster large enough to survive them.
+        let (down, most) =
+            (system.fault_budget(nodes).down, Budget::majority(usize::from(nodes)).down);
+        system.check(Setting::Nodes(nodes)).is_ok()
+            && (1..=most).contains(&down)
+            && request.slow_node.is_none_or(|slow| slow.0 <= nodes)
+    };
+    let drawn = || choice::nodes(seed, is_possible).filter(|_| is_drawn(request));
+    request.nodes.or(system.profile().nodes.default_count).or_else(drawn).unwrap_or(USUAL_NODES)
+}
+
+fn find_lease_drift(request: &Request, system: &dyn System) -> Result<Option<u32>, Failure> {
+    if request.lease_drift.is_some() && !system.profile().clients.has_leases {
+        let message = format!("`--lease-drift`: system `{}` has no leases", system.name());
+        return Err(Failure::usage(message));
+    }
+    Ok(request.lease_drift)
+}
+
+/// Returns the snapshot interval: `--snapshot-every`, or the system's default. For `all` and `swarm`, the seed may
+/// choose fewer snapshots.
+fn find_snapshot_every(request: &Request, system: &dyn System, seed: Seed) -> Option<u64> {
+    let usual = (system.profile().nodes.snapshot_every)(request.rate.unwrap_or(USUAL_RATE));
+    let drawn = usual.map(|usual| match is_drawn(request) {
+        true => choice::snapshot_every(seed, usual),
+        false => usual,
+    });
+    request.snapshot_every.or(drawn)
+}
+
+/// Returns whether `--faults` is `all` or `swarm`, so that the seed chooses the classes.
+fn is_drawn(request: &Request) -> bool {
+    matches!(request.faults.as_deref(), Some("all" | "swarm"))
+}
+
+/// Selects the named classes, or for `all` and `swarm` some of those that are available.
+fn find_faults(
+    request: &Request,
+    system: &dyn System,
+    nodes: u16,
+    seed: Seed,
+    in_rounds: bool,
+) -> Result<SelectedFaults, Failure> {
+    let text = request.faults.as_deref().unwrap_or(single_node::default_faults(system, nodes));
+    if text == "none" {
+        return Ok(SelectedFaults::default());
+    }
+    let mut chosen = BTreeSet::new();
+    let mut omitted = Vec::new();
+    if is_drawn(request) {
+        for fault in faults::registry::all() {
+            // Rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
+            let wanted = fault
+                .left_out_of_all()
+                .filter(|_| !in_rounds)
+                .map_or(Ok(()), |why| Err(why.to_owned()));
+            let named = system
+                .profile()
+                .faults
+                .why_only_by_name(fault.power())
+                .map_or(Ok(()), |why| Err(why.to_owned()));
+            match wanted.and_then(|()| check_applicable(*fault, system, nodes)).and(named) {
+                Ok(()) => {
+                    chosen.insert(fault.name().to_owned());
+                }
+                Err(reason) => omitted.push(Omitted { fault: fault.name().to_owned(), reason }),
+            }
+        }
+        let available: Vec<String> = chosen.into_iter().collect();
+        let mut chosen = SelectedFaults::default();
+        if text == "swarm" {
+            (chosen.classes, chosen.intensities) = choice::swarm(&available, request.time, seed);
+            chosen.swarm = available;
+        } else if in_rounds {
+            chosen.classes = available;
+        } else {
+            let (classes, left) = choice::some_of_all(available, request.time, seed);
+            chosen.classes = classes;
+            omitted.extend(left);
+        }
+        omitted.sort_by(|a, b| a.fault.cmp(&b.fault));
+        return Ok(SelectedFaults { omitted, ..chosen });
+    }
+    for name in text.split(',').map(str::trim) {
+        if matches!(name, "none" | "all" | "swarm") {
+            let message = format!("`{name}` in `--faults` cannot be combined with other names");
+            return Err(Failure::usage(message));
+        }
+        let fault = find_fault(name, "--faults")?;
+        check_applicable(fault, system, nodes).map_err(|why| {
+            let is_excluded = system.profile().faults.why_not_survived(name) == Some(&why);
+            let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
+            Failure::usage(format!("`--faults {name}` {problem}: {why}"))
+                .hint("`--faults none` runs without faults, `--faults all` uses the available ones")
+        })?;
+        chosen.insert(name.to_owned());
+    }
+    Ok(SelectedFaults { classes: chosen.into_iter().collect(), ..SelectedFaults::default() })
+}
+
+/// Checks whether faults of this class can affect this system. The error says why not.
+fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Result<(), String> {
+    let power = fault.power();
+    if !system.profile().faults.capabilities.contains(&power) {
+        return Err(format!("{} (system `{}`)", power.lacking(), system.name()));
+    }
+    if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
+        return Err(why.to_owned());
+    }
+    fault.machine()?;
+    if power == Power::Disk {
+        machine::check_disks(system)?;
+    }
+    if power == Power::Clock {
+        let unknown = || format!("system `{}` does not say what its nodes run", system.name());
+        faults::clock::preloadable(system.profile().nodes.program.as_ref().ok_or_else(unknown)?)?;
+    }
+    let budget = system.fault_budget(nodes);
+    let reason =
+        fault.why_ineffective(usize::from(nodes)).or_else(|| fault.why_over_budget(&budget));
+    if let Some(reason) = reason {
+        return Err(reason);
+    }
+    if budget.down == 0 {
+        return Err(format!("of {nodes} nodes, `{}` can lose none", system.name()));
+    }
+    Ok(())
+}
+
+fn check_ranges(request: &Request, nodes: u16) -> Result<(), Failure> {
+    check_range("--nodes", u64::from(nodes), &NODES)?;
+    check_range("--clients", request.clients as u64, &CLIENTS)?;
+    check_range("--rate", u64::from(request.rate.unwrap_or(USUAL_RATE)), &RATE)?;
+    check_range("--keys", request.keys as u64, &KEYS)?;
+    if let Some(entries) = request.snapshot_every {
+        check_range("--snapshot-every", entries, &(1..=1_000_000_000))?;
+    }
+    if let Some(ppm) = request.lease_drift {
+        check_range("--lease-drift", ppm.into(), &LEASE_DRIFT)?;
+    }
+    if !TIME.contains(&request.time) {
+        let given = crate::values::duration::text(request.time);
+        return Err(Failure::usage(format!("`--time {given}` is out of range: 1s to 24h")));
+    }
+    let attempt = request.attempt.unwrap_or(USUAL_ATTEMPT);
+    if !(SHORTEST_ATTEMPT..=Duration::from_secs(60)).contains(&attempt) {
+        let given = crate::values::duration::text(attempt);
+        return Err(Failure::usage(format!("`--attempt {given}` is out of range: 1ms to 1m")));
+    }
+    if let Some(node) = request.slow_node.filter(|node| !(1..=nodes).contains(&node.0)) {
+        return Err(Failure::usage(format!("`--slow-node {node}`: the nodes are n1 to n{nodes}")));
+    }
+    Ok(())
+}
+
+/// Checks that the value of a flag is in its range.
+pub(crate) fn check_range(
+    flag: &str,
+    given: u64,
+    range: &std::ops::RangeInclusive<u64>,
+) -> Result<(), Failure> {
+    if range.contains(&given) {
+        return Ok(());
+    }
+    let (low, high) = (range.start(), range.end());
+    Err(Failure::usage(format!("`{flag} {given}` is out of range: {low} to {high}")))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,35 @@
+//! A system and a workload that are given as values, because no list knows their names.
+
+use crate::systems::System;
+use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use workloads::Workload;
+
+/// What a test brings along. `None` means that the plan's name is looked up.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Subject {
+    pub(crate) system: Option<&'static dyn System>,
+    pub(crate) workload: Option<&'static dyn Workload>,
+}
+
+impl Subject {
+    fn names(&self) -> (Option<&str>, Option<&str>) {
+        (self.system.map(|system| system.name()), self.workload.map(Workload::name))
+    }
+}
+
+// A plan is a plain value in all other respects, and a run only reads its subject.
+impl UnwindSafe for Subject {}
+impl RefUnwindSafe for Subject {}
+
+impl PartialEq for Subject {
+    fn eq(&self, other: &Self) -> bool {
+        self.names() == other.names()
+    }
+}
+
+impl fmt::Debug for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.names().fmt(f)
+    }
+}

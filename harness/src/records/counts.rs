@@ -1,0 +1,30 @@
+//! Counts that the observations of a run contain.
+
+use serde::{Deserialize, Serialize};
+
+/// A node's event counters since its process started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counters {
+    /// How often the node removed entries from the end of its log.
+    pub truncations: u64,
+    /// How often the node installed a snapshot that another node sent.
+    pub snapshots_installed: u64,
+    /// How many of the node's campaigns elected no leader, so that it had to campaign again.
+    pub leaderless_elections: u64,
+}
+
+/// Statistics on caller lookups: their outcomes and how long they took.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallerStats {
+    /// Connections whose node was found.
+    pub found: u64,
+    /// Connections whose caller had already closed its socket.
+    pub gone: u64,
+    /// Connections whose caller is unknown: no node or two nodes held the socket, or the kernel did
+    /// not answer.
+    pub unknown: u64,
+    /// The median response time, in microseconds.
+    pub p50_us: u32,
+    /// The 99th percentile of the response times, in microseconds.
+    pub p99_us: u32,
+}

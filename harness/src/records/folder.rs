@@ -1,0 +1,359 @@
+//! Creates, finds and fills run folders.
+
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use history::NodeId;
+use serde::Serialize;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The maximum number of runs with the same workload and seed that can start in the same second.
+const SUFFIX_LIMIT: u32 = 1000;
+
+/// An existing run folder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunFolder {
+    root: PathBuf,
+}
+
+/// A run folder could not be created, found or written.
+#[derive(Debug, thiserror::Error)]
+pub enum ResultsError {
+    /// The operating system returned an error.
+    #[error("cannot {action} {}: {source}", path.display())]
+    Io {
+        /// The operation that failed, such as `create`.
+        action: &'static str,
+        /// The affected path.
+        path: PathBuf,
+        /// The underlying I/O error.
+        source: io::Error,
+    },
+    /// The path is not a run folder.
+    #[error("{} is not a run folder: it has neither plan.json nor history.jsonl", .0.display())]
+    NotARun(PathBuf),
+}
+
+impl ResultsError {
+    fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Io { action, path: path.to_owned(), source }
+    }
+}
+
+impl From<ResultsError> for Failure {
+    fn from(error: ResultsError) -> Self {
+        Self::environment(error.to_string())
+    }
+}
+
+impl RunFolder {
+    /// Creates a new folder in `results`, which is created if necessary, and points `latest` at it.
+    ///
+    /// `stamp` is the start time in UTC as `yyyymmdd-hhmmss`.
+    ///
+    /// # Errors
+    /// When the folder cannot be created.
+    pub fn create(
+        results: &Path,
+        stamp: &str,
+        workload: &str,
+        seed: Seed,
+    ) -> Result<Self, ResultsError> {
+        fs::create_dir_all(results).map_err(ResultsError::io("create", results))?;
+        let name = format!("{stamp}-{workload}-{seed}");
+        let mut attempt = 1;
+        let root = loop {
+            let suffix = if attempt == 1 { String::new() } else { format!("-{attempt}") };
+            let root = results.join(format!("{name}{suffix}"));
+            match fs::create_dir(&root) {
+                Ok(()) => break root,
+                Err(e) if e.kind() == io::ErrorKind::AlreadyExists && attempt < SUFFIX_LIMIT => {
+                    attempt += 1;
+                }
+                Err(e) => return Err(ResultsError::io("create", &root)(e)),
+            }
+        };
+        let folder = Self { root };
+        point_latest(results, &folder.name())?;
+        Ok(folder)
+    }
+
+    /// Opens the folder of an earlier run. `latest` and other symbolic links are resolved, so the
+    /// folder stays the same while newer runs start.
+    ///
+    /// # Errors
+    /// When the folder does not exist or is not a run folder.
+    pub fn open(path: &Path) -> Result<Self, ResultsError> {
+        let root = fs::canonicalize(path).map_err(ResultsError::io("open", path))?;
+        if !Self::is_run(&root) {
+            return Err(ResultsError::NotARun(path.to_owned()));
+        }
+        Ok(Self { root })
+    }
+
+    /// Returns whether `path` is a run folder. The folder of a run that has just begun counts too.
+    #[must_use]
+    pub fn is_run(path: &Path) -> bool {
+        let folder = Self { root: path.to_owned() };
+        folder.plan_json().is_file() || folder.history().is_file()
+    }
+
+    /// Returns the name of the folder, such as `20261120-152419-kv-7`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        self.root.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned())
+    }
+
+    /// Returns the path of the folder.
+    #[must_use]
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// Returns the path of the resolved plan, which is written before anything starts.
+    #[must_use]
+    pub fn plan_json(&self) -> PathBuf {
+        self.root.join("plan.json")
+    }
+
+    /// Returns the path of the deployment record, which holds the machine-specific details that a
+    /// plan omits: ports, paths, process IDs, versions and the start time.
+    #[must_use]
+    pub fn deployment_json(&self) -> PathBuf {
+        self.root.join("deployment.json")
+    }
+
+    /// Returns the path of the history, which holds what the clients saw.
+    #[must_use]
+    pub fn history(&self) -> PathBuf {
+        self.root.join("history.jsonl")
+    }
+
+    /// Returns the path of the fault receipts.
+    #[must_use]
+    pub fn faults(&self) -> PathBuf {
+        self.root.join("faults.jsonl")
+    }
+
+    /// Returns the path of the observations of the nodes, the phases and the harness.
+    #[must_use]
+    pub fn cluster(&self) -> PathBuf {
+        self.root.join("cluster.jsonl")
+    }
+
+    /// Returns the path of the stderr log of external client programs. The file exists only if the
+    /// clients wrote something.
+    #[must_use]
+    pub fn clients_log(&self) -> PathBuf {
+        self.root.join("clients.log")
+    }
+
+    /// Returns the path of the store revisions that came with answers. The file exists only if the
+    /// system has revisions.
+    #[must_use]
+    pub fn revisions(&self) -> PathBuf {
+        self.root.join("revisions.jsonl")
+    }
+
+    /// Returns the path of the verdict document.
+    #[must_use]
+    pub fn verdict(&self) -> PathBuf {
+        self.root.join("verdict.json")
+    }
+
+    /// Returns the path of the counterexample. The file exists only if the run is invalid.
+    #[must_use]
+    pub fn counterexample(&self) -> PathBuf {
+        self.root.join("counterexample.jsonl")
+    }
+
+    /// Returns the path of the HTML report.
+    #[must_use]
+    pub fn report(&self) -> PathBuf {
+        self.root.join("report.html")
+    }
+
+    /// Returns the path of the schedule that `harness shrink` has found.
+    pub(crate) fn shrunk_schedule(&self) -> PathBuf {
+        self.root.join("shrunk.toml")
+    }
+
+    /// Returns the path of the prose description of the shrunk schedule.
+    pub(crate) fn shrunk_steps(&self) -> PathBuf {
+        self.shrunk_schedule().with_extension("md")
+    }
+
+    /// Returns the path of the folder for the runs of `harness shrink`.
+    pub(crate) fn shrink_trials(&self) -> PathBuf {
+        self.root.join("shrink")
+    }
+
+    /// Returns the path of the folder of one node.
+    #[must_use]
+    pub fn node(&self, node: NodeId) -> PathBuf {
+        self.root.join("nodes").join(node.to_string())
+    }
+
+    /// Returns the path of a node's log, which holds the node's standard error.
+    #[must_use]
+    pub fn node_log(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("log")
+    }
+
+    /// Returns the path of a node's data directory, which is removed after a valid run.
+    #[must_use]
+    pub fn node_data(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("data")
+    }
+
+    /// Returns the path of a node's seeded-bug counters.
+    #[must_use]
+    pub fn node_marks(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("marks")
+    }
+
+    /// Returns the path of a node's clock offsets. The file exists only during a run with clock
+    /// faults.
+    #[must_use]
+    pub fn node_clock(&self, node: NodeId) -> PathBuf {
+        self.node(node).join("clock")
+    }
+
+    /// Returns the path of the preloaded library that gives nodes their own clocks. The file exists
+    /// only during a run with clock faults.
+    #[must_use]
+    pub fn clock_shim(&self) -> PathBuf {
+        self.root.join("nodes").join("clock.so")
+    }
+
+    /// Creates the folders of one node.
+    ///
+    /// # Errors
+    /// When the folders cannot be created.
+    pub fn create_node(&self, node: NodeId) -> Result<(), ResultsError> {
+        let data = self.node_data(node);
+        fs::create_dir_all(&data).map_err(ResultsError::io("create", &data))
+    }
+
+    /// Removes the data directories of `nodes` nodes. They are only useful if a run is not valid.
+    ///
+    /// # Errors
+    /// When a directory cannot be removed.
+    pub fn remove_data(&self, nodes: u16) -> Result<(), ResultsError> {
+        for number in 1..=nodes {
+            let data = self.node_data(NodeId(number));
+            match fs::remove_dir_all(&data) {
+                Err(e) if e.kind() != io::ErrorKind::NotFound => {
+                    return Err(ResultsError::io("remove", &data)(e));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces the link `latest` atomically, so that a reader always finds it.
+pub(crate) fn point_latest(results: &Path, name: &str) -> Result<(), ResultsError> {
+    let latest = results.join("latest");
+    let fresh = results.join(format!(".latest-{name}"));
+    std::os::unix::fs::symlink(name, &fresh).and_then(|()| fs::rename(&fresh, &latest)).map_err(
+        |e| {
+            let _ = fs::remove_file(&fresh);
+            ResultsError::io("link", &latest)(e)
+        },
+    )
+}
+
+/// Writes a JSON document atomically: a reader sees the old document or the new one.
+///
+/// # Errors
+/// When the file cannot be written.
+pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), ResultsError> {
+    let text = serde_json::to_string_pretty(value)
+        .map_err(io::Error::from)
+        .map_err(ResultsError::io("write", path))?;
+    write_text(path, &(text + "\n"))
+}
+
+/// Writes a text file atomically.
+pub(crate) fn write_text(path: &Path, text: &str) -> Result<(), ResultsError> {
+    let mut fresh = path.as_os_str().to_owned();
+    fresh.push(".partial");
+    fs::write(&fresh, text)
+        .and_then(|()| fs::rename(&fresh, path))
+        .map_err(ResultsError::io("write", path))
+}
+
+/// Returns the run folders in `results`, oldest first. The list is empty if the directory does not
+/// exist.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub fn list_runs(results: &Path) -> Result<Vec<RunFolder>, ResultsError> {
+    let entries = match fs::read_dir(results) {
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        other => other.map_err(ResultsError::io("read", results))?,
+    };
+    let mut runs = Vec::new();
+    for entry in entries {
+        let entry = entry.map_err(ResultsError::io("read", results))?;
+        let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
+        if is_folder && let Ok(folder) = RunFolder::open(&entry.path()) {
+            runs.push(folder);
+        }
+    }
+    runs.sort_by_key(RunFolder::name);
+    Ok(runs)
+}
+
+/// Returns a short description of a file in a run folder. `path` is relative to the folder.
+#[must_use]
+pub fn about(path: &str) -> &'static str {
+    match path {
+        "history.jsonl" => "what every client saw, one event a line",
+        "counterexample.jsonl" => {
+            "the operations of the proof alone; `harness check` judges it in an instant"
+        }
+        "verdict.json" => "the verdict document, for scripts",
+        "plan.json" => {
+            "everything that was decided before the run; `harness run --replay` plays it again"
+        }
+        "deployment.json" => "ports, processes and versions",
+        "faults.jsonl" => "a receipt for each fault: asked, in effect, evidence, healed",
+        "clients.log" => "what client processes wrote to their standard error, up to a mebibyte",
+        "cluster.jsonl" => "what was observed of nodes, phases and the harness itself",
+        "revisions.jsonl" => "the revision of the whole store that came with each answer",
+        _ => "what this node wrote to its log",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RunFolder, list_runs, write_json};
+    use crate::values::seed::Seed;
+
+    #[test]
+    fn two_runs_of_one_second_get_two_folders() {
+        let results = tempfile::tempdir().unwrap();
+        let make = || RunFolder::create(results.path(), "20261120-152419", "kv", Seed(7)).unwrap();
+        let (first, second) = (make(), make());
+        assert_eq!(first.name(), "20261120-152419-kv-7");
+        assert_eq!(second.name(), "20261120-152419-kv-7-2");
+        write_json(&second.plan_json(), &1).unwrap();
+        let latest = RunFolder::open(&results.path().join("latest")).unwrap();
+        assert_eq!(latest.name(), second.name());
+        write_json(&first.plan_json(), &1).unwrap();
+        let names: Vec<String> =
+            list_runs(results.path()).unwrap().iter().map(RunFolder::name).collect();
+        assert_eq!(names, [first.name(), second.name()]);
+    }
+
+    #[test]
+    fn a_folder_without_a_run_is_refused() {
+        let empty = tempfile::tempdir().unwrap();
+        let error = RunFolder::open(empty.path()).unwrap_err().to_string();
+        assert!(error.ends_with("is not a run folder: it has neither plan.json nor history.jsonl"));
+    }
+}

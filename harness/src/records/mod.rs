@@ -1,0 +1,30 @@
+//! What a run records: its folder, the lines of its files, and the events that it reports while it runs.
+//!
+//! A run folder is `results/<yyyymmdd-hhmmss>-<workload>-<seed>/`, and only [`RunFolder`] builds paths within it.
+//! `docs/results.md` explains each file to users. Folders are created exclusively, so two runs never share one, and
+//! `latest` points at the newest. If the harness is killed at any moment, `harness check` can still judge the folder:
+//! JSON Lines files grow by whole lines, and whole documents are put in place by a rename.
+//!
+//! Read `folder` first, then [`recorder`], which writes the history, and `observation`, which is a line of
+//! `cluster.jsonl`. The engine writes these records and the checks read them, so neither needs to know the other.
+
+mod counts;
+pub mod event;
+pub mod fatal_error;
+mod folder;
+pub mod lost_output;
+mod observation;
+pub mod recorder;
+mod revision;
+
+pub use counts::{CallerStats, Counters};
+pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
+pub(crate) use folder::{point_latest, write_text};
+pub use observation::{ExitCause, Observation, ObservationHeader, Observed, read_lines};
+pub use revision::{Revision, RevisionHeader};
+
+/// The prefix of the error for a membership change that timed out.
+pub(crate) const MEMBERS_UNCHANGED: &str = "the members did not change";
+/// The error code of an operation that a node refused with a code that the client does not know. The outcome is
+/// unknown, but the node did answer.
+pub(crate) const UNKNOWN_ERROR: &str = "unknown-error";

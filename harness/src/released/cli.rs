@@ -1,0 +1,182 @@
+//! The released command line. Its types parse with their successors.
+
+pub use crate::commands::cli::{
+    CheckArgs, FormatArg, GenerateArgs, GeneratedFile, HelpArgs, HuntArgs, ListArgs, ListTopic,
+    MergeArgs, NightArgs, NightlyArgs, OutputArgs, ReportArgs, ReportKind, ServeArgs, Shard,
+    ShrinkArgs, SimulateArgs,
+};
+use crate::commands::{cli, client, node};
+use crate::deployment::{disk_server, supervisor};
+use crate::plans::Request;
+use crate::systems::{Isolation, maelstrom, postgres};
+use crate::values::exit::Failure;
+use crate::values::seed::Seed;
+use clap::{ArgMatches, Command, CommandFactory, Error, FromArgMatches, Subcommand};
+use history::NodeId;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Declares `RunArgs`, whose fields are divided between the request and the flags of the command itself.
+macro_rules! run_args {
+    (request { $($asked:ident: $asked_type:ty,)* } own { $($own:ident: $own_type:ty,)* }) => {
+        #[derive(Clone, Debug)]
+        pub struct RunArgs {
+            $(pub $asked: $asked_type,)*
+            $(pub $own: $own_type,)*
+        }
+
+        impl From<RunArgs> for cli::RunArgs {
+            fn from(old: RunArgs) -> Self {
+                let mut request = Request::default();
+                $(request.$asked = old.$asked;)*
+                Self { request, $($own: old.$own,)* }
+            }
+        }
+
+        impl From<cli::RunArgs> for RunArgs {
+            fn from(new: cli::RunArgs) -> Self {
+                Self { $($asked: new.request.$asked,)* $($own: new.$own,)* }
+            }
+        }
+    };
+}
+
+run_args! {
+    request {
+        system: String,
+        bin: Option<PathBuf>,
+        workload: Option<String>,
+        isolation: Option<Isolation>,
+        consistency: Option<String>,
+        faults: Option<String>,
+        nodes: Option<u16>,
+        clients: usize,
+        rate: Option<u32>,
+        time: Duration,
+        seed: Option<Seed>,
+        bug: Option<String>,
+        keys: usize,
+        attempt: Option<Duration>,
+        slow_node: Option<NodeId>,
+        snapshot_every: Option<u64>,
+        lease_drift: Option<u32>,
+        heartbeat: Option<Duration>,
+        election: Option<Duration>,
+        pre_vote: Option<bool>,
+        schedule: Option<PathBuf>,
+        arguments: Vec<String>,
+    } own {
+        replay: Option<PathBuf>,
+        count: Option<u64>,
+        until_failure: bool,
+        fail_fast: bool,
+        prove: bool,
+        results: PathBuf,
+        output: OutputArgs,
+    }
+}
+
+/// Declares `Verb` with the variants that are the same in its successor, and two that are not.
+macro_rules! verb {
+    ($($name:ident($args:ty),)* ; $($last:ident($last_args:ty),)*) => {
+        #[derive(Debug)]
+        pub enum Verb {
+            Run(Box<RunArgs>),
+            $($name($args),)*
+            Guardian(supervisor::Args),
+            $($last($last_args),)*
+        }
+
+        impl From<cli::Command> for Verb {
+            fn from(command: cli::Command) -> Self {
+                match command {
+                    cli::Command::Run(args) => Self::Run(Box::new((*args).into())),
+                    cli::Command::Supervisor(args) => Self::Guardian(args),
+                    $(cli::Command::$name(args) => Self::$name(args),)*
+                    $(cli::Command::$last(args) => Self::$last(args),)*
+                }
+            }
+        }
+    };
+}
+
+verb! {
+    Check(CheckArgs),
+    List(ListArgs),
+    Shrink(ShrinkArgs),
+    Nightly(NightlyArgs),
+    Merge(MergeArgs),
+    Hunt(HuntArgs),
+    Simulate(SimulateArgs),
+    Report(ReportArgs),
+    Serve(ServeArgs),
+    Help(HelpArgs),
+    Generate(GenerateArgs),
+    Node(node::Args),
+    Client(client::ClientArgs),
+    Maelstrom(maelstrom::bridge::Args),
+    Postgres(postgres::node::Args),
+    ;
+    Disk(disk_server::Args),
+}
+
+#[derive(Debug)]
+pub struct Cli {
+    pub verb: Verb,
+}
+
+impl From<cli::Cli> for Cli {
+    fn from(new: cli::Cli) -> Self {
+        Self { verb: new.command.into() }
+    }
+}
+
+pub fn parse(
+    arguments: impl IntoIterator<Item = OsString>,
+) -> Result<Result<Cli, String>, Failure> {
+    Ok(cli::parse(arguments)?.map(Cli::from))
+}
+
+/// Implements clap's traits for `$old` by those of `$new`. Each of the `$method`s adds arguments to a command.
+macro_rules! parsed_as {
+    ($old:ty, $new:ty, $trait:path { $($method:ident),* } $($more:item)*) => {
+        impl FromArgMatches for $old {
+            fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+                <$new>::from_arg_matches(matches).map(Self::from)
+            }
+
+            fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+                Self::from_arg_matches(matches).map(|new| *self = new)
+            }
+        }
+
+        impl $trait for $old {
+            $(fn $method(command: Command) -> Command {
+                <$new as $trait>::$method(command)
+            })*
+            $($more)*
+        }
+    };
+}
+
+parsed_as!(RunArgs, cli::RunArgs, clap::Args { augment_args, augment_args_for_update });
+parsed_as!(Cli, cli::Cli, clap::Args { augment_args, augment_args_for_update });
+parsed_as! {
+    Verb, cli::Command, Subcommand { augment_subcommands, augment_subcommands_for_update }
+    fn has_subcommand(name: &str) -> bool {
+        cli::Command::has_subcommand(name)
+    }
+}
+
+impl CommandFactory for Cli {
+    fn command() -> Command {
+        cli::Cli::command()
+    }
+
+    fn command_for_update() -> Command {
+        cli::Cli::command_for_update()
+    }
+}
+
+impl clap::Parser for Cli {}

@@ -1,0 +1,134 @@
+//! The paths and types of earlier releases, as aliases and thin conversions. Nothing else in the crate uses them.
+//!
+//! A released struct with public fields cannot get another field without breaking its callers. Where a type has to
+//! grow, the crate uses a successor, and the released type is declared here with `predecessor!`. When a successor gets
+//! a field, give it its default in the conversion here.
+
+#![allow(deprecated, missing_docs, reason = "the successors have the documentation")]
+
+/// Declares a released struct whose fields all exist in its successor, and the conversions between the two. The fields
+/// after `new` are those that only the successor has, with their values.
+macro_rules! predecessor {
+    (
+        $(#[$attribute:meta])* $old:ident of $new:path {
+            $($field:ident: $type:ty,)*
+        } $(new { $($added:ident: $default:expr,)* })?
+    ) => {
+        $(#[$attribute])*
+        pub struct $old {
+            $(pub $field: $type,)*
+        }
+
+        impl From<$old> for $new {
+            fn from(old: $old) -> Self {
+                Self { $($field: old.$field,)* $($($added: $default,)*)? }
+            }
+        }
+
+        impl From<$new> for $old {
+            fn from(new: $new) -> Self {
+                Self { $($field: new.$field,)* }
+            }
+        }
+    };
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::verdicts::judging`")]
+pub mod check;
+#[doc(hidden)]
+#[deprecated(note = "use `harness::commands`")]
+pub mod cli;
+#[doc(hidden)]
+#[deprecated(note = "use `harness::deployment`")]
+pub mod deploy;
+#[doc(hidden)]
+#[deprecated(note = "use `harness::plans`")]
+pub mod plan;
+#[doc(hidden)]
+#[deprecated(note = "use `harness::systems`")]
+pub mod system;
+
+#[doc(hidden)]
+#[deprecated(note = "use the parts that the crate's documentation lists")]
+pub use crate::{
+    commands::{client, generate, hunt, list, node, serve, shrink, simulate},
+    commands::{help as manual, report as export},
+    deployment::disk_server as disk,
+    engine::{observer, stall, worker},
+    output::{drawing, report},
+    records::{self as results, event, fatal_error, recorder},
+    values::{duration, exit, seed},
+};
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::deployment::supervisor`")]
+pub mod guardian {
+    pub use crate::deployment::supervisor::*;
+    pub use crate::deployment::supervisor::{
+        Supervisor as Guardian, SupervisorError as GuardianError,
+    };
+    pub use crate::systems::READY_FD;
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::commands`")]
+pub mod night {
+    pub use crate::commands::merge::execute as merge;
+    pub use crate::commands::nightly::execute;
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::commands`")]
+pub mod series {
+    use crate::values::exit::{Exit, Failure};
+
+    pub fn execute(args: &super::cli::RunArgs) -> Result<Exit, Failure> {
+        crate::commands::run::execute(&args.clone().into())
+    }
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::output::terminal`")]
+pub mod terminal {
+    pub use crate::commands::simulate::episode as simulated;
+    pub use crate::output::terminal::*;
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::verdicts`")]
+pub mod verdict {
+    pub use crate::verdicts::Verdict as Ruling;
+    pub use crate::verdicts::*;
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `harness::engine`")]
+pub mod run {
+    pub use crate::engine::{RunResult, Signals};
+    use crate::records::RunFolder;
+    use crate::records::event::Sink;
+    use crate::values::exit::Failure;
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    predecessor! {
+        #[derive(Clone, Debug)]
+        Options of crate::engine::Options {
+            fail_fast: bool,
+            prove: bool,
+            budget: Duration,
+            memory_bytes: u64,
+        }
+    }
+
+    pub fn execute(
+        plan: &super::plan::Plan,
+        folder: &RunFolder,
+        options: &Options,
+        sink: Arc<dyn Sink>,
+        signals: &Signals,
+    ) -> Result<RunResult, Failure> {
+        crate::engine::execute(&plan.successor(), folder, &options.clone().into(), sink, signals)
+    }
+}

@@ -1,0 +1,78 @@
+//! Which faults can be injected into a system, and which of them it claims to survive.
+
+use faults::Power;
+use faults::disk::Promises;
+use std::time::Duration;
+
+/// Which faults can be injected into a system, and what the system promises while they are active.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FaultProfile {
+    /// The ways in which faults can act on the nodes. By default, they can cut links, kill and pause.
+    pub capabilities: Vec<Power>,
+    /// The capabilities that `--faults all` and `--faults swarm` do not use, each with the reason. Their faults can
+    /// still be selected by name.
+    pub only_by_name: Vec<(Power, &'static str)>,
+    /// The classes of faults that the system does not claim to survive, each with the reason. They are not injected.
+    pub not_survived: Vec<(String, &'static str)>,
+    /// Whether the system expects a partition to lose the messages between its nodes. If not, a partition may also
+    /// delay them until the heal, as TCP does.
+    pub loses_messages: bool,
+    /// The guarantees of the system's simulated disks: those of POSIX alone, or those of ext4.
+    pub disk_promises: Promises,
+    /// How soon the nodes serve requests again after the last fault.
+    pub recovery: Recovery,
+}
+
+impl Default for FaultProfile {
+    fn default() -> Self {
+        Self {
+            capabilities: vec![Power::Cut, Power::Kill, Power::Pause],
+            only_by_name: Vec::new(),
+            not_survived: Vec::new(),
+            loses_messages: false,
+            disk_promises: Promises::Posix,
+            recovery: Recovery::unclaimed(Duration::from_secs(60)),
+        }
+    }
+}
+
+impl FaultProfile {
+    /// Returns why faults that need this capability must be selected by name, or `None` if they need not be.
+    pub(crate) fn why_only_by_name(&self, capability: Power) -> Option<&'static str> {
+        self.only_by_name.iter().find(|(one, _)| *one == capability).map(|(_, why)| *why)
+    }
+
+    /// Returns why the system does not claim to survive this class of fault, or `None` if it does.
+    pub(crate) fn why_not_survived(&self, class: &str) -> Option<&'static str> {
+        self.not_survived.iter().find(|(one, _)| one == class).map(|(_, why)| *why)
+    }
+}
+
+/// The recovery limit: how long after the end of the last fault every node must serve requests again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Recovery {
+    least: Duration,
+    elections: u32,
+    /// Whether a late recovery is a violation.
+    pub(crate) is_claimed: bool,
+}
+
+impl Recovery {
+    /// The system claims to recover within `limit`, or within so many election timeouts if that is longer.
+    #[must_use]
+    pub const fn claimed(limit: Duration, elections: u32) -> Self {
+        Self { least: limit, elections, is_claimed: true }
+    }
+
+    /// The harness waits for `limit`, but a late recovery is no violation.
+    #[must_use]
+    pub const fn unclaimed(limit: Duration) -> Self {
+        Self { least: limit, elections: 0, is_claimed: false }
+    }
+
+    /// Returns the limit of a run in which `election` is the shortest election timeout.
+    pub(crate) fn limit(self, election: Duration) -> Duration {
+        (election * self.elections).max(self.least)
+    }
+}

@@ -1,0 +1,90 @@
+//! Which operations the clients of a system support, and the settings of one client.
+
+use super::Isolation;
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+use workloads::Workload;
+
+/// Returns the promise of the primary for a plan's isolation level, number of nodes and consistency model.
+type FindPrimary = Box<dyn Fn(Isolation, u16, &str) -> Option<Primary> + Send + Sync>;
+
+/// What the clients of a system can do.
+pub struct ClientProfile {
+    /// The workloads that the clients implement themselves.
+    pub workloads: Vec<&'static str>,
+    /// The default of `--workload`.
+    pub default_workload: &'static str,
+    /// Whether the clients implement [`workloads::Store`]. If so, the system supports all store workloads.
+    pub is_store: bool,
+    /// The operations that the clients support, or `None` if they support every operation of their workloads.
+    pub operations: Option<Vec<&'static str>>,
+    /// The isolation level that the clients request, if the system allows a choice.
+    pub isolation: Option<Isolation>,
+    /// Whether every answer carries the revision of the whole store, so that revisions can be checked too.
+    pub has_revisions: bool,
+    /// Whether the system supports lease reads, in both its nodes and its clients.
+    pub has_leases: bool,
+    /// Set if the system has a primary that promises more than its replicas.
+    pub(crate) primary: Option<FindPrimary>,
+}
+
+impl Default for ClientProfile {
+    fn default() -> Self {
+        Self {
+            workloads: vec!["kv", "register"],
+            default_workload: "kv",
+            is_store: false,
+            operations: None,
+            isolation: None,
+            has_revisions: false,
+            has_leases: false,
+            primary: None,
+        }
+    }
+}
+
+impl ClientProfile {
+    /// Returns whether the clients can perform a workload.
+    pub(crate) fn supports(&self, workload: &dyn Workload) -> bool {
+        self.workloads.contains(&workload.name()) || self.is_store && workload.on_store().is_some()
+    }
+}
+
+/// What a primary promises beyond its replicas.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Primary {
+    /// The level of all transactions that write, and of those that read on `node`.
+    pub(crate) level: &'static str,
+    /// The node that is the primary for the whole run, or `None` if another may take over.
+    pub(crate) node: Option<NodeId>,
+}
+
+/// The settings of a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientSettings {
+    /// Which node the client sends its requests to.
+    pub route: Route,
+    /// The address of each node's proxy for clients.
+    pub addresses: BTreeMap<NodeId, SocketAddr>,
+    /// The timeout of one attempt. An operation may make several attempts before its deadline.
+    pub attempt: Duration,
+    /// Whether reads may be answered by lease.
+    pub lease_reads: bool,
+    /// The index in `addresses` of the first node to try with [`Route::Leader`]. It differs between
+    /// clients, so that they do not all start with the same node.
+    pub first: usize,
+    /// The workload whose operations the client performs. The same operation name can mean
+    /// something else in another workload.
+    pub workload: &'static str,
+}
+
+/// Which node a client sends its requests to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Route {
+    /// Always this node. The node forwards requests to the leader when necessary.
+    Node(NodeId),
+    /// The leader, if known. The client tries another node if the leader does not answer.
+    Leader,
+}

@@ -1,0 +1,220 @@
+//! The process of a client: its pipes, its output, and how it ends.
+
+use super::super::protocol::{LINE_LIMIT_BYTES, quoted};
+use super::super::{process, subreaper};
+use crate::systems::{ClientNotes, NodeCommand};
+use nix::errno::Errno;
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
+use nix::unistd::Pid;
+use std::collections::VecDeque;
+use std::os::fd::{AsFd, AsRawFd};
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long to wait for the exit status of a process that has closed its pipe.
+const END_LIMIT: Duration = Duration::from_millis(200);
+/// How often to check whether the process has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How many trailing bytes of standard error to keep.
+const STDERR_LIMIT_BYTES: usize = 2048;
+/// How many of the last lines on standard error are reported.
+const STDERR_LINES: usize = 5;
+
+/// What the process wrote in answer to a request.
+pub(super) enum Reply {
+    /// A line, without its newline.
+    Line(String),
+    /// The beginning of a line that is too long.
+    TooLong(String),
+    /// The process closed the pipe. The text is its output after the last newline.
+    End(String),
+}
+
+/// What the process wrote without a request.
+pub(super) enum UnsolicitedOutput {
+    Line(String),
+    End,
+}
+
+/// A running client process. Dropping it ends the process and all its descendants.
+pub(super) struct Process {
+    child: Child,
+    stdin: ChildStdin,
+    stdout: ChildStdout,
+    /// Output that was read but not processed yet.
+    read: Vec<u8>,
+    pub(super) started: Instant,
+    /// Whether the process has received an operation.
+    pub(super) asked: bool,
+    /// The tail of the process's standard error.
+    stderr_tail: Arc<Mutex<VecDeque<u8>>>,
+    /// The task that reads standard error. It ends when the pipe is closed.
+    stderr_task: JoinHandle<()>,
+}
+
+impl Process {
+    pub(super) fn start(
+        command: &NodeCommand,
+        init: &str,
+        notes: &Arc<dyn ClientNotes>,
+    ) -> std::io::Result<Self> {
+        let mut command = tokio::process::Command::from(process::command_with_subreaper(command));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn()?;
+        let (stdin, stdout, stderr) =
+            (child.stdin.take(), child.stdout.take(), child.stderr.take());
+        let (Some(stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
+            return Err(std::io::Error::other("it has no pipes"));
+        };
+        let stderr_tail = Arc::default();
+        let stderr_task =
+            tokio::spawn(read_stderr(stderr, Arc::clone(&stderr_tail), Arc::clone(notes)));
+        let (read, started) = (Vec::new(), Instant::now());
+        let process =
+            Self { child, stdin, stdout, read, started, asked: false, stderr_tail, stderr_task };
+        // The pipe is still empty, so this write does not block.
+        let line = format!("{init}\n");
+        match nix::unistd::write(process.stdin.as_fd(), line.as_bytes()) {
+            Ok(count) if count == line.len() => Ok(process),
+            // The process has already ended. The first operation will report that.
+            Err(Errno::EPIPE) => Ok(process),
+            Ok(_) => Err(std::io::Error::other("its first line does not fit into a pipe")),
+            Err(errno) => Err(errno.into()),
+        }
+    }
+
+    /// Sends a request and waits for a line.
+    pub(super) async fn ask(&mut self, question: &str) -> Reply {
+        // A write error means that the process has closed the pipe. Reading then reports its end.
+        let _ = self.stdin.write_all(format!("{question}\n").as_bytes()).await;
+        loop {
+            if let Some(line) = self.take_line() {
+                return Reply::Line(line);
+            }
+            if self.read.len() > LINE_LIMIT_BYTES {
+                return Reply::TooLong(text(&self.read));
+            }
+            match self.stdout.read_buf(&mut self.read).await {
+                Ok(0) | Err(_) => return Reply::End(text(&self.read)),
+                Ok(_) => {}
+            }
+        }
+    }
+
+    fn take_line(&mut self) -> Option<String> {
+        // A long line is searched again after each read, and `contains` is much faster than `position`.
+        if !self.read.contains(&b'\n') {
+            return None;
+        }
+        let end = self.read.iter().position(|byte| *byte == b'\n')?;
+        let line: Vec<u8> = self.read.drain(..=end).take(end).collect();
+        Some(text(&line))
+    }
+
+    /// Returns any unsolicited output: a line, or the end of the stream.
+    pub(super) fn unsolicited_output(&mut self) -> Option<UnsolicitedOutput> {
+        let mut buffer = [0; 4096];
+        if self.read.is_empty() {
+            // This read does not block, because the runtime makes its pipes non-blocking.
+            match nix::unistd::read(self.stdout.as_fd(), &mut buffer) {
+                Ok(0) => return Some(UnsolicitedOutput::End),
+                Ok(count) => self.read.extend_from_slice(&buffer[..count]),
+                Err(_) => return None,
+            }
+        }
+        let line = self.take_line().unwrap_or_else(|| text(&self.read));
+        Some(UnsolicitedOutput::Line(line))
+    }
+
+    /// Returns whether the process has read everything that was written to it.
+    pub(super) fn has_read(&self) -> bool {
+        let mut unread: libc::c_int = 0;
+        // SAFETY: the descriptor is open as long as `stdin` is, and the kernel writes one integer
+        // to `unread`, which has that type.
+        let asked =
+            unsafe { libc::ioctl(self.stdin.as_fd().as_raw_fd(), libc::FIONREAD, &mut unread) };
+        asked == 0 && unread == 0
+    }
+
+    pub(super) async fn describe(&self, unsolicited_output: UnsolicitedOutput) -> String {
+        match unsolicited_output {
+            UnsolicitedOutput::Line(line) => format!("wrote {}", quoted(&line)),
+            UnsolicitedOutput::End => self.describe_end().await,
+        }
+    }
+
+    /// Describes how the process ended. Its subreaper exits with the same status. The subreaper is not
+    /// reaped here, so its process ID is not reused.
+    pub(super) async fn describe_end(&self) -> String {
+        let Some(pid) = self.child.id().and_then(|pid| i32::try_from(pid).ok()) else {
+            return "ended".to_owned();
+        };
+        let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+        let end = Instant::now() + END_LIMIT;
+        while Instant::now() < end {
+            match waitid(Id::Pid(Pid::from_raw(pid)), flags) {
+                Ok(WaitStatus::Exited(_, code)) => return format!("ended with exit code {code}"),
+                Ok(WaitStatus::Signaled(_, signal, _)) => return format!("was ended by {signal}"),
+                Ok(_) => sleep(POLL_INTERVAL).await,
+                Err(_) => break,
+            }
+        }
+        "closed its standard output".to_owned()
+    }
+
+    /// Returns the last lines that the process wrote to standard error, oldest first. Waits up to
+    /// `wait` for the rest of the output: until the pipe is closed if the process has ended, and
+    /// for the full time otherwise.
+    pub(super) async fn last_stderr_lines(&mut self, wait: Duration) -> Vec<String> {
+        let _ = timeout(wait, &mut self.stderr_task).await;
+        let stderr_tail: Vec<u8> = lock(&self.stderr_tail).iter().copied().collect();
+        let stderr_tail = text(&stderr_tail);
+        let lines: Vec<&str> = stderr_tail.lines().filter(|line| !line.trim().is_empty()).collect();
+        lines[lines.len().saturating_sub(STDERR_LINES)..]
+            .iter()
+            .map(|line| (*line).to_owned())
+            .collect()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // The ID would be missing only if the child had already been reaped. Nothing reaps it
+        // before this point.
+        if let Some(pid) = self.child.id() {
+            subreaper::end(pid);
+        }
+    }
+}
+
+/// Records what a client writes to standard error until the pipe is closed.
+async fn read_stderr(
+    mut stderr: ChildStderr,
+    stderr_tail: Arc<Mutex<VecDeque<u8>>>,
+    notes: Arc<dyn ClientNotes>,
+) {
+    let mut buffer = [0; 4096];
+    while let Ok(count) = stderr.read(&mut buffer).await {
+        if count == 0 {
+            return;
+        }
+        notes.log_output(&buffer[..count]);
+        let mut stderr_tail = lock(&stderr_tail);
+        stderr_tail.extend(&buffer[..count]);
+        let over = stderr_tail.len().saturating_sub(STDERR_LIMIT_BYTES);
+        stderr_tail.drain(..over);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}

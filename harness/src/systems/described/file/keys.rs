@@ -1,0 +1,95 @@
+//! The keys of a system's file, and error messages with an example for each.
+//!
+//! [`check`] runs before the file is parsed. [`explain`] improves the messages of the parser, which
+//! do not say how to correct the file.
+
+use crate::values::exit::nearest;
+use toml::de::{DeTable, Error};
+
+/// The byte offset of an error in the file, and its description.
+pub(super) type FileError = (usize, String);
+
+/// Every key with an example. The required keys come first.
+const KEYS: [(&str, &str); 21] = [
+    ("name", r#"name = "my-store""#),
+    ("about", r#"about = "what it is, in one sentence""#),
+    ("start", r#"start = ["my-store", "--listen", "{address}:7001", "--data", "{data}"]"#),
+    ("client", r#"client = ["python3", "{here}/my_client.py"]"#),
+    ("ports", "ports = { peers = [7000], client = 7001 }, each from 1 to 65535"),
+    ("version", r#"version = "1.2", or a command: version = ["my-store", "--version"]"#),
+    ("needs", r#"needs = { python3 = "python3" }, a program and its package"#),
+    ("stop", r#"stop = ["kill", "-INT", "{pid}"]"#),
+    ("probe", r#"probe = ["python3", "{here}/my_probe.py", "{probe}"]"#),
+    ("environment", r#"environment = { LEVEL = "debug" }"#),
+    ("powers", r#"powers = ["cut", "kill", "pause"], or fewer, or with "disk""#),
+    ("file_system", r#"file_system = "ext4", or file_system = "posix""#),
+    ("survives", r#"survives = 1, or survives = "minority""#),
+    ("does_not_survive", r#"does_not_survive = ["disk-full"], classes of faults"#),
+    ("recovery_limit", r#"recovery_limit = "60s""#),
+    ("shared_network", "shared_network = true"),
+    ("workloads", r#"workloads = ["kv", "append"]"#),
+    ("operations", r#"operations = ["read", "write"], and "cas" and "delete" if it has them"#),
+    ("consistency", r#"consistency = "serializable""#),
+    ("nodes", "nodes = 1"),
+    ("crashes", r#"crashes = ["PANIC"], pieces of lines in a node's log"#),
+];
+/// The number of required keys.
+const REQUIRED_KEYS: usize = 5;
+/// Phrases in the TOML parser's error messages, and their user-facing replacements.
+const PARSER_PHRASES: [(&str, &str); 7] = [
+    ("expected a string", "expected a text in quotes"),
+    ("expected a sequence", "expected a list in brackets"),
+    ("expected a map", "expected a table in braces"),
+    ("expected u16", "expected a port"),
+    ("expected u64", "expected a number"),
+    ("unknown field", "unknown word"),
+    ("missing field", "there is no"),
+];
+
+/// Checks that all keys are known and the required ones are present.
+///
+/// # Errors
+/// The byte offset of the error, and its description.
+pub(super) fn check(text: &str) -> Result<(), FileError> {
+    // If the text is not TOML, the parser reports it later.
+    let Ok(table) = DeTable::parse(text) else { return Ok(()) };
+    for word in table.get_ref().keys() {
+        let name = word.get_ref().as_ref();
+        if example(name).is_none() {
+            let known = KEYS.map(|(word, _)| word);
+            let near = nearest(name, &known).map(|near| format!("; did you mean `{near}`?"));
+            let near = near.unwrap_or_else(|| format!("; there are {}", known.join(", ")));
+            return Err((word.span().start, format!("unknown word `{name}`{near}")));
+        }
+    }
+    match KEYS[..REQUIRED_KEYS].iter().find(|(word, _)| !table.get_ref().contains_key(*word)) {
+        Some((word, example)) => {
+            Err((text.len(), format!("there is no `{word}`; write it like {example}")))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Converts a parser error, adding the affected key and an example.
+pub(super) fn explain(text: &str, error: &Error) -> FileError {
+    let at = error.span().map_or(0, |span| span.start);
+    let mut why = error.message().to_owned();
+    for (theirs, ours) in PARSER_PHRASES {
+        why = why.replace(theirs, ours);
+    }
+    let table = DeTable::parse(text).ok();
+    let word = table.as_ref().and_then(|table| {
+        // The error belongs to the last key that begins before it.
+        let before = table.get_ref().keys().filter(|word| word.span().start <= at);
+        before.max_by_key(|word| word.span().start)
+    });
+    let known = word.and_then(|word| Some((word.get_ref(), example(word.get_ref())?)));
+    match known {
+        Some((word, example)) => (at, format!("`{word}`: {why}; write it like {example}")),
+        None => (at, why),
+    }
+}
+
+fn example(word: &str) -> Option<&'static str> {
+    KEYS.iter().find(|(one, _)| *one == word).map(|(_, example)| *example)
+}

@@ -1,0 +1,437 @@
+//! Parses and checks the TOML file that describes a system.
+//!
+//! ```toml
+//! name = "tiny"
+//! about = "one register behind three nodes"
+//! start = ["python3", "{here}/tiny_node.py", "{node}"]   # a command is a list of words, or a line for `sh`
+//! client = ["python3", "{here}/tiny_client.py"]
+//! ports = { peers = [7000], client = 7001 }
+//! ```
+//!
+//! These five keys are required. The others are optional: `version`, `needs`, `stop`, `probe`,
+//! `environment`, `powers`, `file_system`, `survives`, `recovery_limit`, `shared_network`, `workloads`,
+//! `operations`, `consistency`, `nodes`, `crashes`. `docs/systems.md` explains all keys.
+//!
+//! The whole file is checked before any of it is used. Each error names its line and what was
+//! expected there. Unknown keys are errors. Errors that depend on the number of nodes are found
+//! later, by [`Description::check_nodes`]. This module does not check that the programs in the file
+//! exist.
+
+mod keys;
+mod workloads;
+
+use super::command::{Command, Scope};
+use crate::values::duration;
+use faults::disk::Promises;
+use faults::{Budget, Power};
+use history::NodeId;
+use keys::FileError;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use toml::Spanned;
+
+/// The default of the key `recovery_limit`: how long after the last fault every node must serve
+/// requests again.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
+/// The maximum value of the key `recovery_limit`.
+const MAX_RECOVERY_LIMIT: Duration = Duration::from_secs(600);
+/// The possible values of the key `powers`: the ways in which faults can act on the nodes.
+const POWERS: [(&str, Power); 4] =
+    [("cut", Power::Cut), ("kill", Power::Kill), ("pause", Power::Pause), ("disk", Power::Disk)];
+/// The default for the key `powers`.
+const DEFAULT_POWERS: [Power; 3] = [Power::Cut, Power::Kill, Power::Pause];
+
+/// The contents of a system's file, after all checks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Description {
+    pub(super) name: String,
+    pub(super) about: String,
+    pub(super) version: Version,
+    /// Required programs, each with the package that contains it.
+    pub(super) needs: BTreeMap<String, String>,
+    pub(super) start: Command,
+    pub(super) stop: Option<Command>,
+    pub(super) probe: Option<Command>,
+    pub(super) client: Command,
+    pub(super) peer_ports: Vec<u16>,
+    pub(super) client_port: u16,
+    pub(super) environment: BTreeMap<String, String>,
+    pub(super) powers: Vec<Power>,
+    /// The fault classes that the system does not claim to survive.
+    pub(super) does_not_survive: Vec<String>,
+    /// What the nodes' file system guarantees after a power loss.
+    pub(super) file_system: Promises,
+    pub(super) survives: ToleratedFailures,
+    pub(super) recovery_limit: Duration,
+    /// Whether the file sets the recovery limit. Only then is a late recovery a violation.
+    pub(super) claims_recovery: bool,
+    /// Whether the nodes can listen on one address and advertise another.
+    pub(super) shareable: bool,
+    pub(super) workloads: Vec<&'static str>,
+    /// The operations that the client supports, or `None` if it supports all.
+    pub(super) operations: Option<Vec<&'static str>>,
+    /// The consistency model that the system promises.
+    pub(super) consistency: Option<&'static str>,
+    /// The default number of nodes.
+    pub(super) nodes: Option<u16>,
+    pub(super) crashes: Vec<String>,
+    /// The folder that contains the file.
+    pub(super) here: PathBuf,
+    /// The nodes whose addresses the commands use, each with the line and the key of the command.
+    named: Vec<(usize, &'static str, NodeId)>,
+    /// The line of the key `survives`; 0 if it is missing.
+    survives_line: usize,
+}
+
+impl Description {
+    /// Returns the fault budget. A single-node system claims that its node can be stopped and restarted without
+    /// losing data, unless the file says otherwise.
+    pub(super) fn budget(&self, nodes: u16) -> Budget {
+        match (self.nodes, nodes, self.survives) {
+            (Some(1), 1, ToleratedFailures::Minority) => {
+                Budget { down: 1, crash: 1, ..Budget::default() }
+            }
+            _ => self.survives.budget(nodes),
+        }
+    }
+
+    /// Checks everything in the file that depends on the number of nodes.
+    ///
+    /// # Errors
+    /// Says what is wrong, with its line.
+    pub(super) fn check_nodes(&self, nodes: u16) -> Result<(), String> {
+        let unknown = self.named.iter().find(|(_, _, node)| !(1..=nodes).contains(&node.0));
+        if let Some((line, word, node)) = unknown {
+            let there = match nodes {
+                1 => "there is only n1".to_owned(),
+                _ => format!("there are n1 to n{nodes}"),
+            };
+            return Err(format!(
+                "line {line}: `{word}`: `{{address:{node}}}` refers to a node that does not exist; with `--nodes {nodes}` {there}"
+            ));
+        }
+        match self.survives {
+            ToleratedFailures::Nodes(count) if count >= usize::from(nodes) => {
+                let (line, most) = (self.survives_line, nodes.saturating_sub(1));
+                Err(format!(
+                    "line {line}: `survives`: with `--nodes {nodes}` at most {most} can be down while the others continue, not {count}"
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Where the system's version comes from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Version {
+    /// The file does not contain the version.
+    Unknown,
+    /// The file contains the version as text.
+    Text(String),
+    /// The first line that this command prints is the version.
+    Command(Command),
+}
+
+/// How many nodes may be down or partitioned away at once while the others continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ToleratedFailures {
+    /// Any number of nodes that leaves a majority.
+    Minority,
+    /// This number of nodes.
+    Nodes(usize),
+}
+
+impl ToleratedFailures {
+    /// Returns the fault budget. A system file makes no claims about damaged files or clocks. It
+    /// claims that no data is lost as long as at most `survives` nodes have crashed.
+    pub(super) fn budget(self, nodes: u16) -> Budget {
+        let nodes = usize::from(nodes);
+        let down = match self {
+            Self::Minority => nodes.saturating_sub(1) / 2,
+            Self::Nodes(count) => count.min(nodes.saturating_sub(1)),
+        };
+        Budget { down, crash: down, ..Budget::default() }
+    }
+}
+
+/// The keys of the file, parsed but not checked yet.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct File {
+    name: Spanned<String>,
+    about: Spanned<String>,
+    version: Option<Spanned<CommandText>>,
+    #[serde(default)]
+    needs: BTreeMap<String, String>,
+    start: Spanned<CommandText>,
+    stop: Option<Spanned<CommandText>>,
+    probe: Option<Spanned<CommandText>>,
+    client: Spanned<CommandText>,
+    ports: Spanned<Ports>,
+    #[serde(default)]
+    environment: BTreeMap<String, Spanned<String>>,
+    powers: Option<Vec<Spanned<String>>>,
+    #[serde(default)]
+    does_not_survive: Vec<Spanned<String>>,
+    file_system: Option<Spanned<String>>,
+    survives: Option<Spanned<SurvivesValue>>,
+    recovery_limit: Option<Spanned<String>>,
+    #[serde(default)]
+    shared_network: bool,
+    workloads: Option<Vec<Spanned<String>>>,
+    operations: Option<Spanned<Vec<Spanned<String>>>>,
+    consistency: Option<Spanned<String>>,
+    nodes: Option<Spanned<u64>>,
+    #[serde(default)]
+    crashes: Vec<Spanned<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a list of words, or one line of text")]
+enum CommandText {
+    List(Vec<String>),
+    Line(String),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table")]
+struct Ports {
+    peers: Option<Vec<u16>>,
+    client: u16,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected \"minority\" or a number of nodes")]
+enum SurvivesValue {
+    Word(String),
+    Nodes(usize),
+}
+
+/// Parses the text of a file in the folder `here`.
+///
+/// # Errors
+/// Says what is wrong, with its line.
+pub(super) fn parse(text: &str, here: &Path) -> Result<Description, String> {
+    let at = |offset: usize, why: String| format!("line {}: {why}", line_of(text, offset));
+    let locate = |(offset, why)| at(offset, why);
+    keys::check(text).map_err(locate)?;
+    let file: File = toml::from_str(text).map_err(|error| locate(keys::explain(text, &error)))?;
+    describe(file, here, &|offset| line_of(text, offset)).map_err(locate)
+}
+
+fn describe(
+    file: File,
+    here: &Path,
+    line: &dyn Fn(usize) -> usize,
+) -> Result<Description, FileError> {
+    check_name(&file.name)?;
+    check_text("about", &file.about)?;
+    let version = file.version.map_or(Ok(Version::Unknown), version)?;
+    let optional = |name, value: Option<Spanned<CommandText>>, scope| {
+        value.map(|value| command(name, value, scope)).transpose()
+    };
+    let lines = [
+        ("start", Some(file.start.span())),
+        ("stop", file.stop.as_ref().map(Spanned::span)),
+        ("probe", file.probe.as_ref().map(Spanned::span)),
+    ];
+    let survives_line = file.survives.as_ref().map_or(0, |value| line(value.span().start));
+    let (peer_ports, client_port) = ports(file.ports)?;
+    let patterns = file.crashes.iter().map(|piece| check_text("crashes", piece));
+    patterns.collect::<Result<(), FileError>>()?;
+    let start = command("start", file.start, Scope::Node)?;
+    let stop = optional("stop", file.stop, Scope::Process)?;
+    let probe = optional("probe", file.probe, Scope::Probe)?;
+    let named = [Some(&start), stop.as_ref(), probe.as_ref()].into_iter().zip(lines);
+    let named = named.filter_map(|(command, (word, span))| Some((command?, word, span?)));
+    let named = named.flat_map(|(command, word, span)| {
+        command.nodes().map(move |node| (line(span.start), word, node))
+    });
+    let workloads = workloads::names(file.workloads)?;
+    let operations = file.operations.map(|words| workloads::operations(&words, &workloads));
+    Ok(Description {
+        named: named.collect(),
+        survives_line,
+        version,
+        start,
+        stop,
+        probe,
+        client: command("client", file.client, Scope::File)?,
+        peer_ports,
+        client_port,
+        environment: environment(file.environment)?,
+        powers: powers(file.powers)?,
+        does_not_survive: file.does_not_survive.into_iter().map(class).collect::<Result<_, _>>()?,
+        // Most programs are run on ext4, and some rely on its guarantees without documenting it.
+        file_system: file.file_system.map_or(Ok(Promises::Ext4), file_system)?,
+        survives: file.survives.map_or(Ok(ToleratedFailures::Minority), survives)?,
+        claims_recovery: file.recovery_limit.is_some(),
+        recovery_limit: file.recovery_limit.map_or(Ok(RECOVERY_LIMIT), recovery_limit)?,
+        shareable: file.shared_network,
+        workloads,
+        operations: operations.transpose()?,
+        consistency: file.consistency.map(workloads::consistency).transpose()?,
+        nodes: file.nodes.map(nodes).transpose()?,
+        crashes: file.crashes.into_iter().map(Spanned::into_inner).collect(),
+        name: file.name.into_inner(),
+        about: file.about.into_inner(),
+        needs: file.needs,
+        here: here.to_owned(),
+    })
+}
+
+fn check_name(name: &Spanned<String>) -> Result<(), FileError> {
+    let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    let text = name.get_ref();
+    if !text.is_empty() && text.len() <= 40 && text.chars().all(plain) {
+        return Ok(());
+    }
+    let why =
+        format!("`name`: `{text}` is not a valid name; use lowercase letters, digits and `-`");
+    Err((name.span().start, why))
+}
+
+fn check_text(key: &str, text: &Spanned<String>) -> Result<(), FileError> {
+    if text.get_ref().trim().is_empty() || text.get_ref().contains('\n') {
+        return Err((text.span().start, format!("`{key}`: expected a non-empty line")));
+    }
+    Ok(())
+}
+
+fn version(value: Spanned<CommandText>) -> Result<Version, FileError> {
+    match value.get_ref() {
+        CommandText::Line(_) => version_text(value).map(Version::Text),
+        CommandText::List(_) => command("version", value, Scope::File).map(Version::Command),
+    }
+}
+
+/// Extracts a version that is given as text.
+fn version_text(value: Spanned<CommandText>) -> Result<String, FileError> {
+    let start = value.span().start;
+    match value.into_inner() {
+        CommandText::Line(text) if !text.trim().is_empty() => Ok(text.trim().to_owned()),
+        _ => Err((start, "`version`: expected some text".to_owned())),
+    }
+}
+
+fn command(key: &str, value: Spanned<CommandText>, scope: Scope) -> Result<Command, FileError> {
+    let start = value.span().start;
+    let made = match value.into_inner() {
+        CommandText::List(words) => Command::of_words(words, scope),
+        CommandText::Line(line) => Command::of_line(line),
+    };
+    made.map_err(|why| (start, format!("`{key}`: {why}")))
+}
+
+fn ports(value: Spanned<Ports>) -> Result<(Vec<u16>, u16), FileError> {
+    let start = value.span().start;
+    let Ports { peers, client } = value.into_inner();
+    let peers = peers.unwrap_or_else(|| vec![client]);
+    let wrong = |why: &str| Err((start, format!("`ports`: {why}")));
+    if peers.is_empty() {
+        return wrong("expected at least one port in `peers`");
+    }
+    if client == 0 || peers.contains(&0) {
+        return wrong(
+            "0 is not a valid port; nodes listen on fixed ports, each in a network of its own",
+        );
+    }
+    let mut once = peers.clone();
+    once.sort_unstable();
+    once.dedup();
+    if once.len() != peers.len() {
+        return wrong("a port is named twice in `peers`");
+    }
+    Ok((peers, client))
+}
+
+fn environment(
+    variables: BTreeMap<String, Spanned<String>>,
+) -> Result<BTreeMap<String, String>, FileError> {
+    for (name, value) in &variables {
+        let refused = if name.is_empty() || name.contains(['=', '\0']) {
+            format!("`{name}` is not a valid variable name")
+        } else if name.starts_with("HARNESS_") {
+            format!("`{name}`: variables that begin with HARNESS_ are set for every node")
+        } else if value.get_ref().contains('\0') {
+            format!("`{name}`: a value cannot hold a zero byte")
+        } else {
+            continue;
+        };
+        return Err((value.span().start, format!("`environment`: {refused}")));
+    }
+    Ok(variables.into_iter().map(|(name, value)| (name, value.into_inner())).collect())
+}
+
+fn class(name: Spanned<String>) -> Result<String, FileError> {
+    let (start, name) = (name.span().start, name.into_inner());
+    if faults::registry::by_name(&name).is_none() {
+        let why = format!("`does_not_survive`: unknown fault `{name}`; see `harness list faults`");
+        return Err((start, why));
+    }
+    Ok(name)
+}
+
+fn powers(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Power>, FileError> {
+    let Some(names) = names else { return Ok(DEFAULT_POWERS.to_vec()) };
+    let one = |word: &Spanned<String>| {
+        let found = POWERS.iter().find(|(name, _)| name == word.get_ref());
+        found.map(|(_, power)| *power).ok_or_else(|| {
+            let known = POWERS.map(|(name, _)| name).join(", ");
+            (
+                word.span().start,
+                format!("`powers`: unknown `{}`; write some of {known}", word.get_ref()),
+            )
+        })
+    };
+    names.iter().map(one).collect()
+}
+
+fn file_system(value: Spanned<String>) -> Result<Promises, FileError> {
+    match value.get_ref().as_str() {
+        "ext4" => Ok(Promises::Ext4),
+        "posix" => Ok(Promises::Posix),
+        word => {
+            let why = format!("`file_system`: `{word}` is neither \"ext4\" nor \"posix\"");
+            Err((value.span().start, why))
+        }
+    }
+}
+
+fn survives(value: Spanned<SurvivesValue>) -> Result<ToleratedFailures, FileError> {
+    let start = value.span().start;
+    match value.into_inner() {
+        SurvivesValue::Nodes(count) => Ok(ToleratedFailures::Nodes(count)),
+        SurvivesValue::Word(word) if word == "minority" => Ok(ToleratedFailures::Minority),
+        SurvivesValue::Word(word) => {
+            let why = format!("`survives`: `{word}` is neither \"minority\" nor a number of nodes");
+            Err((start, why))
+        }
+    }
+}
+
+fn recovery_limit(value: Spanned<String>) -> Result<Duration, FileError> {
+    let wrong = |why: String| (value.span().start, format!("`recovery_limit`: {why}"));
+    let limit = duration::parse(value.get_ref()).map_err(|error| wrong(error.to_string()))?;
+    if !(Duration::from_secs(1)..=MAX_RECOVERY_LIMIT).contains(&limit) {
+        return Err(wrong(format!("`{}` is out of range: 1s to 10m", value.get_ref())));
+    }
+    Ok(limit)
+}
+
+fn nodes(value: Spanned<u64>) -> Result<u16, FileError> {
+    let count = u16::try_from(*value.get_ref()).ok().filter(|count| (1..=9).contains(count));
+    count.ok_or_else(|| {
+        (value.span().start, format!("`nodes`: {} is out of range: 1 to 9", value.get_ref()))
+    })
+}
+
+fn line_of(text: &str, offset: usize) -> usize {
+    text.as_bytes().iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
+}
+
+#[cfg(test)]
+mod tests;

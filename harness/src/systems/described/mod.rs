@@ -1,0 +1,373 @@
+//! Systems that a user describes in a file: `harness run --system my.toml`.
+//!
+//! The file defines how a node is started, stopped and probed, the ports on which it listens, which
+//! faults the system claims to survive, and which program is its client. `docs/systems.md` explains
+//! the format with an example. The harness has no other information about such a system.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `file` | parses and checks the file |
+//! | `command` | the commands in the file, and the placeholders in them |
+//! | `protocol` | the messages between the harness and a client |
+//! | `request` | the operations in these messages, and their results |
+//! | `client` | a client that runs as a separate process |
+//! | `probe` | reads a node's role by running a command |
+//! | `process` | starts clients and commands as processes |
+//! | `subreaper` | ends such a process together with all its descendants |
+//!
+//! Each node runs in its own network namespace and uses the same ports as the other nodes. Where
+//! namespaces are not available, nodes share a network if the file allows it. Each node then has
+//! its own address and the same ports.
+//!
+//! Not supported: seeded bugs, and faults that need the system's cooperation (membership changes,
+//! leadership transfers, snapshots) or access to its messages or clocks. A system that needs them
+//! must be implemented in Rust, in a folder beside this one.
+
+mod client;
+mod command;
+mod file;
+mod probe;
+mod process;
+mod protocol;
+mod request;
+mod subreaper;
+
+pub(super) use process::run as run_command;
+
+use super::{
+    Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
+    NoProbe, NodeCommand, NodeProfile, NodeSpec, Probe, Profile, Recovery, Selection, Setting,
+    System,
+};
+use crate::values::exit::Failure;
+use client::ChildClient;
+use command::{Command, Values};
+use faults::Budget;
+use file::{Description, Version};
+use probe::{Answers, CommandProbe};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use workloads::{KvClient, Workload};
+
+/// The maximum size of a system's file, in bytes.
+const FILE_LIMIT_BYTES: u64 = 1 << 20;
+/// The timeout of the command that prints the version.
+const VERSION_LIMIT: Duration = Duration::from_secs(5);
+/// The maximum length of the version, in characters.
+const VERSION_LENGTH: usize = 200;
+
+/// Returns whether `name` is the path of a file instead of the name of a built-in system.
+#[must_use]
+pub fn is_file(name: &str) -> bool {
+    name.contains('/') || Path::new(name).extension().is_some_and(|end| end == "toml")
+}
+
+/// Reads the system that a file describes.
+///
+/// # Errors
+/// The file cannot be read or is invalid, or the selection also has a program or arguments.
+pub(super) fn create(selection: &Selection) -> Result<Box<dyn System>, Failure> {
+    let name = &selection.name;
+    let own =
+        |what: &str| Failure::usage(format!("{what}: what `{name}` runs is set in that file"));
+    if selection.program.is_some() {
+        return Err(own("`--bin`"));
+    }
+    if let Some(first) = selection.arguments.first() {
+        return Err(own(&format!("`{first}` after `--`")));
+    }
+    Ok(Box::new(DescribedSystem::read(name).map_err(|why| unusable(name, &why))?))
+}
+
+fn unusable(file: &str, why: &str) -> Failure {
+    Failure::usage(format!("cannot use the system {file}: {why}"))
+        .hint("`harness help systems` shows how one is written; examples/systems holds some")
+}
+
+/// A system that is described by a file.
+pub(super) struct DescribedSystem {
+    /// The file's path, as given by the user.
+    file: String,
+    description: Description,
+    profile: Profile,
+    version: OnceLock<String>,
+    answers: Answers,
+}
+
+impl DescribedSystem {
+    fn read(file: &str) -> Result<Self, String> {
+        let path = Path::new(file);
+        let about = std::fs::metadata(path).map_err(|error| error.to_string())?;
+        if !about.is_file() || about.len() > FILE_LIMIT_BYTES {
+            return Err("it is not a file, or larger than 1 MiB".to_owned());
+        }
+        let text = crate::values::settings_file::read_settings(path)?;
+        let path = std::path::absolute(path).map_err(|error| error.to_string())?;
+        let description = file::parse(&text, path.parent().unwrap_or(Path::new("/")))?;
+        Ok(Self::new(file, description))
+    }
+
+    fn new(file: &str, description: Description) -> Self {
+        let (file, profile) = (file.to_owned(), profile(&description));
+        Self { file, description, profile, version: OnceLock::new(), answers: Answers::default() }
+    }
+
+    fn file_values(&self) -> Values {
+        Values::of_file(&self.description.here)
+    }
+
+    fn node_command(&self, command: &Command, values: &Values) -> NodeCommand {
+        command.to_node_command(values, &self.description.environment)
+    }
+
+    fn ask_version(&self) -> String {
+        let command = match &self.description.version {
+            Version::Unknown => return "unknown".to_owned(),
+            Version::Text(text) => return text.clone(),
+            Version::Command(command) => command,
+        };
+        let printed = process::run(&self.node_command(command, &self.file_values()), VERSION_LIMIT);
+        match printed {
+            Ok(text) => match text.lines().map(str::trim).find(|line| !line.is_empty()) {
+                Some(line) => line.chars().take(VERSION_LENGTH).collect(),
+                None => "unknown (its command printed nothing)".to_owned(),
+            },
+            Err(why) => format!("unknown (its command {why})"),
+        }
+    }
+
+    /// Returns the programs that the commands run: names to look up on the PATH, or paths.
+    fn programs(&self) -> impl Iterator<Item = String> {
+        let description = &self.description;
+        let version = match &description.version {
+            Version::Command(command) => Some(command),
+            Version::Unknown | Version::Text(_) => None,
+        };
+        let commands = [
+            Some(&description.start),
+            description.stop.as_ref(),
+            description.probe.as_ref(),
+            version,
+        ];
+        let values = self.file_values();
+        let commands = commands.into_iter().flatten().chain([&description.client]);
+        commands.filter_map(move |command| command.program(&values))
+    }
+}
+
+impl System for DescribedSystem {
+    fn profile(&self) -> &Profile {
+        &self.profile
+    }
+
+    fn command(&self, spec: &NodeSpec) -> NodeCommand {
+        self.node_command(&self.description.start, &Values::of_node(&self.description.here, spec))
+    }
+
+    fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
+        let command = self.node_command(&self.description.client, &self.file_values());
+        Box::new(ChildClient::new(command, settings, Arc::clone(&observers.notes)))
+    }
+
+    fn probe(&self, spec: Option<&NodeSpec>, probe_address: SocketAddr) -> Box<dyn Probe> {
+        let (Some(spec), Some(command)) = (spec, &self.description.probe) else {
+            return Box::new(NoProbe);
+        };
+        let values =
+            Values::of_node(&self.description.here, spec).with_probe_address(probe_address);
+        let command = self.node_command(command, &values);
+        Box::new(CommandProbe::new(command, self.answers.at(probe_address)))
+    }
+
+    fn stop(&self, spec: &NodeSpec, probe_address: SocketAddr, pid: i32, limit: Duration) {
+        if let Some(command) = &self.description.stop {
+            let values = Values::of_node(&self.description.here, spec)
+                .with_probe_address(probe_address)
+                .with_pid(pid);
+            // Errors are ignored, because a node that is still running receives SIGTERM next.
+            let _ = process::run(&self.node_command(command, &values), limit);
+        }
+    }
+
+    fn check_prerequisites(&self) -> Result<Installation, Failure> {
+        let system = &self.description.name;
+        for (program, package) in &self.description.needs {
+            if !is_executable(program) {
+                let missing =
+                    format!("system `{system}` needs `{program}`, which is not on the PATH");
+                return Err(
+                    Failure::usage(missing).hint(format!("install the package `{package}`"))
+                );
+            }
+        }
+        // Programs with placeholders that depend on the node are known only when the node starts.
+        let known = self.programs().filter(|program| !program.contains('{'));
+        for program in known {
+            if !is_executable(&program) {
+                let missing = format!(
+                    "system `{system}` runs `{program}`, which is not an executable on this machine"
+                );
+                return Err(Failure::usage(missing));
+            }
+        }
+        let version = self.version.get_or_init(|| self.ask_version()).clone();
+        Ok(Installation { version: Some(version), warning: None })
+    }
+
+    fn check(&self, setting: Setting) -> Result<(), Failure> {
+        let Setting::Nodes(nodes) = setting else { return Ok(()) };
+        self.description.check_nodes(nodes).map_err(|why| unusable(&self.file, &why))
+    }
+
+    fn fault_budget(&self, nodes: u16) -> Budget {
+        self.description.budget(nodes)
+    }
+
+    fn consistency(&self, _: &dyn Workload, _: u16) -> Option<&'static str> {
+        self.description.consistency
+    }
+}
+
+fn profile(file: &Description) -> Profile {
+    let unshared = (!file.shareable).then(|| {
+        format!("the file of system `{}` does not say `shared_network = true`", file.name)
+    });
+    let (peers, client) = (file.peer_ports.clone(), file.client_port);
+    let listed =
+        |class: &String| (class.clone(), "the system's file lists it under `does_not_survive`");
+    let workloads = &file.workloads;
+    Profile {
+        nodes: NodeProfile {
+            addressing: Addressing::OneAddress { peers, client, unshared },
+            default_count: file.nodes,
+            has_leaders: file.probe.is_some(),
+            crash_marks: file.crashes.clone(),
+            ..NodeProfile::default()
+        },
+        clients: ClientProfile {
+            workloads: workloads.clone(),
+            default_workload: workloads
+                .first()
+                .filter(|_| !workloads.contains(&"kv"))
+                .unwrap_or(&"kv"),
+            operations: file.operations.clone(),
+            ..ClientProfile::default()
+        },
+        faults: FaultProfile {
+            capabilities: file.powers.clone(),
+            not_survived: file.does_not_survive.iter().map(listed).collect(),
+            disk_promises: file.file_system,
+            recovery: match file.claims_recovery {
+                true => Recovery::claimed(file.recovery_limit, 0),
+                false => Recovery::unclaimed(file.recovery_limit),
+            },
+            ..FaultProfile::default()
+        },
+        ..Profile::new(&file.name, &file.about)
+    }
+}
+
+/// Returns whether the program exists and is executable. A name without a folder is looked up on
+/// the PATH.
+fn is_executable(program: &str) -> bool {
+    let may_run = |path: &Path| {
+        let about = std::fs::metadata(path);
+        about.is_ok_and(|about| about.is_file() && about.permissions().mode() & 0o111 != 0)
+    };
+    if program.contains('/') {
+        return may_run(Path::new(program));
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path).any(|folder| may_run(&folder.join(program)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_told_from_a_name() {
+        for (name, told) in
+            [("reference", false), ("my.toml", true), ("./etcd", true), ("toml", false)]
+        {
+            assert_eq!(is_file(name), told, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_however_an_editor_saved_it() {
+        let text = "# a store\nname = 'one'\nabout = 'grün'\nstart = '''\ncd x\nexec y\n'''\nclient = 'x'\n\
+            ports = { peers = [1], client = 2 }\n";
+        let windows = text.replace('\n', "\r\n");
+        let marked = format!("\u{feff}{windows}");
+        let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        let returns = text.replace('\n', "\r");
+        for bytes in [windows.into_bytes(), marked.into_bytes(), little, big, returns.into_bytes()]
+        {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(&file, &bytes).unwrap();
+            let read = DescribedSystem::read(file.path().to_str().unwrap()).unwrap().description;
+            assert_eq!(read.about, "grün", "{bytes:?}");
+            assert_eq!(read.start, Command::Line("cd x\nexec y\n".to_owned()), "{bytes:?}");
+        }
+    }
+
+    #[test]
+    fn a_file_is_read_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("my.toml");
+        let text = "name = \"one\"\nabout = \"a b\"\nstart = [\"sh\"]\nclient = [\"sh\"]\n\
+            ports = { peers = [1], client = 2 }\nversion = [\"echo\", \"v1\"]\n";
+        std::fs::write(&path, text).unwrap();
+        let selection = Selection::named(path.to_str().unwrap());
+        let first = super::super::select(&selection).unwrap();
+        assert_eq!(first.name(), "one");
+        assert_eq!(first.check_prerequisites().unwrap().version.as_deref(), Some("v1"));
+        std::fs::write(&path, "nonsense").unwrap();
+        assert_eq!(super::super::select(&selection).unwrap().name(), "one");
+        let program = Selection { program: Some("x".into()), ..selection };
+        let refused = super::super::select(&program).err().unwrap();
+        assert!(refused.message.starts_with("`--bin`: what `"), "{refused}");
+    }
+
+    #[test]
+    fn what_is_missing_is_named_with_its_package() {
+        let text = "name = \"one\"\nabout = \"a b\"\nclient = [\"sh\"]\nstart = [\"/absent/go\"]\n\
+            ports = { peers = [1], client = 2 }\n";
+        let written = |more: &str| {
+            DescribedSystem::new(
+                "my.toml",
+                file::parse(&format!("{text}{more}"), Path::new("/")).unwrap(),
+            )
+        };
+        let refused = written("").check_prerequisites().unwrap_err();
+        assert_eq!(
+            refused.message,
+            "system `one` runs `/absent/go`, which is not an executable on this machine"
+        );
+        let refused = written("needs = { absent-program = \"its-package\" }")
+            .check_prerequisites()
+            .unwrap_err();
+        let expected = "system `one` needs `absent-program`, which is not on the PATH";
+        assert_eq!(refused.message, expected);
+        assert_eq!(refused.hints, ["install the package `its-package`"]);
+    }
+
+    #[test]
+    fn a_claim_never_takes_all_nodes() {
+        use super::file::ToleratedFailures;
+        let down = |claim: ToleratedFailures, nodes| claim.budget(nodes).down;
+        assert_eq!(
+            (down(ToleratedFailures::Minority, 5), down(ToleratedFailures::Minority, 1)),
+            (2, 0)
+        );
+        assert_eq!(
+            (down(ToleratedFailures::Nodes(9), 3), down(ToleratedFailures::Nodes(0), 3)),
+            (2, 0)
+        );
+    }
+}

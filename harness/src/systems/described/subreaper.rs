@@ -1,0 +1,178 @@
+//! The subreaper: a process between the harness and a program that the harness starts. It ends all
+//! descendants of the program.
+//!
+//! A program may start other processes, move them into sessions of their own, and end before them.
+//! A process group does not include such processes. Therefore the new process forks once more
+//! between fork and exec. The child becomes the program. The parent becomes the subreaper: a
+//! subreaper, which adopts every orphaned descendant. The subreaper kills all its descendants and then
+//! exits when one of these things happens:
+//! - The program has ended. The subreaper then exits with the same status, so the harness sees how the
+//!   program ended.
+//! - [`end`] was called.
+//! - The thread that started the subreaper has ended, for example because the harness was killed.
+//!
+//! The subreaper never calls exec. It only makes system calls, blocks all signals, and closes all
+//! inherited descriptors. If the subreaper itself is killed, the kernel kills the program.
+//!
+//! The subreaper cannot kill processes that it lacks permission to signal, such as those of another
+//! user. It gives up on them after [`REAP_LIMIT`].
+
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, open};
+use nix::libc;
+use nix::poll::{PollTimeout, poll};
+use nix::sys::prctl::{set_child_subreaper, set_dumpable, set_name, set_pdeathsig};
+use nix::sys::signal::{
+    SaFlags, SigAction, SigHandler, SigSet, SigmaskHow, Signal, kill, killpg, sigaction,
+    sigprocmask,
+};
+use nix::sys::stat::Mode;
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid, fork, getpid, getppid, read, setpgid};
+use std::io;
+use std::time::{Duration, Instant};
+
+/// How long to wait for the descendants to end after SIGKILL.
+const REAP_LIMIT: Duration = Duration::from_millis(1500);
+/// How often to check for remaining descendants, in milliseconds.
+const POLL_INTERVAL_MS: u16 = 2;
+/// The size of the buffer for the list of children, in bytes. Children that do not fit are found by
+/// the next check.
+const LIST_BYTES: usize = 4096;
+
+/// Forks. The calling process becomes the subreaper, and the call returns only in the child, which
+/// goes on to exec the program. Must be called between fork and exec. `harness` is the process that
+/// forked the caller.
+///
+/// # Errors
+/// A system call failed, or the harness has already ended.
+pub(super) fn become_subreaper(harness: Pid) -> io::Result<()> {
+    // Block all signals first, so that the parent-death signal does not kill the subreaper.
+    sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None)?;
+    set_pdeathsig(Signal::SIGTERM)?;
+    check_parent(harness)?;
+    set_child_subreaper(true)?;
+    let subreaper = getpid();
+    // SAFETY: this process has a single thread, because it was forked and has not called exec. Both
+    // resulting processes only make system calls until they call exec or exit.
+    match unsafe { fork() }? {
+        ForkResult::Parent { child } => watch(child),
+        ForkResult::Child => {
+            sigprocmask(SigmaskHow::SIG_SETMASK, Some(&SigSet::empty()), None)?;
+            setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
+            set_pdeathsig(Signal::SIGKILL)?;
+            check_parent(subreaper)
+        }
+    }
+}
+
+/// Tells a subreaper to end its descendants and itself. `pid` is the subreaper, which must be a child of
+/// this process that has not been reaped.
+pub(super) fn end(pid: u32) {
+    if let Ok(pid) = i32::try_from(pid) {
+        // This fails only if the process has already ended.
+        let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+    }
+}
+
+/// Checks that the parent is still alive. If it died before `set_pdeathsig` was called, no signal
+/// will come.
+fn check_parent(parent: Pid) -> io::Result<()> {
+    if getppid() == parent { Ok(()) } else { Err(Errno::ESRCH.into()) }
+}
+
+/// Runs the subreaper until it exits.
+fn watch(program: Pid) -> ! {
+    // Close all pipes, because the harness and the readers of the program's output wait until every
+    // copy is closed.
+    // SAFETY: the call only takes integers, and nothing in this process uses the closed
+    // descriptors.
+    let closed = unsafe { libc::syscall(libc::SYS_close_range, 0, libc::c_uint::MAX, 0) };
+    let _ = set_name(c"subreaper");
+    let ended = if closed == 0 { await_end(program) } else { None };
+    if ended.is_none() {
+        // The program has not been reaped, so its process ID and group ID are not reused.
+        let _ = killpg(program, Signal::SIGKILL);
+    }
+    end_descendants();
+    if let Some(WaitStatus::Signaled(_, signal, _)) = ended {
+        end_by_signal(signal);
+    }
+    let code = if let Some(WaitStatus::Exited(_, code)) = ended { code } else { 1 };
+    // SAFETY: this ends only the forked process, at once, without running the exit handlers of the
+    // harness.
+    unsafe { libc::_exit(code) }
+}
+
+/// Waits until the program ends and returns its status. Returns `None` if the subreaper is told to end
+/// the program.
+fn await_end(program: Pid) -> Option<WaitStatus> {
+    let mut news = SigSet::empty();
+    news.add(Signal::SIGCHLD);
+    news.add(Signal::SIGTERM);
+    loop {
+        match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+            Ok(WaitStatus::StillAlive) => {
+                // If a child has ended since `waitpid`, its SIGCHLD is pending, because the signal
+                // is blocked. The wait below then returns at once.
+                if news.wait() != Ok(Signal::SIGCHLD) {
+                    return None;
+                }
+            }
+            Ok(status) if status.pid() == Some(program) => return Some(status),
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(_) => return None,
+        }
+    }
+}
+
+/// Kills and reaps all descendants. Gives up on those that are still alive after [`REAP_LIMIT`].
+fn end_descendants() {
+    let deadline = Instant::now() + REAP_LIMIT;
+    loop {
+        match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+            Err(Errno::ECHILD) => return,
+            Ok(WaitStatus::StillAlive) => {
+                if Instant::now() >= deadline {
+                    return;
+                }
+                kill_children();
+                let _ = poll(&mut [], PollTimeout::from(POLL_INTERVAL_MS));
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
+
+/// Sends SIGKILL to all children, including adopted ones. Their own children are then adopted too.
+fn kill_children() {
+    let mut list = [0; LIST_BYTES];
+    let Ok(file) = open(c"/proc/thread-self/children", OFlag::O_RDONLY, Mode::empty()) else {
+        return;
+    };
+    let count = read(&file, &mut list).unwrap_or(0);
+    let mut pid = 0_i32;
+    for byte in &list[..count] {
+        match byte {
+            b'0'..=b'9' => pid = pid.wrapping_mul(10).wrapping_add(i32::from(byte - b'0')),
+            // Every complete number is followed by a space. A number that is cut off is skipped.
+            _ if pid > 1 => {
+                let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
+                pid = 0;
+            }
+            _ => pid = 0,
+        }
+    }
+}
+
+/// Re-raises the signal that killed the program. Returns if this process survives the signal.
+fn end_by_signal(signal: Signal) {
+    // Prevent a core dump, which would show only the subreaper.
+    let _ = set_dumpable(false);
+    let usual = SigAction::new(SigHandler::SigDfl, SaFlags::empty(), SigSet::empty());
+    // SAFETY: the default action runs no code of this program.
+    let _ = unsafe { sigaction(signal, &usual) };
+    let _ = kill(getpid(), signal);
+    let only = SigSet::from_iter([signal]);
+    let _ = sigprocmask(SigmaskHow::SIG_UNBLOCK, Some(&only), None);
+}

@@ -1,0 +1,222 @@
+//! Reads a member's status and the hash of its store, and maps member IDs to nodes.
+//!
+//! etcd derives member IDs from addresses. To find the node of an ID, the probe reads the list of
+//! members from the member that it probes. The peer address in the list identifies the node.
+
+use super::api::{
+    self, HashKvRequest, HashKvResponse, LocalRangeRequest, LocalRangeResponse, MemberListRequest,
+    MemberListResponse, StatusRequest, StatusResponse, Stub,
+};
+use crate::systems::{NodeStatus, Probe, ReplicaState, Role};
+use faults::{netns, proxy};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+use tonic::Status;
+use tonic::transport::Channel;
+use workloads::BoxFuture;
+
+/// How many keys to read at most when explaining a difference between stores.
+const KEYS: i64 = 10_000;
+
+/// The node of each known member ID.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Members {
+    nodes: BTreeMap<u64, NodeId>,
+}
+
+impl Members {
+    /// Reads a member's status, and the node that it considers the leader.
+    async fn ask(&mut self, stub: &mut Stub) -> Result<(StatusResponse, Option<NodeId>), Status> {
+        let status = stub.status(StatusRequest {}).await?;
+        if status.leader != 0 && !self.nodes.contains_key(&status.leader) {
+            self.nodes = nodes(&stub.member_list(MemberListRequest {}).await?);
+        }
+        let leader = self.nodes.get(&status.leader).copied();
+        Ok((status, leader))
+    }
+
+    /// Returns the leader, as far as the member knows.
+    pub(super) async fn leader(&mut self, stub: &mut Stub) -> Result<Option<NodeId>, Status> {
+        self.ask(stub).await.map(|(_, leader)| leader)
+    }
+}
+
+/// Maps each member ID to its node, by the member's peer address.
+fn nodes(list: &MemberListResponse) -> BTreeMap<u64, NodeId> {
+    let node = |url: &String| {
+        let at: SocketAddr = url.strip_prefix("http://")?.parse().ok()?;
+        let SocketAddr::V4(at) = at else { return None };
+        of_address(*at.ip())
+    };
+    let of = |member: &api::Member| Some((member.id, member.peer_urls.iter().find_map(node)?));
+    list.members.iter().filter_map(of).collect()
+}
+
+/// Returns the node with this address. Accepts both the address in the node's namespace and the
+/// address of its proxy.
+fn of_address(address: Ipv4Addr) -> Option<NodeId> {
+    let [_, _, high, low] = address.octets();
+    let apart = NodeId(u16::from_be_bytes([high, low]));
+    let apart = Some(apart).filter(|node| netns::address(*node) == address);
+    apart.or_else(|| proxy::node_at(address))
+}
+
+/// Reads the status of one member. The connection is reused until a request fails.
+#[derive(Debug)]
+pub struct EtcdProbe {
+    address: SocketAddr,
+    channel: Option<Channel>,
+    members: Members,
+}
+
+impl EtcdProbe {
+    /// Creates a probe of the member behind `address`. It connects on its first use.
+    #[must_use]
+    pub fn new(address: SocketAddr) -> Self {
+        Self { address, channel: None, members: Members::default() }
+    }
+}
+
+impl Probe for EtcdProbe {
+    fn status<'a>(&'a mut self, limit: Duration) -> BoxFuture<'a, Result<NodeStatus, String>> {
+        Box::pin(async move {
+            let address = self.address;
+            let channel = self.channel.get_or_insert_with(|| api::channel(address, limit));
+            let mut stub = Stub::new(channel.clone());
+            let answer = match tokio::time::timeout(limit, self.members.ask(&mut stub)).await {
+                Ok(Ok((status, leader))) => return view(&status, leader),
+                Ok(Err(status)) => format!("{:?}: {}", status.code(), status.message()),
+                Err(_) => format!("no answer in {limit:?}"),
+            };
+            self.channel = None;
+            Err(answer)
+        })
+    }
+
+    fn state<'a>(
+        &'a mut self,
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Option<ReplicaState>, String>> {
+        Box::pin(async move {
+            let mut stub = Stub::new(api::channel(self.address, limit));
+            let error = |status: Status| format!("{:?}: {}", status.code(), status.message());
+            let asked = async {
+                let hash = stub.hash_kv(HashKvRequest {}).await.map_err(error)?;
+                let mut state = replica_state(&hash)?;
+                // Only the hashes are compared. The keys merely explain a difference, so an error
+                // while reading them is ignored.
+                let range = stub.local_range(all_keys_at(state.index)).await;
+                state.content = range.ok().and_then(content);
+                Ok(Some(state))
+            };
+            let late = |_| Err(format!("no answer in {limit:?}"));
+            tokio::time::timeout(limit, asked).await.unwrap_or_else(late)
+        })
+    }
+}
+
+/// Converts the hash of a store. Several releases of etcd hash a compacted store differently while
+/// the compaction is running or after it was interrupted, so a compacted store is not compared.
+fn replica_state(response: &HashKvResponse) -> Result<ReplicaState, String> {
+    if response.compact_revision > 0 {
+        return Err("its history was compacted, after which hashes may differ".to_owned());
+    }
+    let revision = response.header.as_ref().map_or(0, |header| header.revision);
+    let index = u64::try_from(revision).ok().filter(|index| *index > 0);
+    let index = index.ok_or("a hash without a revision")?;
+    let digests = BTreeMap::from([("data".to_owned(), format!("{:08x}", response.hash))]);
+    Ok(ReplicaState { index, digests, content: None })
+}
+
+fn all_keys_at(revision: u64) -> LocalRangeRequest {
+    LocalRangeRequest {
+        key: vec![0],
+        range_end: vec![0],
+        limit: KEYS,
+        revision: revision.cast_signed(),
+        serializable: true,
+    }
+}
+
+fn content(range: LocalRangeResponse) -> Option<BTreeMap<String, String>> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let pairs = range.pairs.iter().map(|pair| (text(&pair.key), text(&pair.value)));
+    (!range.more).then(|| pairs.collect())
+}
+
+/// Converts a status. etcd reports its commit and applied index but no other position in its log.
+/// The commit index therefore stands in for the last and the durable index, as a lower bound. etcd
+/// does not report candidates.
+fn view(status: &StatusResponse, leader: Option<NodeId>) -> Result<NodeStatus, String> {
+    let own = status.header.as_ref().map(|header| header.member_id);
+    let own = own.filter(|own| *own != 0).ok_or("a status without a member")?;
+    let role = if status.leader == own { Role::Leader } else { Role::Follower };
+    Ok(NodeStatus {
+        role,
+        term: status.raft_term,
+        leader,
+        commit: status.raft_index,
+        applied: status.raft_applied_index,
+        durable: status.raft_index,
+        last: status.raft_index,
+        counters: None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::systems::etcd::api::{Header, Member};
+
+    #[test]
+    fn a_member_is_known_by_the_address_of_its_peers() {
+        let member = |id, url: &str| Member {
+            id,
+            name: String::new(),
+            peer_urls: vec!["http://localhost:2380".to_owned(), url.to_owned()],
+        };
+        let list = MemberListResponse {
+            members: vec![
+                member(u64::MAX, "http://10.77.0.1:2380"),
+                member(5, "http://10.77.1.44:2380"),
+                member(6, "http://10.78.0.3:2380"),
+                member(7, "unix://10.77.0.3:2380"),
+                member(8, "http://127.130.4.2:2380"),
+            ],
+        };
+        let wanted = BTreeMap::from([(u64::MAX, NodeId(1)), (5, NodeId(300)), (8, NodeId(2))]);
+        assert_eq!(nodes(&list), wanted);
+    }
+
+    #[test]
+    fn only_a_store_that_was_never_compacted_is_compared() {
+        let header = Some(Header { member_id: 5, revision: 9, raft_term: 1 });
+        let mut response = HashKvResponse { header, hash: 10, compact_revision: -1 };
+        let state = replica_state(&response).unwrap();
+        assert_eq!((state.index, state.digests["data"].as_str()), (9, "0000000a"));
+        response.compact_revision = 4;
+        assert!(replica_state(&response).unwrap_err().contains("compacted"));
+        response = HashKvResponse { header: None, hash: 10, compact_revision: 0 };
+        assert!(replica_state(&response).is_err());
+    }
+
+    #[test]
+    fn who_takes_itself_for_the_leader_leads() {
+        let mut status = StatusResponse {
+            header: Some(Header { member_id: 5, revision: 0, raft_term: 1 }),
+            leader: 5,
+            raft_index: 9,
+            raft_term: 3,
+            raft_applied_index: 8,
+        };
+        let seen = view(&status, Some(NodeId(2))).unwrap();
+        assert_eq!((seen.role, seen.leader, seen.term), (Role::Leader, Some(NodeId(2)), 3));
+        assert_eq!((seen.commit, seen.applied), (9, 8));
+        status.leader = 0;
+        assert_eq!(view(&status, None).unwrap().role, Role::Follower);
+        status.header = None;
+        assert!(view(&status, None).is_err());
+    }
+}

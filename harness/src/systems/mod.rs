@@ -1,0 +1,145 @@
+//! What is under test: the trait [`System`], and one folder for each built-in system.
+//!
+//! A system says three things: what it is ([`Profile`]), how a node is started, and how a client is created. The other
+//! methods of the trait have defaults. Everything else (processes, proxies, faults, recording, checking) is shared by
+//! all systems and never refers to one of them by name.
+//!
+//! To add a built-in system, write a folder here and add a line to `registry`. A system can also be described in a
+//! file, without any Rust code (`described`).
+//!
+//! Nodes reach each other in one of two ways ([`Addressing`]). In some systems, a node can be given
+//! a separate address for each of its peers. It then listens on any free port and reports that
+//! port. In other systems, all peers use the same address of a node. The harness then gives each
+//! node [`FixedAddresses`], and the node is ready once it listens there. These are in
+//! a network namespace of its own or, where the kernel does not allow namespaces, on a loopback
+//! address of the machine.
+//!
+//! Invariants:
+//!
+//! - Only `systems::reference` and the command `harness node` use the `cluster` crate.
+//! - The command line of a node depends only on the plan and on addresses, never on a clock or a
+//!   random source.
+//! - A client never runs past its deadline. It reports that an operation failed definitely only if
+//!   the node itself said so, or if nothing was sent.
+
+mod administrator;
+mod bugs;
+mod claims;
+mod client_notes;
+mod clients;
+mod companion;
+pub(crate) mod described;
+pub(crate) mod etcd;
+mod isolation;
+pub(crate) mod maelstrom;
+mod nodes;
+pub(crate) mod postgres;
+mod profile;
+pub mod reference;
+mod registry;
+mod status;
+
+pub use administrator::{Administrator, AdministratorView, Change};
+pub(crate) use bugs::KnownBug;
+pub use bugs::{BugCount, SeededBug};
+pub use claims::{FaultProfile, Recovery};
+pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
+pub(crate) use clients::Primary;
+pub use clients::{ClientProfile, ClientSettings, Route};
+pub use companion::Companion;
+pub(crate) use described::is_file;
+pub use isolation::Isolation;
+pub(crate) use nodes::OWN_PROGRAM;
+pub use nodes::{
+    Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
+    NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
+};
+pub use profile::{Installation, Profile, Setting};
+pub(crate) use registry::built_in;
+pub use registry::{Selection, all, select};
+pub(crate) use status::NoProbe;
+pub use status::{NodeStatus, Probe, RaftState, ReplicaState, Role};
+
+use crate::values::exit::Failure;
+use faults::Budget;
+use std::any::Any;
+use std::net::SocketAddr;
+use std::time::Duration;
+use workloads::{KvClient, Workload};
+
+/// A database that can be put under test. Only the first three methods are required.
+pub trait System: Any + Sync {
+    /// Returns the system's name, and what it offers and claims.
+    fn profile(&self) -> &Profile;
+
+    /// Returns how to start the node that `spec` describes.
+    fn command(&self, spec: &NodeSpec) -> NodeCommand;
+
+    /// Creates a client for a new process of the history, without a session, a connection or any
+    /// state of earlier clients. The client connects on its first call, so creating it cannot fail.
+    /// The client reports side information, such as revisions, to `observers`.
+    fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient>;
+
+    /// Creates a probe that reads the status of the node at `address`. `spec` describes the node,
+    /// and is `None` if the node has just stopped. Needed if the nodes report a leader.
+    fn probe(&self, _spec: Option<&NodeSpec>, _address: SocketAddr) -> Box<dyn Probe> {
+        Box::new(NoProbe)
+    }
+
+    /// Parses the addresses from the line that a node writes to [`READY_FD`] when it is ready. Only nodes with
+    /// [`Addressing::Pairs`] write one. By default, the line is [`NodeAddresses`] as JSON.
+    ///
+    /// # Errors
+    /// Says what is wrong with the line, as a sentence fragment.
+    fn ready(&self, line: &str) -> Result<NodeAddresses, String> {
+        serde_json::from_str(line).map_err(|error| format!("unexpected ready line: {error}"))
+    }
+
+    /// Prepares a node for the SIGTERM that follows, for at most `limit`. The node is the process
+    /// `pid` and answers at `address`. This call blocks, and is made for all nodes in parallel.
+    fn stop(&self, _spec: &NodeSpec, _address: SocketAddr, _pid: i32, _limit: Duration) {}
+
+    /// Checks that this machine has the programs that the nodes run, and returns their version. Called before
+    /// anything starts.
+    ///
+    /// # Errors
+    /// Says what is missing, and what to do about it.
+    fn check_prerequisites(&self) -> Result<Installation, Failure> {
+        Ok(Installation::default())
+    }
+
+    /// Checks that the system can run with a setting.
+    ///
+    /// # Errors
+    /// Names the limit, and says how to stay within it.
+    fn check(&self, _setting: Setting) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Returns the faults that a cluster of `nodes` nodes claims to survive. Within this budget,
+    /// the cluster breaks no promise, and it recovers within the recovery limit after the last
+    /// fault. Schedules beyond the budget are refused. By default, a minority of the nodes may be down, and nothing
+    /// is claimed about files and clocks.
+    fn fault_budget(&self, nodes: u16) -> Budget {
+        Budget { down: Budget::majority(usize::from(nodes)).down, ..Budget::default() }
+    }
+
+    /// Returns the consistency model that a cluster of this size promises for a workload, one of
+    /// [`history::CONSISTENCY_MODELS`]. `None` means the workload's default model.
+    fn consistency(&self, _workload: &dyn Workload, _nodes: u16) -> Option<&'static str> {
+        None
+    }
+}
+
+impl dyn System {
+    /// Returns the system's name on the command line.
+    pub(crate) fn name(&self) -> &str {
+        &self.profile().name
+    }
+
+    /// Returns the version under test, or a text that says why there is none.
+    pub(crate) fn version(&self) -> String {
+        let found = self.check_prerequisites().ok().and_then(|found| found.version);
+        found.unwrap_or_else(|| self.profile().version_note.unwrap_or("unknown").to_owned())
+    }
+}

@@ -1,0 +1,227 @@
+//! How the nodes of a system are started, stopped and observed.
+
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// How many times a node can be replaced during a run. Its peers are given the address of every
+/// possible replacement in advance.
+pub const INCARNATIONS: u32 = 40;
+
+/// The file descriptor of a node's ready pipe, open for writing.
+///
+/// The number is higher than any descriptor that the supervisor opens, including the pipe that the
+/// standard library uses to report a failed exec.
+pub const READY_FD: i32 = 200;
+
+/// The program of a node or helper that is a hidden command of the harness itself.
+pub(crate) const OWN_PROGRAM: &str = "/proc/self/exe";
+
+/// Returns the markers of the protocol checker, for a run with the given token.
+type MarksOfToken = Box<dyn Fn(&str) -> Option<ProtocolMarks> + Send + Sync>;
+
+/// How the nodes of a system are started and observed.
+pub struct NodeProfile {
+    /// How the nodes reach each other.
+    pub addressing: Addressing,
+    /// The default of `--nodes`, if the system has its own.
+    pub default_count: Option<u16>,
+    /// Whether the nodes report a leader through their probe. If not, the harness does not wait for a leader, and
+    /// faults that target the leader have no target.
+    pub has_leaders: bool,
+    /// A note on the node names in the program's messages and logs, if they differ from those in the report.
+    pub names: Option<&'static str>,
+    /// The program that every node runs, if it is the same for all. Clock faults use it to check whether the nodes can
+    /// be given clocks of their own.
+    pub program: Option<PathBuf>,
+    /// Whether `--bin` is a path even if it has no folder. If not, such a name is looked up on the PATH.
+    pub(crate) is_program_a_path: bool,
+    /// How long a node may take to become ready, if it needs longer than most systems.
+    pub ready_limit: Option<Duration>,
+    /// Whether the nodes are killed at the end of a run instead of being told to stop. No operations are in progress
+    /// then.
+    pub is_killed_at_the_end: bool,
+    /// A log line that contains one of these texts means that the node, or a part of it, has crashed.
+    pub crash_marks: Vec<String>,
+    /// Whether the nodes honour `--heartbeat`, `--election` and `--snapshot-every`.
+    pub takes_settings: bool,
+    /// The default heartbeat interval and election timeout.
+    pub timing: Timing,
+    /// The fastest timing that works well on a single machine, for `--faults all`. `None` means `timing`.
+    pub fastest_timing: Option<Timing>,
+    /// Whether the nodes support pre-vote: a node then campaigns only if it could win the election. Pre-vote is on
+    /// unless the user turns it off.
+    pub has_pre_vote: bool,
+    /// Returns the default snapshot interval in log entries, for a load of so many operations per second. `None`
+    /// leaves the interval to the system.
+    pub snapshot_every: fn(u32) -> Option<u64>,
+    /// Returns the log markers for protocol violations, or `None` if the nodes' messages are not checked.
+    pub(crate) protocol_marks: MarksOfToken,
+}
+
+impl Default for NodeProfile {
+    fn default() -> Self {
+        let NodeSettings { heartbeat, election, .. } = NodeSettings::default();
+        Self {
+            addressing: Addressing::Pairs,
+            default_count: None,
+            has_leaders: false,
+            names: None,
+            program: None,
+            is_program_a_path: false,
+            ready_limit: None,
+            is_killed_at_the_end: false,
+            crash_marks: Vec::new(),
+            takes_settings: false,
+            timing: Timing { heartbeat, election },
+            fastest_timing: None,
+            has_pre_vote: false,
+            snapshot_every: |_| None,
+            protocol_marks: Box::new(|_| None),
+        }
+    }
+}
+
+/// One node to start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeSpec {
+    /// The node's ID.
+    pub node: NodeId,
+    /// How many times the node has been replaced; 0 for the original node. Each replacement is a
+    /// new member, which joins the running cluster.
+    pub incarnation: u32,
+    /// The fixed addresses of the node. `None` if the node chooses its own and reports them.
+    pub addresses: Option<FixedAddresses>,
+    /// Where to dial each peer: the address of a proxy, which stays the same for the whole run. If
+    /// the system has several ports for peers ([`Addressing::OneAddress`]), the port is the first
+    /// of them.
+    pub peers: BTreeMap<NodeId, SocketAddr>,
+    /// The node's data directory, which survives restarts.
+    pub data: PathBuf,
+    /// The file in which the node counts how often the code of a seeded bug ran.
+    pub bug_counters: PathBuf,
+    /// The settings that all nodes of the run share.
+    pub settings: NodeSettings,
+}
+
+/// The settings that all nodes of a run share, taken from the plan.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeSettings {
+    /// Time between two heartbeats of a leader.
+    pub heartbeat: Duration,
+    /// The shortest election timeout; the longest is twice that.
+    pub election: Duration,
+    /// Size of a segment of the write-ahead log, in bytes.
+    pub segment_bytes: u64,
+    /// Number of log entries between snapshots. `None` leaves it to the system.
+    pub snapshot_every: Option<u64>,
+    /// If set, the seed of the random factors by which `snapshot_every` differs between starts of a node.
+    pub snapshot_seed: Option<u64>,
+    /// Whether nodes may be replaced during the run. If so, each node must know the addresses of
+    /// its peers' replacements too.
+    pub replaceable: bool,
+    /// Maximum clock drift in parts per million, if nodes are to answer reads by lease.
+    pub lease_drift_ppm: Option<u32>,
+    /// Whether to use pre-vote. `None` if the system has no such option.
+    pub pre_vote: Option<bool>,
+    /// The name of the seeded bug that the nodes run with, if any.
+    pub bug: Option<String>,
+    /// The address of the system's companion service, if there is one.
+    pub companion: Option<SocketAddr>,
+    /// A secret that marks the harness's own lines in a node's log. The node cannot guess it, so it
+    /// cannot forge such lines.
+    pub token: String,
+}
+
+impl Default for NodeSettings {
+    fn default() -> Self {
+        Self {
+            heartbeat: Duration::from_millis(100),
+            election: Duration::from_millis(300),
+            segment_bytes: 4 << 20,
+            snapshot_every: None,
+            snapshot_seed: None,
+            replaceable: false,
+            lease_drift_ppm: None,
+            pre_vote: None,
+            bug: None,
+            companion: None,
+            token: String::new(),
+        }
+    }
+}
+
+/// The interval between heartbeats, and the election timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Timing {
+    /// Time between two heartbeats.
+    pub heartbeat: Duration,
+    /// The shortest election timeout.
+    pub election: Duration,
+}
+
+/// The markers that the protocol checker writes to a node's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProtocolMarks {
+    /// Precedes the description of a protocol violation.
+    pub broken: String,
+    /// Marks the start of checking. Written once each time the node starts.
+    pub begun: String,
+    /// Marks the end of checking. If it is missing, some of the node's output was not checked.
+    pub ended: String,
+}
+
+/// How nodes reach each other, and how a proxy learns which node opened a connection.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Addressing {
+    /// Every node is given a separate address for each peer, so the address that is dialled
+    /// identifies the caller. The node may listen anywhere: it reports its addresses in a line on
+    /// its ready pipe ([`System::ready`](super::System::ready)).
+    Pairs,
+    /// Each node has one address, which all other nodes use. The harness therefore gives it
+    /// [`FixedAddresses`], and the node is ready once it listens there.
+    OneAddress {
+        /// The ports for connections from peers; at least one.
+        peers: Vec<u16>,
+        /// The port for clients.
+        client: u16,
+        /// Why the nodes cannot share a network, or `None` if they can. In a shared network, a node
+        /// listens on one address and advertises another. Nodes that do not support this each need
+        /// a network namespace.
+        unshared: Option<String>,
+    },
+}
+
+/// The fixed addresses of a node. `own.peer` and `known` differ only if the nodes share a network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FixedAddresses {
+    /// The addresses on which the node listens.
+    pub own: NodeAddresses,
+    /// The address at which peers connect, with the first of the peer ports. The node must
+    /// advertise this address.
+    pub known: SocketAddr,
+}
+
+/// A program and its arguments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeCommand {
+    /// The program; `/proc/self/exe` is the harness itself.
+    pub program: PathBuf,
+    /// The arguments, without the program's name.
+    pub args: Vec<String>,
+    /// Variables to add to the inherited environment.
+    pub env: Vec<(String, String)>,
+}
+
+/// The addresses on which a node listens. The ports may change with each start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct NodeAddresses {
+    /// The address for connections from peers.
+    pub peer: SocketAddr,
+    /// The address for connections from clients and probes.
+    pub client: SocketAddr,
+}

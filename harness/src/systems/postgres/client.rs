@@ -1,0 +1,194 @@
+//! The PostgreSQL client. Each operation is one transaction, which is never retried.
+//!
+//! A transaction cannot take effect before its `commit` is sent, so every earlier error is definite. Once `commit` is
+//! sent, only a conflict is definite: a server may report other errors, such as a shutdown, even though the
+//! transaction committed.
+//!
+//! A pinned client reads on its own node. Replicas refuse writes, so the client sends writes to the primary, as a
+//! connection pool on that node would. Other clients use the primary alone.
+
+use super::connection::{Connection, SqlError, within};
+use super::statements::Transaction;
+use crate::systems::{ClientSettings, Isolation, Role, Route};
+use history::NodeId;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use workloads::{
+    BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation,
+};
+
+/// A client of PostgreSQL; see the [module](self).
+pub(super) struct PostgresClient {
+    settings: ClientSettings,
+    isolation: Isolation,
+    password: String,
+    /// The idle connections, each with the role that its server had when it was opened.
+    idle: BTreeMap<NodeId, (Connection, Role)>,
+    /// The last known primary, or the next node to try.
+    primary: NodeId,
+    asked: Option<NodeId>,
+}
+
+impl PostgresClient {
+    pub(super) fn new(settings: &ClientSettings, isolation: Isolation, password: &str) -> Self {
+        let (settings, password) = (settings.clone(), password.to_owned());
+        Self {
+            settings,
+            isolation,
+            password,
+            idle: BTreeMap::new(),
+            primary: NodeId(1),
+            asked: None,
+        }
+    }
+
+    async fn perform(
+        &mut self,
+        transaction: &Transaction,
+        end: Instant,
+    ) -> Result<Value, ClientError> {
+        let left = || end.saturating_duration_since(Instant::now());
+        let routed = within(left(), self.route(transaction.writes())).await;
+        let (node, (sql, role)) = routed.map_err(|error| before_commit(&error))?;
+        let isolation = match role {
+            Role::Leader => self.isolation,
+            _ => self.isolation.min(Isolation::RepeatableRead),
+        };
+        let executed = within(left(), transaction.execute(&sql, isolation)).await;
+        let last = match &executed {
+            Ok(_) => "commit",
+            Err(error @ SqlError::Unanswered(_)) => return Err(before_commit(error)),
+            Err(_) => "rollback",
+        };
+        let ended = within(left(), sql.query(last)).await.map_err(|error| after_commit(&error));
+        if ended.as_ref().err().is_none_or(|error| error.code == CONFLICT) {
+            self.idle.insert(node, (sql, role));
+        }
+        let answer = executed.map_err(|error| before_commit(&error))?;
+        ended.map(|_| answer)
+    }
+
+    /// Chooses the node for a transaction, and returns a connection to it.
+    async fn route(&mut self, writes: bool) -> Result<(NodeId, (Connection, Role)), SqlError> {
+        if let (Route::Node(node), false) = (self.settings.route, writes) {
+            return Ok((node, self.connect(node).await?));
+        }
+        let mut last_error = SqlError::Unanswered("no node is the primary".to_owned());
+        for _ in 0..self.settings.addresses.len() {
+            match self.connect(self.primary).await {
+                Ok(found @ (_, Role::Leader)) => return Ok((self.primary, found)),
+                Ok(_) => {}
+                Err(error) => last_error = error,
+            }
+            let next = self.settings.addresses.keys().find(|node| **node > self.primary);
+            self.primary = next.copied().unwrap_or(NodeId(1));
+        }
+        Err(last_error)
+    }
+
+    async fn connect(&mut self, node: NodeId) -> Result<(Connection, Role), SqlError> {
+        self.asked = Some(node);
+        if let Some(idle) = self.idle.remove(&node) {
+            return Ok(idle);
+        }
+        let address = self.settings.addresses.get(&node);
+        let address = address.ok_or_else(|| SqlError::Unanswered(format!("there is no {node}")))?;
+        let open = async {
+            let sql = Connection::open(*address, &self.password).await?;
+            let role = sql.status().await?.role;
+            Ok((sql, role))
+        };
+        within(self.settings.attempt, open).await
+    }
+}
+
+impl KvClient for PostgresClient {
+    fn call<'a>(
+        &'a mut self,
+        _: &'a KvOperation,
+        _: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        Box::pin(async { Err(unsupported()) })
+    }
+
+    fn request<'a>(
+        &'a mut self,
+        invocation: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        Box::pin(async move {
+            let transaction = Transaction::from_invocation(self.settings.workload, invocation);
+            self.perform(&transaction.ok_or_else(unsupported)?, Instant::now() + deadline).await
+        })
+    }
+
+    fn destination(&self, invocation: &Invocation) -> Option<NodeId> {
+        let transaction = Transaction::from_invocation(self.settings.workload, invocation)?;
+        transaction.writes().then_some(self.primary)
+    }
+
+    /// A pinned client always reports its own node, also for a write that went to the primary.
+    fn node(&self) -> Option<NodeId> {
+        match self.settings.route {
+            Route::Node(node) => Some(node),
+            Route::Leader => self.asked,
+        }
+    }
+}
+
+fn unsupported() -> ClientError {
+    ClientError::definite("unsupported", "the operation is not a transaction")
+}
+
+/// Converts an error that occurred before `commit` was sent.
+fn before_commit(error: &SqlError) -> ClientError {
+    let code = match error {
+        SqlError::WrongAnswer(answer) => return ClientError::wrong_answer(answer),
+        SqlError::InsufficientFunds => "insufficient-funds",
+        SqlError::Unanswered(_) => "commit-not-sent",
+        SqlError::Server { state, .. } => match state.as_str() {
+            // A serialization failure, a deadlock, a duplicate key, and a lock that was held for too long.
+            "40001" | "40P01" | "23505" | "55P03" => CONFLICT,
+            "25006" => "read-only",
+            "53300" => "refused-by-max_connections",
+            "57P03" => "starting-up",
+            _ => "server-error",
+        },
+    };
+    ClientError::definite(code, error.to_string())
+}
+
+/// Converts the error of a `commit`.
+fn after_commit(error: &SqlError) -> ClientError {
+    match before_commit(error) {
+        conflict @ ClientError { code: CONFLICT, .. } => conflict,
+        other => ClientError { class: ErrorClass::Indefinite, code: "commit-unconfirmed", ..other },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ErrorClass::{Definite, Indefinite};
+
+    #[test]
+    fn after_the_commit_only_a_conflict_is_definite() {
+        let server =
+            |state: &str| SqlError::Server { state: state.to_owned(), message: String::new() };
+        for (error, class) in [
+            (server("40001"), Definite),
+            (server("40003"), Indefinite),
+            (server("57P01"), Indefinite),
+            (server("58030"), Indefinite),
+            (SqlError::Unanswered(String::new()), Indefinite),
+        ] {
+            assert_eq!(
+                (before_commit(&error).class, after_commit(&error).class),
+                (Definite, class),
+                "{error}"
+            );
+        }
+    }
+}

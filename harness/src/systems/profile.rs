@@ -1,0 +1,87 @@
+//! What a system states about itself.
+
+use super::{
+    Administrator, BugCount, ClientProfile, Companion, FaultProfile, KnownBug, NodeProfile,
+    SeededBug, Timing,
+};
+use std::io;
+use std::path::PathBuf;
+
+type CreateAdministrator = Box<dyn Fn() -> Option<Box<dyn Administrator>> + Send + Sync>;
+/// Reads the counters of seeded bugs from one file for each node.
+type ReadBugCounters = Box<dyn Fn(&[PathBuf]) -> Vec<BugCount> + Send + Sync>;
+
+/// What a system offers and claims. Start from [`Profile::new`], and set what differs.
+pub struct Profile {
+    /// The system's name on the command line.
+    pub name: String,
+    /// A description in one sentence, for `harness list systems`.
+    pub about: String,
+    /// What `deployment.json` gives as the version, if the system has none of its own.
+    pub(crate) version_note: Option<&'static str>,
+    /// How the nodes are started and observed.
+    pub nodes: NodeProfile,
+    /// What the clients can do.
+    pub clients: ClientProfile,
+    /// Which faults can be injected, and which of them the system claims to survive.
+    pub faults: FaultProfile,
+    /// Creates the interface for administering the system while it runs, if there is one.
+    pub administrator: CreateAdministrator,
+    /// Starts the companion service of the nodes for one run, within a Tokio runtime. The argument seeds the random
+    /// choices of the service.
+    pub(crate) companion: Option<fn(u64) -> io::Result<Companion>>,
+    /// The seeded bugs that the system can be started with.
+    pub(crate) bugs: Vec<SeededBug>,
+    /// Reads how often the code of each seeded bug ran, and how often it changed the behaviour of a node. A missing or
+    /// unreadable file counts as empty, because no verdict depends on these numbers.
+    pub(crate) read_bug_counters: ReadBugCounters,
+    /// Returns the published bugs of a version.
+    pub(crate) known_bugs: fn(&str) -> Vec<KnownBug>,
+}
+
+impl Profile {
+    /// Returns the profile of a system that has no optional features.
+    #[must_use]
+    pub fn new(name: &str, about: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            about: about.to_owned(),
+            version_note: None,
+            nodes: NodeProfile::default(),
+            clients: ClientProfile::default(),
+            faults: FaultProfile::default(),
+            administrator: Box::new(|| None),
+            companion: None,
+            bugs: Vec::new(),
+            read_bug_counters: Box::new(|_| Vec::new()),
+            known_bugs: |_| Vec::new(),
+        }
+    }
+}
+
+/// The programs of a system, as they were found on this machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Installation {
+    /// The version under test, for the plan and the report. `None` if the system has no version of its own.
+    pub version: Option<String>,
+    /// A caveat that users should know before they trust a verdict on this version.
+    pub warning: Option<String>,
+}
+
+/// A setting of a run that a system may refuse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Setting {
+    /// The number of nodes.
+    Nodes(u16),
+    /// The number of clients.
+    Clients {
+        /// How many clients there are in all.
+        clients: usize,
+        /// How many nodes serve them.
+        nodes: u16,
+    },
+    /// The heartbeat interval and the election timeout.
+    Timing(Timing),
+}

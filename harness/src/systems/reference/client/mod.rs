@@ -1,0 +1,414 @@
+//! The client of the reference cluster.
+//!
+//! An operation makes one or more attempts before its deadline. All attempts of a write use the
+//! same session and sequence number, so the cluster executes the write at most once. The client
+//! opens its session before the first write and does not share it. Reads need no session.
+//!
+//! After [`KvClient::stop_retrying`], a write makes a single attempt, which waits until the
+//! deadline. The outcome of the write is what the node answered. If a node refuses a write but
+//! applies it anyway, the history therefore shows the contradiction.
+//!
+//! Every wait has its own timeout. The client backs off exponentially between attempts, except
+//! after a timeout or a leader hint (an answer that names another node as the leader). It follows
+//! at most two consecutive hints without backing off, so two nodes that name each other cannot
+//! cause a busy loop. After an attempt on a node times out, the client ignores hints to that node
+//! for a while. Followers keep naming a partitioned leader until they notice its absence, and
+//! following such a hint would cost a second timeout.
+
+mod store;
+mod watch;
+
+use super::answer::{self, AttemptError, PROTOCOL, TIMEOUT};
+use super::attempt_log::{AttemptLog, OperationState};
+use super::channel;
+use super::probe::node_id;
+use crate::systems::{ClientSettings, Route};
+use bytes::Bytes;
+use cluster::proto::kv_client::KvClient as Stub;
+use cluster::proto::request::Operation;
+use cluster::proto::{self, Consistency, OpenSessionRequest, Request};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::transport::Channel;
+use watch::OpenWatch;
+use workloads::{
+    BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation, Store, WatchBatch,
+};
+
+/// The initial backoff between attempts. It doubles each time.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
+/// The maximum backoff between attempts.
+const LONGEST_PAUSE: Duration = Duration::from_millis(160);
+/// How many consecutive leader hints the client follows without backing off.
+const MAX_HINTS: u32 = 2;
+/// How long to ignore leader hints to a node after an attempt on it times out.
+const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
+/// The minimum timeout of an attempt. If less time is left, an operation makes only its first
+/// attempt.
+const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
+
+/// A client of the reference cluster; see the [module](self).
+#[derive(Debug)]
+pub struct ReferenceClient {
+    nodes: Vec<(NodeId, SocketAddr)>,
+    forward: bool,
+    consistency: Consistency,
+    attempt: Duration,
+    /// Whether to retry a write after a failed attempt.
+    retries_writes: bool,
+    /// Index in `nodes` of the node to ask.
+    target: usize,
+    pinned: bool,
+    /// The index of the node that last timed out, and until when to ignore leader hints to it.
+    timed_out: Option<(usize, Instant)>,
+    channels: BTreeMap<NodeId, Channel>,
+    session: Option<Session>,
+    asked: Option<NodeId>,
+    /// When the current operation must end.
+    deadline: Instant,
+    watch: Option<OpenWatch>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Session {
+    id: u64,
+    /// The sequence number of the last operation in this session.
+    sequence: u64,
+}
+
+/// The retry state of one operation: its deadline, its next backoff, and the number of hints
+/// followed since the last backoff.
+struct RetryTimer {
+    deadline: Instant,
+    pause: Duration,
+    hints: u32,
+}
+
+impl RetryTimer {
+    fn until(deadline: Instant) -> Self {
+        Self { deadline, pause: FIRST_PAUSE, hints: 0 }
+    }
+
+    /// Returns the time until the deadline, or `None` if it is too short for another attempt.
+    fn left(&self) -> Option<Duration> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        (left >= SHORTEST_ATTEMPT).then_some(left)
+    }
+
+    fn may_follow_hint(&mut self) -> bool {
+        self.hints += 1;
+        self.hints <= MAX_HINTS
+    }
+
+    async fn pause(&mut self) {
+        let end = (Instant::now() + self.pause).min(self.deadline);
+        tokio::time::sleep_until(end).await;
+        self.pause = (self.pause * 2).min(LONGEST_PAUSE);
+        self.hints = 0;
+    }
+}
+
+impl ReferenceClient {
+    /// Creates a client without a session or a connection.
+    #[must_use]
+    pub fn new(settings: &ClientSettings) -> Self {
+        let nodes: Vec<_> = settings.addresses.iter().map(|(node, at)| (*node, *at)).collect();
+        let (pinned, target) = match settings.route {
+            Route::Leader => (false, settings.first % nodes.len().max(1)),
+            Route::Node(node) => {
+                (true, nodes.iter().position(|(known, _)| *known == node).unwrap_or(nodes.len()))
+            }
+        };
+        Self {
+            nodes,
+            forward: pinned,
+            consistency: match settings.lease_reads {
+                true => Consistency::Lease,
+                false => Consistency::Linearizable,
+            },
+            attempt: settings.attempt,
+            retries_writes: true,
+            target,
+            pinned,
+            timed_out: None,
+            channels: BTreeMap::new(),
+            session: None,
+            asked: None,
+            deadline: Instant::now(),
+            watch: None,
+        }
+    }
+
+    /// Retries a request until it is answered or the deadline passes. `convert` extracts the result from the response.
+    async fn perform<T>(
+        &mut self,
+        operation: Operation,
+        convert: impl Fn(proto::Response) -> Result<T, AttemptError>,
+    ) -> Result<T, ClientError> {
+        let mut retry_timer = RetryTimer::until(self.deadline);
+        let writes = !only_reads(&operation);
+        let mut request =
+            Request { forward: self.forward, operation: Some(operation), ..Request::default() };
+        let retries = self.retries_writes || !writes;
+        if writes {
+            let session = self.next_sequence(&mut retry_timer).await?;
+            request.session = session.id;
+            request.sequence = session.sequence;
+            // The client starts an operation only after it knows the outcome of the previous one,
+            // so the cluster may forget the answers to all earlier operations.
+            request.acknowledged = session.sequence - 1;
+        }
+        let mut attempt_log = AttemptLog::default();
+        let mut first = true;
+        while let Some(left) = retry_timer.left().or_else(|| first.then_some(SHORTEST_ATTEMPT)) {
+            first = false;
+            let limit = if retries { left.min(self.attempt) } else { left };
+            request.deadline_ms = milliseconds(limit);
+            let attempt = self.execute(request.clone(), limit).await.and_then(&convert);
+            let error = attempt.as_ref().err().cloned();
+            if let OperationState::Over(end) = attempt_log.record(attempt) {
+                if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
+                    self.session = None;
+                }
+                return end;
+            }
+            let Some(error) = error else { continue };
+            if !retries {
+                self.choose_target(&error);
+                break;
+            }
+            self.recover(&error, &mut retry_timer).await;
+        }
+        Err(attempt_log.final_error())
+    }
+
+    /// Returns the session with the next sequence number, and opens a session first if there is
+    /// none. An error is definite, because no part of the operation was sent. If a session was
+    /// opened but the answer was lost, the session is never used.
+    async fn next_sequence(
+        &mut self,
+        retry_timer: &mut RetryTimer,
+    ) -> Result<Session, ClientError> {
+        let mut last = "the deadline passed".to_owned();
+        while self.session.is_none() {
+            let Some(left) = retry_timer.left() else {
+                return Err(ClientError {
+                    class: ErrorClass::Definite,
+                    code: "no-session",
+                    message: format!("no session could be opened ({last})"),
+                });
+            };
+            match self.open_session(left.min(self.attempt)).await {
+                Ok(id) => self.session = Some(Session { id, sequence: 0 }),
+                Err(error) => {
+                    self.recover(&error, retry_timer).await;
+                    last = error.message;
+                }
+            }
+        }
+        let session = self.session.as_mut().expect("the loop above leaves one");
+        session.sequence += 1;
+        Ok(*session)
+    }
+
+    async fn open_session(&mut self, limit: Duration) -> Result<u64, AttemptError> {
+        use proto::open_session_response::Outcome;
+        let request =
+            OpenSessionRequest { deadline_ms: milliseconds(limit), forward: self.forward };
+        let mut stub = self.stub(limit)?;
+        let answer = tokio::time::timeout(limit, stub.open_session(request)).await;
+        match self.typed(answer)?.outcome {
+            Some(Outcome::Session(id)) if id != 0 => Ok(id),
+            Some(Outcome::Error(error)) => Err(answer::of_error(error)),
+            _ => Err(AttemptError::new(PROTOCOL, "neither a session nor an error")),
+        }
+    }
+
+    async fn execute(
+        &mut self,
+        request: Request,
+        limit: Duration,
+    ) -> Result<proto::Response, AttemptError> {
+        let mut stub = self.stub(limit)?;
+        let answer = tokio::time::timeout(limit, stub.execute(request)).await;
+        self.typed(answer)
+    }
+
+    /// Returns the next changes of a watch. Resumes a broken watch, on another node unless the client is pinned.
+    async fn next_changes(&mut self, prefix: String, from: u64) -> Result<WatchBatch, ClientError> {
+        let mut retry_timer = RetryTimer::until(self.deadline);
+        let mut attempt_log = AttemptLog::default();
+        while let Some(left) = retry_timer.left() {
+            let error = match self.read_watch(&prefix, from, left).await {
+                Ok(batch) => return Ok(batch),
+                Err(error) => error,
+            };
+            if let OperationState::Over(end) = attempt_log.record(Err(error.clone())) {
+                return end;
+            }
+            self.recover(&error, &mut retry_timer).await;
+        }
+        Err(attempt_log.final_error())
+    }
+
+    async fn read_watch(
+        &mut self,
+        prefix: &str,
+        from: u64,
+        left: Duration,
+    ) -> Result<WatchBatch, AttemptError> {
+        let limit = (left / 2).min(self.attempt);
+        let mut watch = match self.watch.take() {
+            Some(open) if open.prefix == prefix && open.from == from => open,
+            _ => {
+                let mut stub = self.stub(limit)?;
+                let opened =
+                    tokio::time::timeout(limit, stub.watch(OpenWatch::request(prefix, from))).await;
+                OpenWatch {
+                    node: self.asked,
+                    prefix: prefix.to_owned(),
+                    from,
+                    stream: self.typed(opened)?,
+                }
+            }
+        };
+        self.asked = watch.node;
+        let batch = watch.next(limit).await?;
+        self.watch = Some(watch);
+        Ok(batch)
+    }
+
+    /// Returns a stub for the node to ask, over an existing or a new connection.
+    fn stub(&mut self, limit: Duration) -> Result<Stub<Channel>, AttemptError> {
+        let Some((node, address)) = self.nodes.get(self.target).copied() else {
+            return Err(AttemptError::new(answer::MALFORMED, "there is no such node"));
+        };
+        self.asked = Some(node);
+        let channel = self.channels.entry(node).or_insert_with(|| channel::lazy(address, limit));
+        Ok(Stub::new(channel.clone()))
+    }
+
+    /// Returns the node's response. If there is none, drops the connection and returns the error.
+    fn typed<T>(
+        &mut self,
+        answer: Result<Result<tonic::Response<T>, tonic::Status>, tokio::time::error::Elapsed>,
+    ) -> Result<T, AttemptError> {
+        let error = match answer {
+            Ok(Ok(response)) => return Ok(response.into_inner()),
+            Ok(Err(status)) => answer::of_status(&status),
+            Err(_) => AttemptError::new(TIMEOUT, "no answer in time"),
+        };
+        if let Some(node) = self.asked {
+            self.channels.remove(&node);
+        }
+        Err(error)
+    }
+
+    fn is_cooling_down(&self, position: usize) -> bool {
+        self.timed_out
+            .is_some_and(|(timed_out, until)| timed_out == position && Instant::now() < until)
+    }
+
+    /// Returns the next node in round-robin order, skipping a node that has just timed out.
+    fn next_target(&self) -> usize {
+        let count = self.nodes.len().max(1);
+        let next = (self.target + 1) % count;
+        if self.is_cooling_down(next) { (next + 1) % count } else { next }
+    }
+
+    /// Selects the node to ask next, and pauses if necessary.
+    async fn recover(&mut self, error: &AttemptError, retry_timer: &mut RetryTimer) {
+        let is_hinted = self.choose_target(error);
+        if is_hinted && retry_timer.may_follow_hint() {
+            return;
+        }
+        if error.row != TIMEOUT {
+            retry_timer.pause().await;
+        }
+    }
+
+    /// Selects the node to ask next. Returns whether the choice follows a leader hint.
+    fn choose_target(&mut self, error: &AttemptError) -> bool {
+        if self.pinned {
+            return false;
+        }
+        if error.row == TIMEOUT {
+            self.timed_out = Some((self.target, Instant::now() + TIMEOUT_COOLDOWN));
+        }
+        let hinted = node_id(error.leader)
+            .and_then(|leader| self.nodes.iter().position(|(node, _)| *node == leader))
+            .filter(|position| *position != self.target && !self.is_cooling_down(*position));
+        self.target = hinted.unwrap_or_else(|| self.next_target());
+        hinted.is_some()
+    }
+}
+
+impl KvClient for ReferenceClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        self.deadline = Instant::now() + deadline;
+        let request = request(operation, self.consistency);
+        Box::pin(self.perform(request, |response| answer::of_response(operation, response)))
+    }
+
+    fn store(&mut self, deadline: Duration) -> Option<&mut dyn Store> {
+        self.deadline = Instant::now() + deadline;
+        Some(self)
+    }
+
+    fn stop_retrying(&mut self) {
+        self.retries_writes = false;
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.asked
+    }
+}
+
+fn request(operation: &KvOperation, consistency: Consistency) -> Operation {
+    let key = Bytes::copy_from_slice(operation.key().as_bytes());
+    match operation {
+        KvOperation::Read { .. } => {
+            Operation::Read(proto::Read { key, consistency: consistency.into() })
+        }
+        KvOperation::Write { value, .. } => {
+            Operation::Write(proto::Write { key, value: text(*value) })
+        }
+        KvOperation::Cas { from, to, .. } => {
+            Operation::Cas(proto::Cas { key, from: Some(text(*from)), to: text(*to) })
+        }
+        KvOperation::Delete { .. } => Operation::Delete(proto::Delete { key }),
+    }
+}
+
+/// Returns whether a request is read-only, and so needs no session.
+fn only_reads(operation: &Operation) -> bool {
+    let is_read = |step: &proto::Operation| {
+        matches!(step.operation, Some(proto::operation::Operation::Read(_)))
+    };
+    match operation {
+        Operation::Read(_) | Operation::Range(_) => true,
+        Operation::Transaction(steps) => steps.then.iter().chain(&steps.otherwise).all(is_read),
+        _ => false,
+    }
+}
+
+/// Encodes a value as decimal text, so that a dump of a node's log is readable.
+fn text(value: i64) -> Bytes {
+    Bytes::from(value.to_string())
+}
+
+/// Converts a timeout to milliseconds. Never returns 0, which would select the node's default
+/// timeout.
+fn milliseconds(limit: Duration) -> u32 {
+    u32::try_from(limit.as_millis()).unwrap_or(u32::MAX).max(1)
+}
+
+#[cfg(test)]
+mod tests;

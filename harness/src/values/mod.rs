@@ -1,0 +1,11 @@
+//! Small values that all other parts use: verdicts, exit codes and failures, seeds, durations and text.
+//!
+//! Nothing here knows what a run is.
+
+pub mod duration;
+pub mod exit;
+pub(crate) mod histogram;
+pub mod seed;
+pub(crate) mod settings_file;
+pub(crate) mod text;
+pub(crate) mod verdict;

@@ -1,0 +1,138 @@
+//! Prepares recorded text and times for display, in the terminal and on pages.
+//!
+//! Keys, values and errors come from the system under test. They can have any length and contain any character.
+
+/// The longest word that is shown in full, in characters.
+const WORD_LIMIT: usize = 200;
+/// The longest sentence or message that is shown in full, in characters.
+const SENTENCE_LIMIT: usize = 1_500;
+/// An invisible character that ends right-to-left text. Without it, `a → b` could be displayed as `b → a`.
+const LEFT_TO_RIGHT_MARK: char = '\u{200e}';
+
+/// Escapes the control characters in a sentence or message, and limits its length.
+pub(crate) fn printable(text: &str) -> String {
+    let words: Vec<String> = text.split(' ').map(|word| shorten(word, WORD_LIMIT)).collect();
+    label(&words.join(" "), SENTENCE_LIMIT)
+}
+
+/// Shortens a text to `limit` characters, and escapes its control characters.
+pub(crate) fn label(text: &str, limit: usize) -> String {
+    let mut shown = String::new();
+    let mut is_reversed = false;
+    for c in shorten(text, limit).chars() {
+        if is_reversed && c != ' ' && !is_right_to_left(c) {
+            is_reversed = false;
+            shown.push(LEFT_TO_RIGHT_MARK);
+            if c == LEFT_TO_RIGHT_MARK {
+                continue;
+            }
+        }
+        is_reversed |= is_right_to_left(c);
+        if is_control(c) { shown.extend(c.escape_default()) } else { shown.push(c) }
+    }
+    shown.extend(is_reversed.then_some(LEFT_TO_RIGHT_MARK));
+    shown
+}
+
+/// Replaces the middle of a long text with `…`. The end is kept, because similar values often differ there.
+fn shorten(text: &str, limit: usize) -> String {
+    if text.len() <= limit || text.chars().nth(limit).is_none() {
+        return text.to_owned();
+    }
+    let head: String = text.chars().take(limit * 2 / 3 - 1).collect();
+    let tail = text.char_indices().nth_back(limit / 3 - 1).map_or(0, |(at, _)| at);
+    format!("{head}…{}", &text[tail..])
+}
+
+/// Returns whether a character moves the cursor, changes the direction of text, or is illegal in XML.
+fn is_control(c: char) -> bool {
+    c.is_control()
+        || c == '\u{61c}'
+        || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+        || matches!(c, '\u{fffe}' | '\u{ffff}')
+}
+
+/// Finds the control characters of a text that may already be [`printable`] in parts.
+#[derive(Default)]
+pub(crate) struct Controls {
+    has_right_to_left: bool,
+}
+
+impl Controls {
+    /// Returns whether the next character of the text must be escaped. The marks that [`label`] adds may stay.
+    pub(crate) fn is_unsafe(&mut self, c: char) -> bool {
+        self.has_right_to_left |= is_right_to_left(c);
+        is_control(c) && !(c == LEFT_TO_RIGHT_MARK && self.has_right_to_left)
+    }
+}
+
+fn is_right_to_left(c: char) -> bool {
+    matches!(c, '\u{590}'..='\u{8ff}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}')
+}
+
+/// Returns [`printable`] text, escaped for an HTML or XML element or attribute.
+pub(crate) fn escape(text: &str) -> String {
+    escape_whole(&printable(text))
+}
+
+/// Like [`escape`], but for a name or a command, which must be neither shortened nor given direction marks.
+pub(crate) fn escape_whole(text: &str) -> String {
+    let (mut escaped, mut controls) = (String::new(), Controls::default());
+    for (at, c) in text.char_indices() {
+        match c {
+            '&' => escaped.push_str("&amp;"),
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '"' => escaped.push_str("&quot;"),
+            '\'' => escaped.push_str("&#39;"),
+            // If the document is printed, these would start workflow commands of GitHub.
+            '[' if escaped.ends_with("##") => escaped.push_str("&#91;"),
+            ':' if text[at..].starts_with("::") && escaped.trim().is_empty() => {
+                escaped.push_str("&#58;")
+            }
+            _ if controls.is_unsafe(c) => escaped.extend(c.escape_default()),
+            _ => escaped.push(c),
+        }
+    }
+    escaped
+}
+
+/// Starts a message with a capital letter, unless its first word is a name such as `n2`.
+pub(crate) fn capitalized(text: &str) -> String {
+    let first = text.split(' ').next().unwrap_or_default();
+    if first.is_empty() || !first.bytes().all(|byte| byte.is_ascii_lowercase()) {
+        return text.to_owned();
+    }
+    text[..1].to_uppercase() + &text[1..]
+}
+
+/// Formats nanoseconds in the unit that suits their size.
+pub(crate) fn duration(nanos: u64) -> String {
+    let number = nanos as f64;
+    match nanos {
+        0..1_000 => format!("{nanos} ns"),
+        1_000..1_000_000 => format!("{:.3} ms", number / 1e6),
+        1_000_000..1_000_000_000 => format!("{:.1} ms", number / 1e6),
+        _ => format!("{:.3} s", number / 1e9),
+    }
+}
+
+/// Quotes a path for a shell, so that no command takes it for a flag.
+pub(crate) fn shell_path(path: &str) -> String {
+    history::shell_word(&if path.starts_with('-') { format!("./{path}") } else { path.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recorded_text_stays_text() {
+        assert_eq!(escape("<a href=\"x\">'&"), "&lt;a href=&quot;x&quot;&gt;&#39;&amp;");
+        assert_eq!(printable("a\x1b[2J\n\u{202e}"), "a\\u{1b}[2J\\n\\u{202e}");
+        assert_eq!(label("0123456789abcdef", 9), "01234…def");
+        let once = printable("cas א → ב");
+        assert_eq!(once, "cas א \u{200e}→ ב\u{200e}");
+        assert_eq!(printable(&once), once);
+    }
+}

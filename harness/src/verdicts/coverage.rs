@@ -1,0 +1,354 @@
+//! The check `coverage`: a fault without an effect has not tested anything.
+
+use super::facts::{completed, ok_operations, only_reads};
+use super::{Check, Coverage, Facts, FaultCoverage, Injection, Mark, Verdict};
+use crate::records::Counters;
+use crate::records::Observed;
+use crate::records::event::Phase;
+use history::{Nanos, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The warning about `sync` and `syncfs`. The kernel does not forward these calls to a FUSE server, and a user-defined
+/// system may rely on them.
+const UNSEEN_SYNCS: &str = "the simulated disks do not see `sync` and `syncfs`: if the nodes rely on these \
+    calls, data lost in a power loss proves no bug";
+
+/// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
+/// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
+/// only cause a warning.
+#[must_use]
+pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
+    let coverage = measure(facts);
+    let mut missing = Vec::new();
+    for class in facts.requested {
+        match coverage.faults.get(class) {
+            Some(one) if one.effective > 0 && facts.nodes == 1 && !follows_work(facts, class) => {
+                missing.push(format!("no operation had succeeded before the last {class}"));
+            }
+            Some(one) if one.effective > 0 => {}
+            Some(one) if one.injected > 0 => {
+                let why = one.ineffective.first().map_or(String::new(), |why| format!(" ({why})"));
+                missing.push(format!("no {class} had an effect{why}"));
+            }
+            _ => missing.push(format!("no {class} was injected")),
+        }
+    }
+    if !facts.injections.is_empty() {
+        let bit = coverage.faults.values().any(|class| class.effective > 0);
+        // A single node serves nothing while it is down.
+        if bit && facts.nodes != 1 && coverage.ok_during_faults == 0 {
+            missing.push("no operation succeeded during a fault".to_owned());
+        }
+        if coverage.ok_after_heal == 0 {
+            missing.push("no operation succeeded after the last heal".to_owned());
+        }
+    }
+    missing.extend(missing_part(facts).map(str::to_owned));
+    let check = if missing.is_empty() {
+        Check::new("coverage", Verdict::Valid, describe(facts, &coverage))
+    } else {
+        let mut check = Check::new("coverage", Verdict::Unknown, missing.join(", "));
+        check.hints.push("a longer `--time` gives every class of fault more chances".to_owned());
+        check
+    };
+    (with_warnings(check, facts, &coverage), coverage)
+}
+
+/// Returns whether an effective fault of this class struck after an operation had succeeded. Until then, a single node
+/// has nothing to lose.
+fn follows_work(facts: &Facts<'_>, class: &str) -> bool {
+    let first = ok_operations(&facts.history.operations).map(|(_, time)| time).min();
+    let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    effective.any(|one| one.fault == class && first.is_some_and(|first| first <= one.start))
+}
+
+/// Returns which part of the run is missing if the run ended early. Returns `None` for a history
+/// from a file, because it has no phases.
+fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
+    if facts.observations.is_empty() {
+        return None;
+    }
+    let Some(reads) = facts.phase(Phase::FinalReads) else {
+        return Some("the run ended before its final reads");
+    };
+    if facts.phase(Phase::Stop).is_none() {
+        return Some("the run ended in its final reads");
+    }
+    let answered = ok_operations(&facts.history.operations).any(|(op, _)| op.invoked >= reads);
+    (!answered).then_some("no final read was answered")
+}
+
+fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Check {
+    // If the system has no leaders, do not warn that the leader never changed.
+    let leads = |what: &Observed| matches!(what, Observed::Status { role, .. } if role == "leader");
+    let has_leaders = facts.observations.iter().any(|observation| leads(&observation.what));
+    let changed = facts.nodes < 2 || coverage.leader_changes > 0;
+    if !facts.requested.is_empty() && has_leaders && !changed {
+        check.warnings.push(
+            "no change of leader was observed; a longer `--time` or other faults would show more"
+                .to_owned(),
+        );
+    }
+    check.warnings.extend(never_killed(facts).filter(|_| !has_leaders));
+    let lost_data = coverage.faults.get("power-loss").is_some_and(|class| class.effective > 0);
+    if lost_data && !facts.own_clients {
+        check.warnings.push(UNSEEN_SYNCS.to_owned());
+    }
+    let notes = facts.observations.iter().filter_map(|observation| match &observation.what {
+        Observed::Note { text } => Some(text.clone()),
+        _ => None,
+    });
+    check.warnings.extend(notes);
+    check
+}
+
+/// Sets the `coverage` verdict to unknown if the next round kept waiting for the cluster to recover, so that most of
+/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
+pub(crate) fn note_stalled_rounds(
+    checks: &mut [Check],
+    facts: &Facts<'_>,
+    rounds: &[faults::Round],
+    planned: Duration,
+) {
+    /// How long the fault-free tail of a run may exceed the longest round before it counts as a stall.
+    const USUAL_REST_SECONDS: f64 = 5.0;
+    let longest = rounds.iter().map(faults::Round::length).max();
+    let times = [facts.phase(Phase::Work), facts.last_heal(), facts.phase(Phase::Heal)];
+    let (Some(longest), [Some(start), Some(healed), Some(end)]) =
+        (longest, times.map(|time| time.map(|time| time.as_seconds())))
+    else {
+        return;
+    };
+    let is_mostly_idle =
+        end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS);
+    // A violation or a signal also ends the work early, but then the run does not settle.
+    let has_ended_early =
+        facts.phase(Phase::Settle).is_some() && end - start < planned.as_secs_f64();
+    if (is_mostly_idle || has_ended_early)
+        && let Some(check) = checks.iter_mut().find(|check| check.name == "coverage")
+    {
+        check.verdict = Verdict::Unknown;
+        check.message = format!(
+            "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
+        );
+    }
+}
+
+/// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
+fn never_killed(facts: &Facts<'_>) -> Option<String> {
+    let kills = facts
+        .injections
+        .iter()
+        .filter(|one| matches!(one.fault.as_str(), "kill" | "crash" | "power-loss"));
+    let killed: Vec<&str> = kills.flat_map(|one| one.detail.split(' ')).collect();
+    let nodes = (1..=facts.nodes).map(|number| format!("n{number}"));
+    let spared: Vec<String> = nodes.filter(|node| !killed.contains(&node.as_str())).collect();
+    (!killed.is_empty() && !spared.is_empty()).then(|| {
+        format!("no kill hit {}; a longer `--time` reaches more nodes", spared.join(" or "))
+    })
+}
+
+/// Returns the message of the check: `4 partitions, 2 kills · 3 leader changes · 812 ok during faults`.
+fn describe(facts: &Facts<'_>, coverage: &Coverage) -> String {
+    if facts.injections.is_empty() {
+        return "no faults were asked for".to_owned();
+    }
+    let classes: Vec<String> = coverage
+        .faults
+        .iter()
+        .map(|(class, one)| match one.effective {
+            1 => format!("1 {class}"),
+            n if class.ends_with(['s', 'h']) => format!("{n} {class}es"),
+            n => format!("{n} {class}s"),
+        })
+        .collect();
+    let changes = match coverage.leader_changes {
+        1 => "1 leader change".to_owned(),
+        n => format!("{n} leader changes"),
+    };
+    let counts = [
+        (coverage.log_truncations, ["log truncation", "log truncations"]),
+        (coverage.snapshots_installed, ["snapshot installed", "snapshots installed"]),
+        (
+            coverage.elections_without_winner,
+            ["election without winner", "elections without winner"],
+        ),
+    ];
+    let counts = counts.into_iter().filter_map(|(count, [one, many])| match count? {
+        0 => None,
+        1 => Some(format!("1 {one}")),
+        n => Some(format!("{n} {many}")),
+    });
+    let ok = format!("{} ok during faults", coverage.ok_during_faults);
+    let parts = [classes.join(", "), changes].into_iter().chain(counts).chain([ok]);
+    parts.collect::<Vec<_>>().join(" · ")
+}
+
+fn measure(facts: &Facts<'_>) -> Coverage {
+    let operations = &facts.history.operations;
+    let during = ok_operations(operations).filter(|(op, time)| {
+        let bit = |one: &Injection| one.ineffective.is_none();
+        facts.injections.iter().any(|one| bit(one) && one.overlaps(op.invoked, *time))
+    });
+    let after =
+        |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
+    let changes = facts.leader_changes();
+    let across = ok_operations(operations).filter(|(op, time)| {
+        only_reads(&op.f) && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
+    });
+    let totals = counter_totals(facts);
+    Coverage {
+        faults: by_class(facts),
+        log_truncations: totals.map(|totals| totals.truncations),
+        snapshots_installed: totals.map(|totals| totals.snapshots_installed),
+        elections_without_winner: totals.map(|totals| totals.leaderless_elections),
+        ok_during_faults: during.count() as u64,
+        ok_after_heal: facts.last_heal().map_or(0, after) as u64,
+        leader_changes: changes.len() as u64,
+        reads_across_leader_change: across.count() as u64,
+        marks: marks(facts),
+    }
+}
+
+fn by_class(facts: &Facts<'_>) -> BTreeMap<String, FaultCoverage> {
+    let mut classes: BTreeMap<String, FaultCoverage> =
+        facts.requested.iter().map(|class| (class.clone(), FaultCoverage::default())).collect();
+    for one in facts.injections {
+        let class = classes.entry(one.fault.clone()).or_default();
+        class.injected += 1;
+        class.healed += u64::from(one.end.is_some());
+        match &one.ineffective {
+            None => class.effective += 1,
+            Some(why) if !class.ineffective.contains(why) => class.ineffective.push(why.clone()),
+            Some(_) => {}
+        }
+    }
+    for (name, class) in &mut classes {
+        let bit = |one: &&Injection| one.fault == *name && one.ineffective.is_none();
+        let spans = merged_spans(facts.injections.iter().filter(bit));
+        let overlapped = ok_operations(&facts.history.operations)
+            .filter(|(op, time)| overlaps_any(&spans, op.invoked, *time));
+        class.overlapped = overlapped.count() as u64;
+    }
+    classes
+}
+
+/// Merges the active periods of the injections into sorted, disjoint intervals.
+fn merged_spans<'a>(injections: impl Iterator<Item = &'a Injection>) -> Vec<(Nanos, Nanos)> {
+    let mut all: Vec<(Nanos, Nanos)> =
+        injections.map(|one| (one.start, one.end.unwrap_or(Nanos(u64::MAX)))).collect();
+    all.sort_unstable();
+    let mut apart: Vec<(Nanos, Nanos)> = Vec::new();
+    for (start, end) in all {
+        match apart.last_mut() {
+            Some(last) if start <= last.1 => last.1 = last.1.max(end),
+            _ => apart.push((start, end)),
+        }
+    }
+    apart
+}
+
+/// Returns whether any of the spans overlaps the time from `from` to `to`.
+fn overlaps_any(spans: &[(Nanos, Nanos)], from: Nanos, to: Nanos) -> bool {
+    let first = spans.partition_point(|(_, end)| *end < from);
+    spans.get(first).is_some_and(|(start, _)| *start <= to)
+}
+
+/// Returns the sums of the counters that the nodes reported, or `None` if no node reports counters. A node's counters
+/// reset when it restarts.
+fn counter_totals(facts: &Facts<'_>) -> Option<Counters> {
+    let mut nodes: BTreeMap<NodeId, Counters> = BTreeMap::new();
+    let mut sum = Counters::default();
+    let mut any = false;
+    let mut add = |one: Counters| {
+        sum.truncations += one.truncations;
+        sum.snapshots_installed += one.snapshots_installed;
+        sum.leaderless_elections += one.leaderless_elections;
+    };
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Status { node, counters: Some(counters), .. } => {
+                any = true;
+                nodes.insert(*node, *counters);
+            }
+            Observed::Ready { node } | Observed::Exit { node, .. } => {
+                if let Some(counters) = nodes.remove(node) {
+                    add(counters);
+                }
+            }
+            _ => {}
+        }
+    }
+    nodes.into_values().for_each(add);
+    any.then_some(sum)
+}
+
+/// Returns the last counters of each seeded bug, summed over all nodes.
+fn marks(facts: &Facts<'_>) -> BTreeMap<String, Mark> {
+    let mut last = BTreeMap::new();
+    for observation in facts.observations {
+        if let Observed::Mark { node, bug, reached, triggered } = &observation.what {
+            last.insert((bug.clone(), *node), Mark { reached: *reached, triggered: *triggered });
+        }
+    }
+    let mut sums: BTreeMap<String, Mark> = BTreeMap::new();
+    for ((bug, _), mark) in last {
+        let sum = sums.entry(bug).or_default();
+        sum.reached += mark.reached;
+        sum.triggered += mark.triggered;
+    }
+    sums
+}
+
+/// Returns the faults that were in effect during these operations.
+#[must_use]
+pub(super) fn overlapping(facts: &Facts<'_>, operations: &[u64]) -> Vec<super::Overlap> {
+    let among = || facts.history.operations.iter().filter(|op| operations.contains(&op.index));
+    let Some(from) = among().map(|op| op.invoked).min() else { return Vec::new() };
+    let to = among().map(|op| completed(op).unwrap_or(op.invoked)).max().unwrap_or(from);
+    facts
+        .injections
+        .iter()
+        .filter(|one| one.overlaps(from, to))
+        .map(|one| super::Overlap {
+            fault: one.fault.clone(),
+            detail: one.detail.clone(),
+            start: one.start,
+            end: one.end,
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Injection, Nanos, merged_spans, overlaps_any};
+
+    #[test]
+    fn spans_that_touch_are_one_and_an_open_one_has_no_end() {
+        let one = |start: u64, end: Option<u64>| Injection {
+            id: start,
+            fault: "kill".to_owned(),
+            detail: String::new(),
+            start: Nanos(start),
+            end: end.map(Nanos),
+            ineffective: None,
+        };
+        let all = [one(30, None), one(5, Some(9)), one(1, Some(6)), one(10, Some(12))];
+        let spans = merged_spans(all.iter());
+        let ends = [(1, 9), (10, 12), (30, u64::MAX)].map(|(a, b)| (Nanos(a), Nanos(b)));
+        assert_eq!(spans, ends);
+        for (from, to, met) in [
+            (0, 0, false),
+            (0, 1, true),
+            (9, 9, true),
+            (13, 29, false),
+            (12, 20, true),
+            (99, 99, true),
+        ] {
+            assert_eq!(overlaps_any(&spans, Nanos(from), Nanos(to)), met, "{from} {to}");
+            let simple = all.iter().any(|one| one.overlaps(Nanos(from), Nanos(to)));
+            assert_eq!(simple, met, "{from} {to}");
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The check `crashes`: no node may exit unless a fault explains it.
+
+use super::{Check, Facts, Verdict};
+use crate::records::fatal_error;
+use crate::records::{ExitCause, Observed};
+use history::Nanos;
+use std::time::Duration;
+
+/// The window around an exit in which machine overload can excuse a node that was not ready in time. It is the
+/// readiness timeout plus the delay until the next load sample is written.
+const STARVED_NEAR: Duration = Duration::from_secs(13);
+
+/// Judges the exits and panics of nodes. The verdict is invalid if no fault explains an exit or a panic; the message
+/// then quotes the node's own fatal error. An exit that a fault permits is only listed. If a node did not become
+/// ready after a restart, the verdict is invalid too, or unknown if the machine was too busy at that time.
+#[must_use]
+pub fn crashes(facts: &Facts<'_>) -> Check {
+    let mut unexplained = Vec::new();
+    let mut starved = Vec::new();
+    let (mut ready, mut by_fault) = (0_u64, 0_u64);
+    let mut permitted = Vec::new();
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Ready { .. } => ready += 1,
+            Observed::Exit { node, status, cause, log } => {
+                let at = observation.time.as_seconds();
+                let exit = format!("{node} ended by itself at {at:.1} s ({status})");
+                match cause {
+                    ExitCause::Stop => {}
+                    ExitCause::Fault => by_fault += 1,
+                    ExitCause::Permitted => permitted.push(exit),
+                    ExitCause::NotReady => {
+                        let late =
+                            format!("{node} did not become ready after a restart, at {at:.1} s");
+                        if starved_near(facts, observation.time) {
+                            starved.push(late);
+                        } else {
+                            unexplained.push(late);
+                        }
+                    }
+                    ExitCause::Unexplained => {
+                        let error = fatal_error::find(log).map(|error| error.message);
+                        let reason = error.or_else(|| log.last().cloned());
+                        let reason = reason.map_or(String::new(), |reason| format!(": {reason}"));
+                        unexplained.push(format!("{exit}{reason}"));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    let (ruling, message) = if let Some(first) = unexplained.first() {
+        let more = unexplained.len() - 1;
+        let rest = if more == 0 { String::new() } else { format!(", and {more} more") };
+        (Verdict::Invalid, format!("{first}{rest}"))
+    } else if let Some(first) = starved.first() {
+        (Verdict::Unknown, format!("{first}; but the harness itself was starved"))
+    } else if ready == 0 {
+        (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
+    } else if !permitted.is_empty() {
+        let count = permitted.len();
+        let message =
+            format!("every exit was injected ({by_fault}) or permitted by a fault ({count})");
+        (Verdict::Valid, message)
+    } else if by_fault == 0 {
+        (Verdict::Valid, "no node ended before it was stopped".to_owned())
+    } else {
+        (Verdict::Valid, format!("every exit was injected ({by_fault})"))
+    };
+    Check::new("crashes", ruling, message)
+        .fact("by_fault", by_fault)
+        .fact("permitted", permitted)
+        .fact("unexplained", unexplained)
+}
+
+fn starved_near(facts: &Facts<'_>, time: Nanos) -> bool {
+    facts.observations.iter().any(|observation| {
+        matches!(observation.what, Observed::Harness { starved: true, .. })
+            && Duration::from_nanos(observation.time.0.abs_diff(time.0)) <= STARVED_NEAR
+    })
+}

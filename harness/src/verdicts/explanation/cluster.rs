@@ -1,0 +1,137 @@
+//! Describes the cluster during a violation: the roles of the nodes that answered, and the faults.
+//!
+//! Roles are polled, so a change between two polls is reported as a change and not as either role.
+
+use crate::records::{Observation, Observed};
+use crate::values::text::{duration, label};
+use crate::verdicts::document::{NodeRole, OperationRow, Violation};
+use crate::verdicts::facts::Injection;
+use history::{Nanos, NodeId};
+
+/// How many operations to annotate with a role, counted from the end of the counterexample.
+const ROLES_LIMIT: usize = 60;
+/// The maximum number of faults to name.
+const FAULTS_LIMIT: usize = 6;
+/// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
+const NEXT_POLL_NANOS: u64 = 300_000_000;
+
+/// Returns the role of the node of each operation, and sentences about faults and deposed leaders.
+pub(super) fn describe(
+    violation: &Violation,
+    injections: &[Injection],
+    observations: &[Observation],
+) -> (Vec<NodeRole>, Vec<String>) {
+    let is_run = !observations.is_empty();
+    let mut sentences: Vec<String> = faults(violation, injections, is_run).into_iter().collect();
+    let mut roles = Vec::new();
+    for row in &violation.operations[violation.operations.len().saturating_sub(ROLES_LIMIT)..] {
+        let Some((text, deposed)) = role(row, observations) else { continue };
+        roles.push(NodeRole { operation: row.operation, text, is_deposed: deposed.is_some() });
+        let deposed = deposed.filter(|sentence| !sentences.contains(sentence));
+        sentences.extend(deposed);
+    }
+    sentences.extend(election(violation, observations));
+    (roles, sentences)
+}
+
+/// Names the newest leader, if it was first seen between the first invocation and the last answer.
+fn election(violation: &Violation, observations: &[Observation]) -> Option<String> {
+    let leader_at = |time: Nanos| {
+        let polls = observations.iter().take_while(|one| one.time <= time).filter_map(status);
+        polls.filter(|(_, role, _)| *role == "leader").map(|(node, _, term)| (term, node)).max()
+    };
+    let (first, old) = leader_at(violation.operations.first()?.invoked)?;
+    let (last, new) =
+        leader_at(violation.operations.iter().filter_map(|row| row.completed).max()?)?;
+    (last > first && old != new)
+        .then(|| format!("Meanwhile the leader changed from {old} to {new}."))
+}
+
+fn status(observation: &Observation) -> Option<(NodeId, &str, u64)> {
+    match &observation.what {
+        Observed::Status { node, role, term, .. } => Some((*node, role, *term)),
+        _ => None,
+    }
+}
+
+/// Returns the role of a node when it answered. If the node was a deposed leader at the invocation but not at the
+/// answer, returns both roles.
+fn role(row: &OperationRow, observations: &[Observation]) -> Option<(String, Option<String>)> {
+    let answered = role_at(row.node?, row.completed.unwrap_or(row.invoked), observations)?;
+    Some(match (role_at(row.node?, row.invoked, observations), answered) {
+        (Some((asked, Some(sentence))), (later, None)) => {
+            (format!("{asked}, then {later}"), Some(sentence))
+        }
+        (_, answered) => answered,
+    })
+}
+
+/// Returns the role of a node at a time. For a deposed leader, also returns a sentence that names its successor.
+fn role_at(
+    node: NodeId,
+    time: Nanos,
+    observations: &[Observation],
+) -> Option<(String, Option<String>)> {
+    let (before, after) =
+        observations.split_at(observations.partition_point(|one| one.time <= time));
+    let is_running = |one: &&Observation| !matches!(one.what, Observed::Exit { node: ended, .. } if ended == node);
+    let own = |one| status(one).filter(|(polled, ..)| *polled == node);
+    let text = |(_, role, term): (NodeId, &str, u64)| match term {
+        0 => label(role, 24),
+        _ => format!("{}, term {term}", label(role, 24)),
+    };
+    let soon = after.iter().take_while(|one| one.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS);
+    let next = soon.take_while(is_running).find_map(own);
+    let last @ (_, role, term) =
+        before.iter().rev().take_while(is_running).find_map(own).or(next)?;
+    let mut polls = before.iter().rev().filter_map(status);
+    if role == "leader"
+        && let Some((leader, _, newer)) =
+            polls.find(|(other, role, newer)| *other != node && *role == "leader" && *newer > term)
+    {
+        let sentence = format!(
+            "{node} had last reported that it led term {term}, but {leader} already led term {newer}."
+        );
+        return Some((format!("deposed {}", text(last)), Some(sentence)));
+    }
+    let change = next.filter(|next| *next != last).map(|next| format!(", then {}", text(next)));
+    Some((text(last) + &change.unwrap_or_default(), None))
+}
+
+/// Names the faults during a violation, or else the last one before it. A history from a file may not record its faults.
+fn faults(violation: &Violation, injections: &[Injection], is_run: bool) -> Option<String> {
+    let count = violation.faults.len();
+    if count > 0 {
+        let last = &violation.faults[count.saturating_sub(FAULTS_LIMIT)..];
+        let mut named: Vec<String> =
+            last.iter().map(|one| fault_text(&one.fault, &one.detail)).collect();
+        named.extend((count > FAULTS_LIMIT).then(|| format!("{} earlier", count - FAULTS_LIMIT)));
+        return Some(format!("Faults during these operations: {}.", named.join("; ")));
+    }
+    let Nanos(start) = violation.operations.first().filter(|_| is_run)?.invoked;
+    let healed = injections.iter().filter_map(|one| Some((one, start.checked_sub(one.end?.0)?)));
+    Some(match healed.min_by_key(|(_, ago)| *ago) {
+        Some((last, ago)) => {
+            let (last, ago) = (fault_text(&last.fault, &last.detail), duration(ago));
+            format!("No fault was active. The last one ({last}) had ended {ago} earlier.")
+        }
+        None => "No fault was active during or before these operations.".to_owned(),
+    })
+}
+
+/// Describes a fault and its target: `n2 killed`.
+pub(crate) fn fault_text(fault: &str, detail: &str) -> String {
+    let mut sides: Vec<&str> = detail.split(" ┃ ").collect();
+    sides.sort_by_key(|side| side.len());
+    let text = match (fault, &sides[..]) {
+        ("partition", [few, many]) if !detail.contains("bridged") => {
+            format!("{few} cut off from {many}")
+        }
+        ("partition", _) => format!("network partition {detail}"),
+        ("kill" | "crash", [nodes]) => format!("{nodes} killed"),
+        ("pause", [nodes]) => format!("{nodes} paused"),
+        (_, [few, many]) => format!("{fault}, with {few} cut off from {many}"),
+        _ => format!("{fault} {detail}"),
+    };
+    label(text.trim(), 90)
+}

@@ -1,0 +1,168 @@
+//! Explains violations to a reader who does not know the checker.
+//!
+//! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
+//! `transactions` recognise common violations by their operations. Any other violation is explained by the checker's own
+//! sentences. `cluster` adds the roles of the nodes and the faults. Nothing here changes a verdict or guesses a cause.
+
+mod cluster;
+mod collections;
+mod promise;
+mod proof;
+mod register;
+mod transactions;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use cluster::fault_text;
+pub(crate) use promise::promise;
+
+use super::Verdict;
+use super::document::{Check, Explanation, OutcomeKind, VerdictDocument, Violation};
+use super::facts::Injection;
+use crate::records::Observation;
+use crate::values::text::{capitalized, label, printable};
+use history::Operation;
+use proof::{Diagnosis, Proof};
+
+/// How many violations of a check are explained and drawn.
+pub(crate) const EXPLAINED: usize = 20;
+/// The maximum length of a headline, in characters.
+const HEADLINE_LIMIT: usize = 200;
+
+/// The recorded data that explanations use. Any part may be empty.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Recording<'a> {
+    pub(crate) workload: &'a str,
+    pub(crate) operations: &'a [Operation],
+    pub(crate) injections: &'a [Injection],
+    pub(crate) observations: &'a [Observation],
+}
+
+/// Adds an explanation to each of the first violations of a check, keeping any existing explanation.
+pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
+    for number in 0..check.violations.len().min(EXPLAINED) {
+        check.violations[number].explanation = Some(explanation(check, number, recording));
+    }
+}
+
+/// Returns the first violation of a document with its explanation.
+pub(crate) fn first(document: &VerdictDocument) -> Option<(&Violation, Explanation)> {
+    let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
+    Some((&check.violations[0], explanation(check, 0, &Recording::default())))
+}
+
+/// Says in one line what went wrong, or why there is no decision.
+pub(crate) fn headline(document: &VerdictDocument) -> String {
+    if let Some((_, explanation)) = first(document) {
+        return explanation.headline;
+    }
+    match document.checks.iter().find(|check| check.verdict == document.verdict) {
+        Some(check) if check.verdict == Verdict::Valid => "No violation was found".to_owned(),
+        Some(check) => capitalized(&label(&check.message, HEADLINE_LIMIT)),
+        None => "The run has not been judged".to_owned(),
+    }
+}
+
+fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Explanation {
+    let violation = &check.violations[number];
+    if let Some(explanation) = &violation.explanation {
+        return explanation.clone();
+    }
+    let culprit = culprit(violation, recording.workload);
+    let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
+    let is_register = matches!(recording.workload, "kv" | "register");
+    let diagnosis = match &proof {
+        Some(proof) if is_register => register::diagnose(proof),
+        Some(proof) => collections::diagnose(proof, recording.workload),
+        None => transactions::diagnose(violation),
+    };
+    let diagnosis = diagnosis.unwrap_or_else(|| general(check, number, proof.as_ref()));
+    let mut reasons = reasons(violation, &diagnosis);
+    let register = proof.filter(|_| is_register);
+    reasons.extend(register.and_then(|proof| register::latest_value(&proof, recording.operations)));
+    let (roles, circumstances) =
+        cluster::describe(violation, recording.injections, recording.observations);
+    Explanation {
+        headline: label(diagnosis.headline.trim_end_matches('.'), HEADLINE_LIMIT),
+        promise: promise(check, recording.workload),
+        culprit,
+        contradicted: diagnosis.contradicted,
+        objection: label(
+            &diagnosis.objection.unwrap_or_else(|| objection(violation, culprit)),
+            200,
+        ),
+        reasons: reasons.iter().map(|reason| printable(reason)).collect(),
+        roles,
+        circumstances,
+    }
+}
+
+/// Returns the operation whose answer shows the violation. A cycle has no such operation.
+fn culprit(violation: &Violation, workload: &str) -> Option<u64> {
+    let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
+    let blocked = &violation.blocked;
+    let row = match workload {
+        _ if !violation.cycle.is_empty() => None,
+        _ if !blocked.is_empty() => {
+            answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
+        }
+        "lock" => answered.rfind(|row| {
+            let named = format!("{} ({}", row.text, row.process);
+            violation
+                .sentences
+                .iter()
+                .any(|sentence| sentence.starts_with("But ") && sentence.contains(&named))
+        }),
+        "watch" => answered.rfind(|row| row.text.starts_with("watch")),
+        "bank" | "bank-overdraft" | "broadcast" | "g-set" | "g-counter" | "pn-counter" => {
+            answered.rfind(|row| row.text.starts_with("read"))
+        }
+        "unique-ids" | "echo" => answered.next_back(),
+        _ => None,
+    };
+    row.map(|row| row.operation)
+}
+
+/// Chooses the headline of a violation that no module recognises.
+fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis {
+    let violation = &check.violations[number];
+    // A check's message describes only its first violation. For transactions, the message just names the anomaly.
+    let has_message = number == 0 && check.name != "isolation";
+    let row = |index| violation.operations.iter().find(|row| row.operation == index);
+    Diagnosis::new(match (proof, &violation.sentences[..]) {
+        _ if has_message && check.name == "watches" => capitalized(&check.message),
+        (_, [only]) => only.clone(),
+        (Some(proof), _) if !violation.blocked.is_empty() => format!(
+            "{} answered {}{}, which no order of the operations explains",
+            proof.node(),
+            row(proof.culprit.index).map_or(String::new(), |row| label(&row.text, 60)),
+            proof.key(" for ")
+        ),
+        (_, [first, ..]) if !has_message => first.clone(),
+        _ => capitalized(&check.message),
+    })
+}
+
+fn objection(violation: &Violation, culprit: Option<u64>) -> String {
+    match violation.blocked.iter().find(|blocked| Some(blocked.operation) == culprit) {
+        Some(blocked) => format!("counting only these operations, it {}", blocked.why),
+        None => culprit.map_or("", |_| "this answer breaks the promise").to_owned(),
+    }
+}
+
+/// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
+fn reasons(violation: &Violation, diagnosis: &Diagnosis) -> Vec<String> {
+    let sentences = violation.sentences.iter().filter(|one| **one != diagnosis.headline).cloned();
+    if !violation.cycle.is_empty() {
+        return transactions::reasons(violation);
+    }
+    if diagnosis.reasons.is_empty() {
+        let scope = "These states count only the operations shown; the whole history may have others in between.";
+        return sentences.chain((!violation.steps.is_empty()).then(|| scope.to_owned())).collect();
+    }
+    // Keep the checker's advice about possible recording mistakes, which precedes its proof.
+    let openings = [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
+    let advice = sentences.take_while(|one| !openings.iter().any(|words| one.contains(words)));
+    advice.chain(diagnosis.reasons.iter().cloned()).collect()
+}

@@ -1,0 +1,106 @@
+//! The recorded operations of a violation, and the phrases that all diagnoses use for them.
+
+use crate::values::text::{duration, label};
+use crate::verdicts::document::Violation;
+use history::{Operation, Outcome};
+use serde_json::Value;
+
+/// The maximum length of a key or value in a sentence, in characters.
+const VALUE_LIMIT: usize = 36;
+/// The maximum size of a counterexample to match against common violation patterns.
+const OPERATIONS_LIMIT: usize = 200;
+
+/// What is wrong in a counterexample.
+#[derive(Default)]
+pub(super) struct Diagnosis {
+    pub(super) headline: String,
+    /// The earlier operation that the wrong answer contradicts.
+    pub(super) contradicted: Option<u64>,
+    /// What is wrong with the answer, in a few words.
+    pub(super) objection: Option<String>,
+    /// A complete proof. Empty if the checker's sentences are needed.
+    pub(super) reasons: Vec<String>,
+}
+
+impl Diagnosis {
+    pub(super) fn new(headline: String) -> Self {
+        Self { headline, ..Self::default() }
+    }
+}
+
+/// A counterexample, divided into the operation with the wrong answer and the others.
+pub(super) struct Proof<'a> {
+    pub(super) violation: &'a Violation,
+    pub(super) culprit: &'a Operation,
+    pub(super) others: Vec<&'a Operation>,
+}
+
+impl<'a> Proof<'a> {
+    /// Returns `None` if the counterexample is large, or if `all` lacks one of its operations.
+    pub(super) fn new(
+        violation: &'a Violation,
+        culprit: u64,
+        all: &'a [Operation],
+    ) -> Option<Self> {
+        if violation.operations.len() > OPERATIONS_LIMIT {
+            return None;
+        }
+        let find = |index| Some(&all[all.binary_search_by_key(&index, |one| one.index).ok()?]);
+        let indexes = violation.operations.iter().map(|row| row.operation);
+        let others = indexes.filter(|index| *index != culprit).map(find).collect::<Option<_>>()?;
+        Some(Self { violation, culprit: find(culprit)?, others })
+    }
+
+    /// Returns the node that gave the wrong answer, as the subject of a sentence.
+    pub(super) fn node(&self) -> String {
+        self.culprit.node.map_or("The system".to_owned(), |node| node.to_string())
+    }
+
+    /// Returns the key after `prefix`, or nothing if the history has no keys.
+    pub(super) fn key(&self, prefix: &str) -> String {
+        let key = self.culprit.key.as_ref();
+        key.map_or(String::new(), |key| format!("{prefix}{}", label(key, VALUE_LIMIT)))
+    }
+
+    /// Returns the successful operations that had ended before the culprit began, the latest first.
+    pub(super) fn before(&self) -> impl Iterator<Item = &'a Operation> {
+        let others = self.others.iter().rev().copied();
+        others.filter(|one| answer(one).is_some() && precedes(one, self.culprit))
+    }
+
+    /// Names an operation with its client: `c5's write 3`.
+    pub(super) fn name(&self, operation: &Operation) -> String {
+        let row = self.violation.operations.iter().find(|row| row.operation == operation.index);
+        format!("{}'s {}", operation.process, label(row.map_or("", |row| &row.text), 60))
+    }
+
+    /// Says that `earlier` had ended before the culprit began.
+    pub(super) fn precedence(&self, earlier: &Operation) -> String {
+        let has_clock = self.violation.operations.iter().all(|row| row.place.is_none());
+        let gap =
+            earlier.end.filter(|_| has_clock).map(|end| self.culprit.start.saturating_sub(end));
+        let gap = gap.map_or(String::new(), |gap| format!(" {}", duration(gap)));
+        let Operation { process, f, .. } = self.culprit;
+        format!("{} had finished{gap} before {process}'s {f} began.", self.name(earlier))
+    }
+}
+
+pub(super) fn precedes(first: &Operation, second: &Operation) -> bool {
+    first.end.is_some_and(|end| end < second.start)
+}
+
+pub(super) fn answer(operation: &Operation) -> Option<&Value> {
+    match &operation.outcome {
+        Outcome::Ok { value, .. } => Some(value),
+        _ => None,
+    }
+}
+
+pub(super) fn has_failed(operation: &Operation) -> bool {
+    matches!(operation.outcome, Outcome::Fail { .. })
+}
+
+/// Formats a value for a sentence.
+pub(super) fn shown(value: &Value) -> String {
+    label(&history::value_text(value), VALUE_LIMIT)
+}

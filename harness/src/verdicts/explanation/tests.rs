@@ -1,0 +1,104 @@
+//! Judges small histories and compares their explanations.
+
+use crate::verdicts::Explanation;
+use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
+use serde_json::{Value, json};
+
+/// Explains a sequential history. Each operation is written as `function argument answer`, and operation `i` is invoked
+/// at `10 * i` ms. Reads go to n2, and other operations to n1. Each poll is (time in ms, node, role, term).
+fn explain(workload: &str, operations: &str, polls: &[(u64, &str, &str, u64)]) -> Explanation {
+    let mut text = format!("{}\n", json!({"history": 1, "workload": workload, "initial": null}));
+    for (process, operation) in operations.split("; ").enumerate() {
+        let words: Vec<&str> = operation.split(' ').collect();
+        let (f, node) = (words[0], if words[0] == "read" { "n2" } else { "n1" });
+        for (index, (kind, value)) in
+            (2 * process..).zip([("invoke", words[1]), ("ok", words[words.len() - 1])])
+        {
+            let (value, time) = (serde_json::from_str::<Value>(value).unwrap(), index * 5_000_000);
+            let mut event = json!({"index": index, "time": time, "process": process, "type": kind, "f": f, "value": value, "node": node});
+            if !matches!(workload, "broadcast" | "append") {
+                event["key"] = "k7".into();
+            }
+            text += &format!("{event}\n");
+        }
+    }
+    let poll = |(ms, node, role, term): &(u64, &str, &str, u64)| {
+        let status = json!({"time": ms * 1_000_000, "type": "status", "node": node, "role": role, "term": term, "commit": 0, "last": 0});
+        serde_json::from_value(status).unwrap()
+    };
+    let (file, options) = (tempfile::NamedTempFile::new().unwrap(), CheckOptions::default());
+    std::fs::write(&file, text).unwrap();
+    let mut input = CheckInput::from_file(file.path(), &options).unwrap();
+    input.observations = polls.iter().map(poll).collect();
+    let (document, _) = judge(&input, &options).unwrap();
+    document.violations().next().expect(operations).explanation.clone().unwrap()
+}
+
+#[test]
+fn headlines_use_the_words_of_the_workload() {
+    for (workload, operations, headline) in [
+        (
+            "kv",
+            "write 41; write 69; read null 41",
+            "n2 returned 41 for k7 after 69 had been acknowledged",
+        ),
+        ("kv", "write 41; read null", "n2 returned no value for k7 after 41 had been acknowledged"),
+        ("kv", "read null; read null 5", "n2 returned 5 for k7, which no write explains"),
+        (
+            "kv",
+            "write 1; cas [1,2]; cas [1,3]",
+            "Two compare-and-sets of k7 both succeeded in replacing 1",
+        ),
+        (
+            "queue",
+            "enqueue 1; dequeue null",
+            "n1 said that the queue k7 was empty after item 1 had been enqueued",
+        ),
+        (
+            "queue",
+            "enqueue 1; dequeue null 1; dequeue null 1",
+            "The queue k7 handed out item 1 twice",
+        ),
+        (
+            "queue",
+            "enqueue 1; enqueue 2; dequeue null 2",
+            "n1 handed out item 2 of the queue k7 before the older item 1",
+        ),
+        (
+            "set",
+            "add 1; read null []",
+            "n2 returned the set k7 without 1 after adding it had been acknowledged",
+        ),
+        (
+            "broadcast",
+            r#"broadcast 1; read "final" []"#,
+            "n2 lacked message 1 at the end, although its broadcast had been acknowledged",
+        ),
+        (
+            "append",
+            r#"txn [["append","x",1]]; txn [["r","x",null]] [["r","x",[]]]"#,
+            "Transaction T2 missed what T1 wrote to key x, although T1 came first",
+        ),
+    ] {
+        assert_eq!(explain(workload, operations, &[]).headline, headline);
+    }
+}
+
+#[test]
+fn the_latest_value_is_named_even_if_the_proof_does_not_need_it() {
+    let explanation =
+        explain("kv", "write 290; write 298; cas [298,350]; cas [350,398]; read null 290", &[]);
+    let reasons = explanation.reasons.join(" ");
+    assert!(reasons.contains("last value acknowledged before this read was 398"), "{reasons}");
+    assert!(!reasons.contains("finds"), "{reasons}");
+}
+
+#[test]
+fn a_leader_is_deposed_only_after_another_was_seen() {
+    let role = |elected_ms| {
+        let polls = [(0, "n2", "leader", 1), (elected_ms, "n1", "leader", 2)];
+        explain("kv", "write 41; read null", &polls).roles.pop().unwrap().text
+    };
+    assert_eq!(role(1), "deposed leader, term 1");
+    assert_eq!(role(16), "leader, term 1");
+}

@@ -1,0 +1,189 @@
+//! Reads a history in any supported format.
+//!
+//! The format is detected from the first bytes, unless the caller names it. The harness's own format is parsed as it
+//! streams in, on all processors. The other formats are read into memory first, up to a limit.
+
+use super::CheckOptions;
+use super::limited::{LimitedReader, ReadLimits};
+use super::open::Input;
+use crate::values::exit::Failure;
+use history::{
+    ForeignOptions, Format, History, HistoryError, LONGEST_LINE_BYTES, Name, Outcome, Unrecognised,
+};
+use std::io::{Error, ErrorKind, Read};
+use std::path::Path;
+
+/// The largest foreign history that is read, in bytes after decompression.
+const FOREIGN_LIMIT_BYTES: u64 = 4 << 30;
+/// How much of a foreign history is read at a time, in bytes.
+const CHUNK_BYTES: u64 = 1 << 20;
+/// How much of a converted text is searched for its format, in bytes.
+const SEARCHED_BYTES: usize = 16 << 20;
+
+/// The path that means standard input.
+pub const STDIN: &str = "-";
+
+/// Returns the name that messages use for `path`.
+pub(crate) fn name(path: &Path) -> String {
+    match path.to_str() {
+        Some(STDIN) => "standard input".to_owned(),
+        _ => path.display().to_string(),
+    }
+}
+
+/// Reads the history at `path`, in the format and with the settings of the limits' options.
+///
+/// # Errors
+/// When the file cannot be read or is not a history, or when a limit is reached. [`ReadLimits::halt`] says which.
+pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Failure> {
+    let (options, stop) = (limits.options, || limits.is_reached());
+    let mut input = Input::open(path, limits).map_err(|e| unreadable(path, &e))?;
+    if input.beginning.is_empty() {
+        return Err(malformed(path, &HistoryError::Empty));
+    }
+    if !history::is_plain(&input.beginning) {
+        let bytes = read_rest(path, &mut input, None)?;
+        let plain = history::to_plain_until(bytes.into(), &stop);
+        input.beginning = plain.map_err(|e| malformed(path, &e))?.into_owned();
+    }
+    let beginning = &input.beginning[..input.beginning.len().min(SEARCHED_BYTES)];
+    let format = match options.format {
+        Some(format) => format,
+        None => Format::detect(beginning).ok_or_else(|| unknown_format(path, beginning))?,
+    };
+    if format == Format::Jsonl && options.independent {
+        let problem = format!("{} has its keys in `key` fields", name(path));
+        return Err(Failure::usage(format!("{problem}; `--independent` is for other formats")));
+    }
+    let read = if format == Format::Jsonl {
+        history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
+    } else {
+        let bytes = read_rest(path, &mut input, Some(format))?;
+        foreign_options(format, options).read_until(&bytes, &stop)
+    };
+    let mut history = read.map_err(|error| malformed(path, &error))?;
+    override_with(&mut history, options);
+    Ok(history)
+}
+
+pub(super) fn unreadable(path: &Path, error: &Error) -> Failure {
+    let failure = Failure::usage(format!("cannot read {}: {error}", name(path)));
+    if error.kind() == ErrorKind::NotFound {
+        failure.hint("`harness list runs` lists the existing runs")
+    } else {
+        failure
+    }
+}
+
+/// Opens a file for streaming, and returns its format. Returns `None` if the caller must fall back to [`read`].
+pub(super) fn open_plain<'a>(
+    path: &Path,
+    limits: &'a ReadLimits<'a>,
+) -> Option<(Format, Input<'a>)> {
+    // Only a regular file can be read again.
+    if path == Path::new(STDIN) || !path.is_file() {
+        return None;
+    }
+    let input =
+        Input::open(path, limits).ok().filter(|input| history::is_plain(&input.beginning))?;
+    Some((limits.options.format.or_else(|| Format::detect(&input.beginning))?, input))
+}
+
+/// Returns the line number of the event at `index`, or `None` if the file cannot be read again within the limits.
+pub(super) fn line_of_event(path: &Path, limits: &ReadLimits<'_>, index: u64) -> Option<u64> {
+    let (format, mut input) = open_plain(path, limits)?;
+    history::line_of_event(&read_rest(path, &mut input, Some(format)).ok()?, format, index)
+}
+
+/// Takes the whole input into memory. Refuses it as soon as it, or one of its lines, is too long.
+fn read_rest(
+    path: &Path,
+    input: &mut Input<'_>,
+    format: Option<Format>,
+) -> Result<Vec<u8>, Failure> {
+    // The other formats may hold a whole history in one line.
+    let has_lines =
+        matches!(format, Some(Format::Txt | Format::Log | Format::Awdit | Format::IsoVista));
+    let mut bytes = std::mem::take(&mut input.beginning);
+    let mut line_start = 0;
+    loop {
+        if input.size.max(bytes.len() as u64) > FOREIGN_LIMIT_BYTES {
+            let problem =
+                format!("{} is larger than {} GiB", name(path), FOREIGN_LIMIT_BYTES >> 30);
+            return Err(Failure::usage(format!("{problem}, the limit for this format")));
+        }
+        while has_lines && let Some(window) = bytes[line_start..].get(..LONGEST_LINE_BYTES as usize)
+        {
+            let newline = window.iter().rposition(|byte| *byte == b'\n');
+            line_start += 1 + newline.ok_or_else(|| long_line(path, &bytes[..line_start]))?;
+        }
+        let read = input.rest.by_ref().take(CHUNK_BYTES).read_to_end(&mut bytes);
+        if read.map_err(|e| unreadable(path, &e))? == 0 {
+            return Ok(bytes);
+        }
+    }
+}
+
+/// Returns the error for a line that is too long. `before` holds the lines before it.
+fn long_line(path: &Path, before: &[u8]) -> Failure {
+    let line = 1 + before.iter().filter(|byte| **byte == b'\n').count() as u64;
+    let problem = format!("the line is longer than {LONGEST_LINE_BYTES} bytes");
+    malformed(path, &HistoryError::Event { line, column: LONGEST_LINE_BYTES, problem })
+}
+
+fn unknown_format(path: &Path, beginning: &[u8]) -> Failure {
+    if let Some(found) = Unrecognised::explain(beginning) {
+        return Failure::usage(format!("{} {}", name(path), found.problem)).hint(found.advice);
+    }
+    let known: Vec<&str> = Format::ALL.iter().map(|format| format.name()).collect();
+    Failure::usage(format!("{} does not begin like a history", name(path)))
+        .hint(format!("if it is one, say how it is written: `--format {}`", known.join("|")))
+}
+
+fn foreign_options(format: Format, options: &CheckOptions) -> ForeignOptions {
+    ForeignOptions {
+        workload: options.workload.clone(),
+        independent: options.independent,
+        initial: options.initial.clone(),
+        ..ForeignOptions::new(format)
+    }
+}
+
+/// Applies the command-line options to the history. A counterexample written from this history contains these options,
+/// so `harness check` finds it invalid without any flags.
+pub(super) fn override_with(history: &mut History, options: &CheckOptions) {
+    if let Some(workload) = &options.workload {
+        history.header.workload.clone_from(workload);
+        history.workload_assumed = false;
+    }
+    if let Some(initial) = &options.initial {
+        history.header.initial.clone_from(initial);
+        history.initial_assumed = false;
+    }
+    if options.consistency.is_some() {
+        history.header.consistency.clone_from(&options.consistency);
+    }
+    if options.cas_fail_observes {
+        for operation in &mut history.operations {
+            if let (true, Outcome::Fail { error, .. }) =
+                (operation.f.as_str() == "cas", &mut operation.outcome)
+            {
+                *error = Some(Name::from(workloads::MISMATCH));
+            }
+        }
+    }
+}
+
+pub(super) fn malformed(path: &Path, error: &HistoryError) -> Failure {
+    let failure = Failure::usage(format!("{} is not a history: {error}", name(path)));
+    match error {
+        HistoryError::Workload { .. } => failure.hint(
+            "name the workload with `--workload`; `harness list workloads` shows all workloads",
+        ),
+        HistoryError::Event { column: LONGEST_LINE_BYTES, .. } => failure.hint(format!(
+            "a line may have {} MiB; `harness help guide` lists all limits",
+            LONGEST_LINE_BYTES >> 20
+        )),
+        _ => failure,
+    }
+}

@@ -1,0 +1,41 @@
+//! Tells the check of transactions what only the run folder knows: which reads are final, and which ran on replicas.
+//!
+//! The marks are added to the history in memory. A counterexample keeps them, and `history.jsonl` stays as recorded.
+
+use super::{CheckInput, CheckOptions};
+use crate::plans::Plan;
+use crate::records::Observed;
+use crate::records::event::Phase;
+use crate::systems::{self, Primary};
+use crate::verdicts;
+use history::Nanos;
+
+/// Marks the reads of a run.
+pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
+    let settled = settled_since(recorded);
+    let Some(plan) = &recorded.plan else { return };
+    let Some(workload) = plan.workload() else { return };
+    let history = &mut recorded.history;
+    if let Some(from) = settled {
+        workload.mark_final_reads(history, from, plan.nodes);
+    }
+    // A level on the command line applies to all nodes alike.
+    if let (Some(primary), None) = (primary(plan), &options.consistency) {
+        workload.mark_replica_reads(history, primary.node);
+        history.header.consistency = Some(primary.level.to_owned());
+    }
+}
+
+/// Returns the promise of the primary, if the system has replicas that promise less.
+fn primary(plan: &Plan) -> Option<Primary> {
+    let find = systems::built_in(&plan.system)?.profile().clients.primary.as_ref()?;
+    find(plan.isolation?, plan.nodes, plan.consistency.as_deref()?)
+}
+
+/// Returns when the final reads began, if every fault had been healed by then.
+fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
+    let final_reads = Observed::Phase { phase: Phase::FinalReads };
+    let from = recorded.observations.iter().find(|one| one.what == final_reads)?.time;
+    let injections = verdicts::injections(&recorded.receipts, &recorded.history.nemesis);
+    injections.iter().all(|fault| fault.end.is_some_and(|end| end <= from)).then_some(from)
+}

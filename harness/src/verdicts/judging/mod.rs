@@ -1,0 +1,520 @@
+//! Judges a run folder or a history from a file.
+//!
+//! `harness run` judges the run with this module at its end, and `harness check` can do so again at any time with the
+//! same result. This module reads the files and passes their contents to the pure checks of [`crate::verdicts`]. The
+//! clock is only used for the time limit of the search. Reaching the limit can only change the verdict to unknown.
+//!
+//! If the harness was killed, the folder is judged by what it contains. Complete lines count, a torn last line does
+//! not, and if a file is missing, its check is unknown.
+
+pub mod certificate;
+mod input;
+mod limited;
+mod load;
+mod marks;
+mod memory;
+mod open;
+mod streamed;
+
+pub use input::STDIN;
+pub(crate) use input::name as input_name;
+pub(crate) use limited::ReadLimits;
+pub use load::{CheckInput, original_directory, read_plan};
+pub(crate) use load::{locate, read_cluster_events};
+
+use crate::records::Observed;
+use crate::records::event::Phase;
+use crate::records::{RunFolder, write_json};
+use crate::systems::{self, KnownBug};
+use crate::values::duration;
+use crate::values::exit::Failure;
+use crate::verdicts::{
+    self, Check, Coverage, Facts, HarnessFacts, OutcomeCounts, Seconds, Verdict, VerdictDocument,
+    Violation,
+};
+use checker::{Halt, Limits, Order};
+use history::{Format, Header, History, Nanos, Outcome};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+use workloads::{DecodeError, JudgeOptions, Workload};
+
+/// The name of the check that reports a failure of the run itself.
+const RUN: &str = "run";
+
+/// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
+/// starting the thread would take longer than counting.
+const MANY_OPERATIONS: usize = 100_000;
+
+/// The options for judging a run or history.
+#[derive(Clone, Debug)]
+pub struct CheckOptions {
+    /// Overrides the workload in the header.
+    pub workload: Option<String>,
+    /// Overrides the initial value of keys in the header.
+    pub initial: Option<Value>,
+    /// Overrides the promised consistency model in the header.
+    pub consistency: Option<String>,
+    /// Whether every failed compare-and-set counts as a mismatch.
+    pub cas_fail_observes: bool,
+    /// The format of a history file; `None` to detect it.
+    pub format: Option<Format>,
+    /// Whether each value of a foreign history is a pair of a key and a value.
+    pub independent: bool,
+    /// Whether to return a legal order of the operations of each valid key.
+    pub certify: bool,
+    /// Whether to plant violations into copies of a valid history. This step gets a separate time limit of `budget`.
+    pub prove: bool,
+    /// The time limit of reading a file and of the search. The verdict is unknown for keys that are undecided by then.
+    pub budget: Duration,
+    /// The memory limit of the whole process, including the history, in bytes.
+    pub memory_bytes: u64,
+    /// Set to true to stop the search early, for example after a signal. Undecided keys then stay unknown.
+    pub cancelled: Arc<AtomicBool>,
+}
+
+impl Default for CheckOptions {
+    fn default() -> Self {
+        Self {
+            workload: None,
+            initial: None,
+            consistency: None,
+            cas_fail_observes: false,
+            format: None,
+            independent: false,
+            certify: false,
+            prove: false,
+            budget: Duration::from_secs(60),
+            memory_bytes: 2 << 30,
+            cancelled: Arc::default(),
+        }
+    }
+}
+
+impl CheckOptions {
+    fn unlimited() -> Self {
+        Self { budget: Duration::MAX, memory_bytes: u64::MAX, ..Self::default() }
+    }
+}
+
+/// The contents of a run or history, and its verdict.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct CheckOutput {
+    /// The files that were judged.
+    pub recorded: CheckInput,
+    /// The verdict.
+    pub document: VerdictDocument,
+    /// A legal order of the operations of each valid key, if requested.
+    pub orders: Vec<Order>,
+}
+
+/// Judges a history file with the workload's check only. The other checks need a run folder.
+///
+/// # Errors
+/// When the file cannot be read, or is not a history of a known workload.
+pub fn judge_file(path: &Path, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+    read_and_judge(path, options, &|_| ())
+}
+
+/// Judges a file. If the general reader is needed, calls `on_read` between reading and judging.
+pub(crate) fn read_and_judge(
+    path: &Path,
+    options: &CheckOptions,
+    on_read: &dyn Fn(&CheckInput),
+) -> Result<CheckOutput, Failure> {
+    let limits = ReadLimits::new(options);
+    if let Some(output) = streamed::judge(path, &limits) {
+        return Ok(output);
+    }
+    let history = input::read(path, &limits);
+    if let Some(output) = unread(path, "history", &limits) {
+        return Ok(output);
+    }
+    let recorded = CheckInput::of_history(input::name(path), history?);
+    on_read(&recorded);
+    let (document, orders) = judge_since(&recorded, options, limits.started)?;
+    Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an unknown verdict if reading was cut short by the time or memory limit.
+pub(crate) fn unread(path: &Path, check: &str, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
+    let (message, hint) = why_unread(limits.options, limits.halt()?);
+    let mut check = Check::new(check, Verdict::Unknown, message);
+    check.hints.push(hint.to_owned());
+    let name = input::name(path);
+    let document = VerdictDocument {
+        provisional: false,
+        verdict: Verdict::Unknown,
+        checks: vec![check],
+        ..VerdictDocument::provisional(&name)
+    };
+    let history =
+        History::from_events(Header::new("unread"), Vec::new(), history::Order::Time).ok()?;
+    Some(CheckOutput {
+        recorded: CheckInput::of_history(name, history),
+        document,
+        orders: Vec::new(),
+    })
+}
+
+/// Returns the message and the hint for a file whose reading was cut short.
+fn why_unread(options: &CheckOptions, halt: Halt) -> (String, &'static str) {
+    let (reason, hint) = match halt {
+        Halt::Bytes => (
+            format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
+            "allow more memory: `harness check … --memory 8GiB`",
+        ),
+        _ => (stop_reason(options), "allow more time: `harness check … --budget 10m`"),
+    };
+    (format!("{reason} before the whole file was read"), hint)
+}
+
+/// Judges a run folder with all checks. If the folder says that the run failed, its files may be incomplete. The
+/// verdict is then an error, unless there is a violation.
+///
+/// # Errors
+/// When the folder does not contain a run, or when an operation does not belong to the workload.
+pub fn judge_folder(folder: &RunFolder, options: &CheckOptions) -> Result<CheckOutput, Failure> {
+    judge_run(folder, CheckInput::from_folder(folder)?, options, Instant::now())
+}
+
+/// Judges a run whose files have been read. The time limit counts from `since`.
+pub(crate) fn judge_run(
+    folder: &RunFolder,
+    mut recorded: CheckInput,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<CheckOutput, Failure> {
+    if let Some(document) = unjudgeable(&recorded) {
+        return Ok(CheckOutput { recorded, document, orders: Vec::new() });
+    }
+    marks::add(&mut recorded, options);
+    input::override_with(&mut recorded.history, options);
+    let (mut document, orders) = judge_since(&recorded, options, since)?;
+    let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
+    document.checks.extend(earlier.filter(|c| c.name == RUN && c.verdict == Verdict::Error));
+    document.verdict = VerdictDocument::worst(&document.checks);
+    Ok(CheckOutput { recorded, document, orders })
+}
+
+/// Returns an error document if the run must not be judged: nodes bypassed the proxies, or the audit could not rule
+/// that out. Even a violation in such a run proves nothing.
+fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
+    let seen = recorded.observations.iter().find_map(|observation| match &observation.what {
+        Observed::Unaudited { text } => Some(text),
+        _ => None,
+    })?;
+    Some(error_document(&recorded.name, &Failure::environment(seen.clone())))
+}
+
+/// Returns the verdict document of a run that failed before anything was judged.
+#[must_use]
+pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
+    VerdictDocument {
+        provisional: false,
+        verdict: Verdict::Error,
+        checks: vec![Check::new(RUN, Verdict::Error, failure.message.clone())],
+        ..VerdictDocument::provisional(run)
+    }
+}
+
+/// Writes the verdict and its counterexample to the run folder. If there is no counterexample, removes any that an
+/// earlier verdict left.
+///
+/// # Errors
+/// When a file cannot be written.
+pub fn save(
+    folder: &RunFolder,
+    recorded: &CheckInput,
+    document: &VerdictDocument,
+) -> Result<(), Failure> {
+    let path = folder.counterexample();
+    let written = match document.violations().next() {
+        Some(violation) => File::create(&path)
+            .and_then(|file| write_counterexample(file, &recorded.history, violation)),
+        None => match std::fs::remove_file(&path) {
+            Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
+            _ => Ok(()),
+        },
+    };
+    written.map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
+    write_json(&folder.verdict(), document).map_err(|e| Failure::environment(e.to_string()))
+}
+
+/// Writes the operations of a violation as a history. If earlier operations are left out, the
+/// history starts with the state after them.
+pub(crate) fn write_counterexample(
+    file: impl io::Write,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
+    let operations = violation.operations.iter().map(|row| row.operation).collect();
+    let workload = workloads::by_name(&history.header.workload);
+    if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {
+        return history::write_counterexample(file, &part, &operations).map(drop);
+    }
+    let Some(earlier) = &violation.earlier else {
+        return history::write_counterexample(file, history, &operations).map(drop);
+    };
+    let earlier = checker::Earlier { operations: earlier.operations, state: earlier.state.clone() };
+    let header =
+        workloads::counterexample_header(&history.header, violation.key.as_deref(), &earlier);
+    let part = History::from_events(header, history.select(&operations), history.order);
+    let part = part.map_err(io::Error::other)?;
+    history::write_counterexample(file, &part, &operations).map(drop)
+}
+
+/// Judges the contents of a run or history.
+///
+/// # Errors
+/// When the workload is unknown, or when an operation does not belong to it.
+pub fn judge(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    judge_since(recorded, options, Instant::now())
+}
+
+/// Like [`judge`], but the time limit counts from `since`.
+fn judge_since(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+    since: Instant,
+) -> Result<(VerdictDocument, Vec<Order>), Failure> {
+    let workload = find_workload(recorded, options)?;
+    let injections = verdicts::injections(&recorded.receipts, &recorded.history.nemesis);
+    let nothing = Vec::new();
+    let functions = match &recorded.plan {
+        Some(plan) => plan.functions(workload),
+        None => workload.functions().to_vec(),
+    };
+    let facts = Facts {
+        requested: recorded.plan.as_ref().map_or(&nothing, |plan| &plan.faults),
+        nodes: recorded.plan.as_ref().map_or(0, |plan| plan.nodes),
+        own_clients: recorded.plan.as_ref().is_some_and(|plan| !systems::is_file(&plan.system)),
+        recovery_claimed: recorded.plan.as_ref().is_none_or(|plan| !plan.recovery_unclaimed),
+        recovery_limit: recorded.plan.as_ref().map_or(Duration::ZERO, |plan| plan.recovery_limit),
+        functions: &functions,
+        history: &recorded.history,
+        injections: &injections,
+        observations: &recorded.observations,
+    };
+    let started = Instant::now();
+    let judged = || check_workload(workload, &facts, options, since, &recorded.name);
+    let counted = || (counts(&facts), seconds(&facts));
+    let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
+        (judged(), counted())
+    } else {
+        std::thread::scope(|scope| {
+            let counted = scope.spawn(counted);
+            (judged(), counted.join().expect("to count cannot panic"))
+        })
+    };
+    let (mut check, orders) = judged?;
+    check.warnings.extend(verdicts::unsuccessful(&facts, &counts));
+    let mut checks = vec![check];
+    checks[0].warnings.extend(recorded.notes.iter().cloned());
+    let coverage = match &recorded.plan {
+        Some(plan) => {
+            let coverage = run_checks(&facts, &mut checks);
+            verdicts::note_stalled_rounds(&mut checks, &facts, &plan.rounds, plan.time);
+            checks.extend(verdicts::replicas(&facts));
+            checks.extend(systems::is_file(&plan.system).then(|| verdicts::clients(&facts)));
+            checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(&facts)));
+            coverage
+        }
+        None => Coverage::default(),
+    };
+    checks.extend(recorded.revisions.as_deref().map(verdicts::revisions));
+    if options.prove && checks[0].verdict == Verdict::Valid {
+        let stop = stop(options, Instant::now());
+        checks.push(verdicts::planted(workload, facts.history, &judge_options(options, &stop)));
+    }
+    name_known_bugs(&mut checks, recorded, &facts);
+    let document = VerdictDocument {
+        format: VerdictDocument::FORMAT,
+        verdict: VerdictDocument::worst(&checks),
+        provisional: false,
+        checks,
+        counts,
+        coverage,
+        harness: harness_facts(&facts),
+        seconds: Seconds { check: started.elapsed().as_secs_f64(), ..seconds },
+        run: recorded.name.clone(),
+    };
+    Ok((document, orders))
+}
+
+fn find_workload(
+    recorded: &CheckInput,
+    options: &CheckOptions,
+) -> Result<&'static dyn Workload, Failure> {
+    let (name, place) = match &options.workload {
+        Some(name) => (name.as_str(), "--workload"),
+        None => (recorded.history.header.workload.as_str(), "the history's header"),
+    };
+    let known: Vec<&str> = workloads::all().iter().map(|workload| workload.name()).collect();
+    workloads::by_name(name).ok_or_else(|| Failure::unknown_name("workload", name, place, &known))
+}
+
+/// Runs the workload's own check within the time and memory limits.
+fn check_workload(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &CheckOptions,
+    since: Instant,
+    name: &str,
+) -> Result<(Check, Vec<Order>), Failure> {
+    let stop = stop(options, since);
+    let judged = verdicts::workload(workload, facts, &judge_options(options, &stop), &|| {
+        stop_reason(options)
+    });
+    judged.map_err(|error| match &error {
+        DecodeError::Operation { operation, .. } => {
+            let line = input::line_of_event(Path::new(name), &ReadLimits::new(options), *operation);
+            let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
+            Failure::usage(format!("{name}: {error}{line}")).hint(format!(
+                "it was read as workload `{}`; name another with `--workload`",
+                workload.name()
+            ))
+        }
+        DecodeError::Initial { .. } => Failure::usage(format!("{name}: {error}")),
+    })
+}
+
+/// Returns a function that says whether the time limit has passed or the check was cancelled.
+fn stop(options: &CheckOptions, since: Instant) -> impl Fn() -> bool + Sync + '_ {
+    let deadline = since.checked_add(options.budget);
+    move || {
+        options.cancelled.load(Ordering::Relaxed)
+            || deadline.is_some_and(|deadline| Instant::now() >= deadline)
+    }
+}
+
+/// Says why a check was stopped.
+fn stop_reason(options: &CheckOptions) -> String {
+    match options.cancelled.load(Ordering::Relaxed) {
+        true => "the run was interrupted, and the check with it".to_owned(),
+        false => format!("the time limit of {} was reached", duration::text(options.budget)),
+    }
+}
+
+fn judge_options<'a>(
+    options: &CheckOptions,
+    stop: &'a (dyn Fn() -> bool + Sync),
+) -> JudgeOptions<'a> {
+    JudgeOptions {
+        // Time is the limit here, so the number of steps is not limited.
+        limits: Limits { bytes: memory::remaining(options.memory_bytes), steps: u64::MAX },
+        stop,
+        threads: threads(),
+        certify: options.certify,
+    }
+}
+
+/// Runs all checks of a run except the workload's own.
+fn run_checks(facts: &Facts<'_>, checks: &mut Vec<Check>) -> Coverage {
+    let (check, coverage) = verdicts::coverage(facts);
+    checks.push(verdicts::crashes(facts));
+    checks.push(verdicts::recovery(facts));
+    checks.push(check);
+    checks.push(verdicts::power(facts, coverage.reads_across_leader_change));
+    coverage
+}
+
+/// Returns whether the harness reads the protocol messages of this system's nodes.
+fn has_protocol_check(name: &str) -> bool {
+    systems::built_in(name).is_some_and(|one| (one.profile().nodes.protocol_marks)("").is_some())
+}
+
+/// Adds the known bugs of the tested version to the messages of the checks that they explain.
+fn name_known_bugs(checks: &mut [Check], recorded: &CheckInput, facts: &Facts<'_>) {
+    let Some(plan) = &recorded.plan else { return };
+    let (Some(system), Some(version)) = (systems::built_in(&plan.system), &plan.version) else {
+        return;
+    };
+    for bug in (system.profile().known_bugs)(version) {
+        match (bug, &recorded.revisions) {
+            (KnownBug::StaleReadAfterPause(bug), Some(revisions)) => {
+                verdicts::name_known_bug(checks, revisions, facts.injections, &bug);
+            }
+            (KnownBug::EarlyLeaseExpiry(bug), _) if !facts.leader_changes().is_empty() => {
+                verdicts::name_lease_bug(checks, &bug);
+            }
+            _ => {}
+        }
+    }
+}
+
+fn counts(facts: &Facts<'_>) -> BTreeMap<String, OutcomeCounts> {
+    let mut counts: BTreeMap<&str, OutcomeCounts> = BTreeMap::new();
+    for operation in &facts.history.operations {
+        let count = counts.entry(operation.f.as_str()).or_default();
+        match operation.outcome {
+            Outcome::Ok { .. } => count.ok += 1,
+            Outcome::Fail { .. } => count.fail += 1,
+            Outcome::Info { .. } => count.info += 1,
+        }
+    }
+    counts.into_iter().map(|(f, count)| (f.to_owned(), count)).collect()
+}
+
+/// Returns the longest delays of the harness and the highest CPU load during the run.
+fn harness_facts(facts: &Facts<'_>) -> HarnessFacts {
+    let mut worst = HarnessFacts::default();
+    for observation in facts.observations {
+        if let Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved } =
+            observation.what
+        {
+            worst.cpu_idle_least = least(worst.cpu_idle_least, cpu_idle);
+            worst.cpu_steal_most = most(worst.cpu_steal_most, cpu_steal);
+            worst.stall_p99_ms = worst.stall_p99_ms.max(stall_p99_ms);
+            worst.stall_max_ms = worst.stall_max_ms.max(stall_max_ms);
+            worst.starved |= starved;
+        }
+    }
+    worst
+}
+
+fn least(a: Option<f64>, b: Option<f64>) -> Option<f64> {
+    a.into_iter().chain(b).reduce(f64::min)
+}
+
+fn most(a: Option<f64>, b: Option<f64>) -> Option<f64> {
+    a.into_iter().chain(b).reduce(f64::max)
+}
+
+fn seconds(facts: &Facts<'_>) -> Seconds {
+    let work = match (facts.phase(Phase::Work), facts.phase(Phase::Heal)) {
+        (Some(from), Some(to)) => Nanos(to.0.saturating_sub(from.0)).as_seconds(),
+        _ => 0.0,
+    };
+    Seconds { run: facts.end().as_seconds(), work, check: 0.0 }
+}
+
+/// Returns whether a run has its final verdict, which is never overwritten. A run that failed has no final verdict.
+#[must_use]
+pub fn is_finished(folder: &RunFolder) -> bool {
+    read_verdict(folder)
+        .is_some_and(|document| !document.provisional && document.verdict != Verdict::Error)
+}
+
+/// Returns the verdict document in the folder, or `None` if it is missing or unreadable.
+#[must_use]
+pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
+    let bytes = std::fs::read(folder.verdict()).ok()?;
+    serde_json::from_slice(&bytes).ok()
+}
+
+/// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system
+/// files and takes as long as judging a short history.
+pub(crate) fn threads() -> usize {
+    static THREADS: OnceLock<usize> = OnceLock::new();
+    *THREADS.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+}

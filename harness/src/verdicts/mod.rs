@@ -1,0 +1,50 @@
+//! The checks that decide the verdict of a run or a foreign history.
+//!
+//! Every check is a pure function of recorded facts. Each run has five checks: the workload's own (such as
+//! `linearizable`), `crashes`, `recovery`, `coverage` and `power`. Four more only apply to some systems: `replicas`
+//! if nodes report digests of their states, `protocol` if the harness reads the messages between nodes, `clients` if
+//! clients are external programs, and `revisions` if answers carry revisions of the whole store. `harness run` and
+//! `harness check` call the same functions on the same files, so a run can be judged again at any time. The worst
+//! verdict wins. No check reads a clock or the counters of seeded bugs.
+//!
+//! Read `document` first, which is `verdict.json`. [`judging`] loads the files and calls the checks; it is the only
+//! part that does I/O.
+
+mod clients;
+mod coverage;
+mod crashes;
+mod document;
+pub(crate) mod explanation;
+mod facts;
+mod injection;
+pub mod judging;
+mod planted;
+mod power;
+mod protocol;
+mod recovery;
+mod replicas;
+mod revisions;
+mod workload;
+
+#[cfg(test)]
+mod tests;
+
+pub use crate::values::verdict::Verdict;
+pub use clients::clients;
+pub use coverage::coverage;
+pub(crate) use coverage::note_stalled_rounds;
+pub use crashes::crashes;
+pub use document::{
+    Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
+    HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
+    UnknownKey, VerdictDocument, Violation,
+};
+pub use facts::{Facts, Injection};
+pub use injection::{detail, injections};
+pub use planted::planted;
+pub use power::{power, unsuccessful};
+pub use protocol::protocol;
+pub use recovery::recovery;
+pub use replicas::replicas;
+pub use revisions::{name_known_bug, name_lease_bug, revisions};
+pub use workload::{isolation, workload};

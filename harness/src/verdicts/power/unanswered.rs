@@ -1,0 +1,72 @@
+//! Finds nodes that do not answer clients. Such a node can give no wrong answer, so the run has not tested it.
+//!
+//! A refusal is an answer: the followers of a correct system may refuse every request. During the work, faults may keep
+//! a node from answering. After the last heal, each node is asked again and again, and must answer every function.
+
+use crate::records::UNKNOWN_ERROR;
+use crate::records::event::Phase;
+use crate::verdicts::Facts;
+use history::{NodeId, Outcome};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The advice for a run with such a node.
+pub(super) const HINT: &str = "the node's log may say why; a node that cannot serve a request should refuse it, \
+    and its client should report `fail`";
+
+/// Parts of errors that a client reports without having heard from a node, in lower case.
+const NOT_FROM_NODE: [&str; 12] = [
+    "timeout",
+    "timed",
+    "deadline",
+    "conn",
+    "socket",
+    "oserror",
+    "broken",
+    "unreach",
+    "not-sent",
+    "unspeakable",
+    "unsupported",
+    "client-",
+];
+
+/// Names the nodes that answered nothing at all, or else those that left a function unanswered after the last heal.
+/// Returns `None` if there are none, or if the run ended before every node was asked.
+pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
+    let settle = facts.phase(Phase::Settle)?;
+    let mut heard = BTreeSet::new();
+    let mut at_end: BTreeMap<(&str, NodeId), bool> = BTreeMap::new();
+    for operation in &facts.history.operations {
+        let Some(node) = operation.node else { continue };
+        let is_answered = is_answer(&operation.outcome);
+        heard.extend(is_answered.then_some(node));
+        if operation.invoked >= settle {
+            *at_end.entry((&operation.f, node)).or_default() |= is_answered;
+        }
+    }
+    at_end.retain(|_, is_answered| !*is_answered);
+    let (first, _) = *at_end.keys().next()?;
+    let mute = listed(at_end.keys().map(|(_, node)| *node).filter(|node| !heard.contains(node)));
+    if !mute.is_empty() {
+        return Some(format!("{mute} never answered a client"));
+    }
+    let nodes = listed(at_end.keys().filter(|(f, _)| *f == first).map(|(_, node)| *node));
+    Some(format!("{nodes} answered no {first} at the end of the run"))
+}
+
+/// Returns whether the outcome shows that the node answered.
+fn is_answer(outcome: &Outcome) -> bool {
+    match outcome {
+        Outcome::Ok { .. } => true,
+        Outcome::Fail { error, .. } => {
+            let error = error.as_deref().unwrap_or_default().to_lowercase();
+            !NOT_FROM_NODE.iter().any(|part| error.contains(part))
+        }
+        // Nodes may refuse with error codes of their own, which are indefinite.
+        Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN_ERROR),
+    }
+}
+
+fn listed(nodes: impl Iterator<Item = NodeId>) -> String {
+    let nodes: BTreeSet<NodeId> = nodes.collect();
+    nodes.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,207 @@
+//! The check `replicas`: nodes that have applied the same entries must hold the same state.
+//!
+//! As long as the leader answers all requests, clients cannot notice that a follower has diverged. This check compares
+//! the nodes directly and needs no history: two different digests at the same index are a violation. Nodes at different
+//! indexes are not compared.
+//!
+//! The nodes are compared at the end of a run, and some systems also allow it while clients work. The check also
+//! reports any Raft safety violation that the observer saw.
+
+use super::{Check, Facts, Verdict};
+use crate::records::Observed;
+use history::NodeId;
+use std::collections::BTreeMap;
+
+/// The last state that a node reported.
+struct Replica<'a> {
+    node: NodeId,
+    digests: &'a BTreeMap<String, String>,
+    differing: &'a BTreeMap<String, Option<String>>,
+}
+
+/// Compares the states of the nodes. The verdict is unknown if no two nodes reached the same index.
+/// Returns `None` if no node was asked, because the system does not provide digests or the run ended
+/// early.
+#[must_use]
+pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
+    let mut indexes: BTreeMap<u64, Vec<Replica<'_>>> = BTreeMap::new();
+    let (mut apart, mut earlier) = (Vec::new(), 0);
+    for observation in facts.observations {
+        match &observation.what {
+            Observed::Replica { node, index, digests, differing } => {
+                let replica = Replica { node: *node, digests, differing };
+                indexes.entry(*index).or_default().push(replica);
+            }
+            Observed::Unsafe { text } => {
+                let message = format!("{text} (seen at {:.1} s)", observation.time.as_seconds());
+                let check = Check::new("replicas", Verdict::Invalid, message);
+                return Some(check.fact("differences", vec![text.clone()]));
+            }
+            Observed::EqualReplicas { .. } => earlier += 1,
+            Observed::ReplicaUnknown { node, text } => apart.push(format!("{node}: {text}")),
+            _ => {}
+        }
+    }
+    if indexes.is_empty() && apart.is_empty() {
+        return None;
+    }
+    let (compared, alone): (Vec<_>, Vec<_>) =
+        indexes.iter().partition(|(_, replicas)| replicas.len() > 1);
+    let alone = alone.into_iter().flat_map(|(index, replicas)| {
+        replicas.iter().map(move |one| format!("{} was at index {index}", one.node))
+    });
+    apart.extend(alone);
+    let differences: Vec<String> =
+        compared.iter().flat_map(|(index, replicas)| differences(**index, replicas)).collect();
+    let (ruling, message) = match (differences.first(), compared.last()) {
+        (Some(first), _) if differences.len() > 1 => {
+            (Verdict::Invalid, format!("{first}, and {} more", differences.len() - 1))
+        }
+        (Some(first), _) => (Verdict::Invalid, first.clone()),
+        (None, Some((index, replicas))) => (
+            Verdict::Valid,
+            match earlier {
+                0 => format!("{} nodes hold the same state at index {index}", replicas.len()),
+                _ => format!(
+                    "{} nodes hold the same state at index {index}, and {earlier} times before",
+                    replicas.len()
+                ),
+            },
+        ),
+        (None, None) => {
+            let apart = apart.join(", ");
+            (Verdict::Unknown, format!("no two nodes could be compared at the same index: {apart}"))
+        }
+    };
+    let mut check = Check::new("replicas", ruling, message).fact("differences", differences);
+    if ruling != Verdict::Unknown && !apart.is_empty() {
+        let apart = apart.join(", ");
+        check.warnings.push(format!("the states of some nodes were not compared: {apart}"));
+    }
+    Some(check)
+}
+
+/// Compares each node with the largest group of nodes that agree, and describes those that differ.
+fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<String> {
+    let equal_to = |one: &Replica<'_>| -> Vec<&Replica<'_>> {
+        replicas.iter().filter(|other| other.digests == one.digests).collect()
+    };
+    // On a tie, pick the first group. `max_by_key` returns the last maximum, so iterate in
+    // reverse.
+    let groups = replicas.iter().rev().map(equal_to);
+    let Some(most) = groups.max_by_key(Vec::len) else { return Vec::new() };
+    let others = replicas.iter().filter(|one| one.digests != most[0].digests);
+    others.map(|one| difference(index, one, &most)).collect()
+}
+
+/// Returns a sentence such as "n3 has applied the same entries as n1 and n2 (up to index 9), but
+/// holds other data: k1 is 7 on n3, and 8 on n1".
+fn difference(index: u64, one: &Replica<'_>, most: &[&Replica<'_>]) -> String {
+    let (node, other) = (one.node, most[0]);
+    let nodes = listed(most.iter().map(|one| one.node.to_string()));
+    let parts =
+        other.digests.iter().filter(|(part, digest)| one.digests.get(*part) != Some(digest));
+    let parts = listed(parts.map(|(part, _)| part.clone()));
+    let text = format!(
+        "{node} has applied the same entries as {nodes} (up to index {index}), but holds other {parts}"
+    );
+    let value = |value: &Option<String>| value.clone().unwrap_or_else(|| "missing".to_owned());
+    let key = one.differing.iter().find(|(key, value)| other.differing.get(*key) != Some(value));
+    let Some((key, own)) = key else { return text };
+    let others = other.differing.get(key).map_or_else(|| "unknown".to_owned(), value);
+    format!("{text}: {key} is {} on {node}, and {others} on {}", value(own), other.node)
+}
+
+/// Joins words as in "a, b and c".
+fn listed(words: impl Iterator<Item = String>) -> String {
+    let words: Vec<String> = words.collect();
+    match words.split_last() {
+        Some((last, [])) => last.clone(),
+        Some((last, first)) => format!("{} and {last}", first.join(", ")),
+        None => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::Observation;
+    use history::{Event, Header, History, Nanos, Order};
+    use std::time::Duration;
+
+    /// A node that holds only the key `k`.
+    fn replica(node: u16, index: u64, value: &str) -> Observed {
+        Observed::Replica {
+            node: NodeId(node),
+            index,
+            digests: BTreeMap::from([
+                ("data".to_owned(), value.to_owned()),
+                ("members".to_owned(), "3".to_owned()),
+            ]),
+            differing: BTreeMap::from([("k".to_owned(), Some(value.to_owned()))]),
+        }
+    }
+
+    fn silent(node: u16) -> Observed {
+        Observed::ReplicaUnknown { node: NodeId(node), text: "no answer in 3 s".to_owned() }
+    }
+
+    fn judged(observed: Vec<Observed>) -> Option<Check> {
+        let history = History::from_events(Header::new("kv"), Vec::<Event>::new(), Order::Time);
+        let observations: Vec<Observation> =
+            observed.into_iter().map(|what| Observation { time: Nanos(0), what }).collect();
+        replicas(&Facts {
+            requested: &[],
+            nodes: 3,
+            own_clients: true,
+            recovery_limit: Duration::ZERO,
+            recovery_claimed: true,
+            functions: &[],
+            history: &history.unwrap(),
+            injections: &[],
+            observations: &observations,
+        })
+    }
+
+    #[test]
+    fn equal_states_are_valid() {
+        let check = judged(vec![replica(1, 9, "7"), replica(2, 9, "7")]).unwrap();
+        assert_eq!(check.verdict, Verdict::Valid);
+        assert_eq!(check.message, "2 nodes hold the same state at index 9");
+    }
+
+    #[test]
+    fn the_node_that_differs_from_most_is_named_with_a_key() {
+        let nodes = vec![replica(1, 9, "7"), replica(2, 9, "8"), replica(3, 9, "8")];
+        let check = judged(nodes).unwrap();
+        assert_eq!(check.verdict, Verdict::Invalid);
+        assert_eq!(
+            check.message,
+            "n1 has applied the same entries as n2 and n3 (up to index 9), but holds other data: \
+             k is 7 on n1, and 8 on n2"
+        );
+        let two = judged(vec![replica(1, 9, "7"), replica(2, 9, "8")]).unwrap();
+        assert!(two.message.starts_with("n2 has applied the same entries as n1 "), "{two:?}");
+    }
+
+    #[test]
+    fn different_states_at_different_indexes_prove_nothing() {
+        let check = judged(vec![replica(1, 9, "7"), replica(2, 10, "8")]).unwrap();
+        assert_eq!(check.verdict, Verdict::Unknown);
+        assert!(check.message.ends_with("n1 was at index 9, n2 was at index 10"), "{check:?}");
+    }
+
+    #[test]
+    fn a_node_that_was_not_compared_is_named_in_a_warning() {
+        let nodes = vec![replica(1, 9, "7"), replica(2, 9, "7"), silent(3)];
+        let check = judged(nodes).unwrap();
+        assert_eq!(check.verdict, Verdict::Valid);
+        assert!(check.warnings[0].ends_with("n3: no answer in 3 s"), "{check:?}");
+        assert_eq!(judged(vec![replica(1, 9, "7"), silent(2)]).unwrap().verdict, Verdict::Unknown);
+    }
+
+    #[test]
+    fn without_digests_there_is_no_check() {
+        assert!(judged(Vec::new()).is_none());
+    }
+}

@@ -1,0 +1,34 @@
+//! Adds the results for each isolation level to the check of a transactional history.
+
+use crate::verdicts::{Check, Dependency};
+use serde_json::{Value, json};
+use workloads::IsolationJudgement;
+
+/// Adds the promised level, the findings on all levels, and the strongest level that holds. Also adds the cycle of each
+/// violation, and numbers the violation's transactions to match the explanation.
+pub(super) fn add(mut check: Check, judged: &IsolationJudgement) -> Check {
+    for (violation, proof) in check.violations.iter_mut().zip(&judged.proofs) {
+        let dependency = |one: &workloads::Dependency| Dependency {
+            from: one.from,
+            to: one.to,
+            why: one.why.clone(),
+        };
+        violation.cycle = proof.cycle.iter().map(dependency).collect();
+        for (row, text) in violation.operations.iter_mut().zip(&proof.operations) {
+            row.text.clone_from(text);
+        }
+    }
+    let levels = judged.levels.iter().map(|found| {
+        let ruling = super::ruling(found.ruling);
+        match &found.reason {
+            Some(reason) => json!({"level": found.level, "verdict": ruling, "reason": reason}),
+            None => json!({"level": found.level, "verdict": ruling}),
+        }
+    });
+    let levels: Vec<Value> = levels.collect();
+    check = check.fact("promise", judged.promise.as_str());
+    if levels.is_empty() {
+        return check;
+    }
+    check.fact("strongest_level", judged.strongest()).fact("levels", levels)
+}

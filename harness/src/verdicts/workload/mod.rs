@@ -1,0 +1,321 @@
+//! Checks a history against the specification of its workload. Only this check proves violations with a counterexample.
+
+mod durability;
+mod levels;
+mod wrong_answers;
+
+use super::coverage::overlapping;
+use super::explanation::{Recording, explain};
+use super::facts::completed;
+use super::{
+    Blocked, Check, Earlier, EventPositions, Facts, OperationRow, OutcomeKind, Step, UnknownKey,
+    Verdict, Violation,
+};
+use checker::{Halt, Judgement};
+use history::{History, Operation, Order, Outcome};
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use workloads::{
+    Alternatives, DecodeError, IsolationJudgement, JudgeOptions, TransactionVerdict, Workload,
+};
+
+/// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
+/// because no order of the operations explains it. If the checker panics, the verdict is unknown and never valid. The
+/// checker has no clock, so `stopped` provides the reason if the search was stopped.
+///
+/// # Errors
+/// When an operation does not belong to the workload.
+pub fn workload(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+    stopped: &dyn Fn() -> String,
+) -> Result<(Check, Vec<checker::Order>), DecodeError> {
+    let unknown =
+        |message| Ok((Check::new(workload.check(), Verdict::Unknown, message), Vec::new()));
+    if facts.history.operations.is_empty() {
+        return unknown("the history has no operations");
+    }
+    let judge = || judge_with_notation(workload, facts, options);
+    match catch_unwind(AssertUnwindSafe(judge)) {
+        Ok(judged) => {
+            let (check, orders) = match judged? {
+                Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
+                Judged::Decided(judgement) => render(workload, facts, judgement, stopped),
+                Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
+            };
+            let check = downgrade_if_weak(explained(check, workload, facts), facts);
+            Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
+        }
+        Err(_) => unknown("the checker itself failed, please report it with this history"),
+    }
+}
+
+/// Judges a history, so that the way in which it was recorded neither causes nor hides a violation.
+fn judge_with_notation(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    options: &JudgeOptions<'_>,
+) -> Result<Judged, DecodeError> {
+    let history = facts.history;
+    let judged = judge(workload, history, options)?;
+    let notation = match judged.ruling() {
+        Some(checker::Ruling::Valid) if !facts.own_clients => {
+            let hidden = workloads::misspelled_mismatches(workload, history, options);
+            return Ok(hidden.map_or(judged, Judged::Undecided));
+        }
+        Some(checker::Ruling::Valid | checker::Ruling::Unknown) => None,
+        Some(checker::Ruling::Invalid) | None => workloads::notation(workload, history),
+    };
+    let Some(notation) = notation else { return Ok(judged) };
+    if let Judged::Undecided(mut found) = judged {
+        found.hints.insert(0, notation.alternatives.message);
+        return Ok(Judged::Undecided(found));
+    }
+    let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
+    let certain = certain.filter(|rest| rest.ruling() == Some(checker::Ruling::Invalid));
+    Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
+}
+
+/// Judges a history. If it is invalid, tries the assumptions that its file leaves open.
+fn judge(
+    workload: &dyn Workload,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Judged, DecodeError> {
+    if let Some(judged) = workload.judge_transactions(history, options) {
+        let judged = judged?;
+        let found =
+            workloads::alternatives(workload, history, &judged.isolation.judgement, options);
+        return Ok(found.map_or(Judged::Isolation(judged), Judged::Undecided));
+    }
+    let mut judgement = workloads::judge(workload, history, options)?;
+    if let Some(found) = workloads::alternatives(workload, history, &judgement, options) {
+        return Ok(Judged::Undecided(found));
+    }
+    workloads::explain(workload, history, &mut judgement, options);
+    Ok(Judged::Decided(judgement))
+}
+
+/// Converts the result of the isolation checker to a [`Check`].
+pub fn isolation(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    judged: IsolationJudgement,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    transactions(workload, facts, judged.into(), stopped)
+}
+
+fn transactions(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    mut verdict: TransactionVerdict,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    let judgement = std::mem::take(&mut verdict.isolation.judgement);
+    let (check, orders) = render(workload, facts, judgement, stopped);
+    let check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
+    (explained(check, workload, facts), orders)
+}
+
+fn explained(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
+    let recording = Recording {
+        workload: workload.name(),
+        operations: &facts.history.operations,
+        injections: facts.injections,
+        observations: facts.observations,
+    };
+    explain(&mut check, &recording);
+    check
+}
+
+/// The result of judging a history.
+enum Judged {
+    /// The history was judged by the specification of the workload.
+    Decided(Judgement),
+    /// The history is invalid only under an assumption, such as the initial value of a key.
+    Undecided(Alternatives),
+    /// The history was judged by isolation levels.
+    Isolation(TransactionVerdict),
+}
+
+impl Judged {
+    /// Returns the ruling, or `None` if it depends on an assumption.
+    fn ruling(&self) -> Option<checker::Ruling> {
+        match self {
+            Self::Decided(judgement) => Some(judgement.ruling),
+            Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
+            Self::Undecided(_) => None,
+        }
+    }
+}
+
+/// Replaces the checker's generic reason for a stopped search with the caller's reason.
+fn replace_stop_reason(judgement: &mut Judgement, stopped: &dyn Fn() -> String) {
+    for one in judgement.unknown.iter_mut().filter(|one| one.halt == Some(Halt::Stopped)) {
+        let why = stopped();
+        judgement.message = judgement.message.replace(&one.reason, &why);
+        one.reason = why;
+    }
+}
+
+/// Returns the result for a history that is invalid only under an assumption, such as the initial
+/// value of a key. The verdict is unknown, and there is no counterexample.
+fn undecided(workload: &dyn Workload, found: Alternatives) -> Check {
+    let mut check = Check::new(workload.check(), Verdict::Unknown, found.message);
+    check.hints = found.hints;
+    check.warnings.push(found.conflict);
+    check
+}
+
+/// Changes the verdict from valid to unknown if the history cannot reveal a bug, or if its last line was not judged.
+fn downgrade_if_weak(mut check: Check, facts: &Facts<'_>) -> Check {
+    if check.verdict != Verdict::Valid {
+        return check;
+    }
+    if facts.history.left_out {
+        check.verdict = Verdict::Unknown;
+        check.message = format!("{}, but the last line was not judged", check.message);
+        check.hints.push("if that line is complete, end it with a newline".to_owned());
+    } else if let Some(nothing) = workloads::why_nothing_observed(facts.history) {
+        check.verdict = Verdict::Unknown;
+        check.message = nothing;
+    }
+    check
+}
+
+fn render(
+    workload: &dyn Workload,
+    facts: &Facts<'_>,
+    mut judgement: Judgement,
+    stopped: &dyn Fn() -> String,
+) -> (Check, Vec<checker::Order>) {
+    let orders = std::mem::take(&mut judgement.orders);
+    replace_stop_reason(&mut judgement, stopped);
+    let ruling = ruling(judgement.ruling);
+    let hints = hints(&judgement, workload.name());
+    let mut check = Check::new(workload.check(), ruling, judgement.message)
+        .fact("algorithms", algorithms(&judgement.algorithms))
+        .fact("keys", judgement.partitions as u64)
+        .fact("keys_valid", judgement.valid as u64);
+    check.hints = hints;
+    check.violations = judgement
+        .violations
+        .into_iter()
+        .map(|violation| prove(workload, facts, violation))
+        .collect();
+    check.unknown = judgement
+        .unknown
+        .into_iter()
+        .map(|one| UnknownKey {
+            key: one.key,
+            reason: match one.declined {
+                Some(why) => format!("{} (no faster algorithm: {why})", one.reason),
+                None => one.reason,
+            },
+            explored: one.explored,
+            reached: one.reached,
+        })
+        .collect();
+    (check, orders)
+}
+
+fn ruling(ruling: checker::Ruling) -> Verdict {
+    match ruling {
+        checker::Ruling::Valid => Verdict::Valid,
+        checker::Ruling::Invalid => Verdict::Invalid,
+        checker::Ruling::Unknown => Verdict::Unknown,
+    }
+}
+
+/// Returns hints on how to decide the keys that are still undecided.
+fn hints(judgement: &Judgement, workload: &str) -> Vec<String> {
+    let ended_by = |halt| judgement.unknown.iter().any(|one| one.halt == Some(halt));
+    let mut hints = Vec::new();
+    if ended_by(Halt::Stopped) {
+        hints.push("search longer on the same history: `harness check … --budget 10m`".to_owned());
+    }
+    if ended_by(Halt::Bytes) {
+        hints.push("search with more memory: `harness check … --memory 8GiB`".to_owned());
+    }
+    if !hints.is_empty() {
+        hints.push("fewer clients or more keys lead to fewer concurrent operations".to_owned());
+        hints.extend(easier_values(workload).map(str::to_owned));
+    }
+    hints
+}
+
+/// Returns how to choose values so that a fast algorithm decides the history.
+fn easier_values(workload: &str) -> Option<&'static str> {
+    match workload {
+        "counter" => Some("a counter is decided quickly if all adds have the same amount"),
+        "kv" | "register" | "set" | "queue" | "append" | "porcupine-kv" => {
+            Some("a history is decided fastest if each value is written only once")
+        }
+        _ => None,
+    }
+}
+
+/// Returns how many keys each algorithm decided, such as `blocks 412, search 3`.
+fn algorithms(counts: &BTreeMap<&'static str, usize>) -> String {
+    let texts: Vec<String> = counts.iter().map(|(name, keys)| format!("{name} {keys}")).collect();
+    texts.join(", ")
+}
+
+fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violation) -> Violation {
+    let operations = &facts.history.operations;
+    let rows = violation
+        .operations
+        .iter()
+        .filter_map(|index| operations.binary_search_by_key(index, |op| op.index).ok())
+        .map(|place| row(workload, &operations[place], facts.history.order))
+        .collect();
+    Violation {
+        faults: overlapping(facts, &violation.operations),
+        key: violation.key,
+        exact: violation.exact,
+        operations: rows,
+        earlier: violation
+            .earlier
+            .map(|earlier| Earlier { operations: earlier.operations, state: earlier.state }),
+        steps: violation
+            .steps
+            .into_iter()
+            .map(|s| Step {
+                operation: s.operation,
+                text: s.text,
+                before: s.before,
+                after: s.after,
+            })
+            .collect(),
+        blocked: violation
+            .blocked
+            .into_iter()
+            .map(|b| Blocked { operation: b.operation, text: b.text, why: b.why })
+            .collect(),
+        cycle: Vec::new(),
+        sentences: violation.sentences,
+        explanation: None,
+    }
+}
+
+fn row(workload: &dyn Workload, operation: &Operation, order: Order) -> OperationRow {
+    let (outcome, error) = match &operation.outcome {
+        Outcome::Ok { .. } => (OutcomeKind::Ok, None),
+        Outcome::Fail { error, .. } => (OutcomeKind::Fail, error.clone()),
+        Outcome::Info { error, .. } => (OutcomeKind::Info, error.clone()),
+    };
+    OperationRow {
+        operation: operation.index,
+        process: operation.process.to_string(),
+        node: operation.node,
+        text: workload.describe(operation),
+        outcome,
+        invoked: operation.invoked,
+        completed: completed(operation),
+        error: error.map(|error| error.to_string()),
+        place: (order == Order::Position)
+            .then_some(EventPositions { start: operation.start, end: operation.end }),
+    }
+}

@@ -1,0 +1,374 @@
+//! Tests the supervisor with real processes: no process may outlive the harness, however it ends.
+
+use faults::CpuShare;
+use harness::deployment::supervisor::{
+    ExitStatus, NodeSignal, Spawn, Supervisor, SupervisorError, evidence,
+};
+use history::NodeId;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use std::io::{BufRead, BufReader, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+const LIMIT: Duration = Duration::from_secs(5);
+/// How long nodes may outlive a harness that is killed.
+const GONE_LIMIT: Duration = Duration::from_secs(2);
+/// A node script that forks two children, one in the node's process group and one in a new session. It prints both pids
+/// and reports ready.
+const FAMILY: &str = "sleep 600 & echo $!; setsid sleep 600 & echo $!; \
+                      echo '{\"ok\":1}' > /proc/self/fd/200; wait";
+/// The environment variable that makes a copy of this test program act as a harness. Its value is a folder.
+const STAND_IN: &str = "SUPERVISOR_TEST_STAND_IN";
+
+fn executable() -> &'static Path {
+    Path::new(env!("CARGO_BIN_EXE_harness"))
+}
+
+fn supervisor() -> Supervisor {
+    Supervisor::start(executable()).expect("a supervisor")
+}
+
+fn shell(folder: &Path, node: u16, script: &str) -> Spawn {
+    Spawn {
+        node: NodeId(node),
+        program: PathBuf::from("/bin/sh"),
+        args: vec!["-c".to_owned(), script.to_owned()],
+        env: Vec::new(),
+        log: folder.join(format!("n{node}")),
+        network: None,
+    }
+}
+
+/// Returns whether a process has ended. A zombie counts as ended: once the supervisor's parent is killed, the supervisor is
+/// reparented, and the new parent may be slow to reap it.
+fn is_gone(pid: i32) -> bool {
+    evidence::thread_states(pid).iter().all(|state| matches!(state, 'Z' | 'X'))
+}
+
+fn assert_gone(pids: &[i32]) {
+    let deadline = Instant::now() + GONE_LIMIT;
+    while !pids.iter().all(|pid| is_gone(*pid)) {
+        let left: Vec<_> = pids.iter().filter(|pid| !is_gone(**pid)).collect();
+        assert!(
+            Instant::now() < deadline,
+            "still there after {GONE_LIMIT:?}: {left:?} of {pids:?}"
+        );
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Returns the pids that [`FAMILY`] printed.
+fn family(folder: &Path, node: u16) -> Vec<i32> {
+    let deadline = Instant::now() + LIMIT;
+    loop {
+        let log = std::fs::read_to_string(folder.join(format!("n{node}"))).unwrap_or_default();
+        let pids: Vec<i32> = log.lines().filter_map(|line| line.parse().ok()).collect();
+        if pids.len() == 2 {
+            return pids;
+        }
+        assert!(Instant::now() < deadline, "the family never printed its pids: {log}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Starts two [`FAMILY`] nodes and pauses the second. Returns the pids of all their processes.
+fn two_families(supervisor: &Supervisor, folder: &Path) -> Vec<i32> {
+    let mut pids = Vec::new();
+    for node in [1, 2] {
+        let pid = supervisor.spawn(shell(folder, node, FAMILY)).unwrap();
+        supervisor.await_ready(pid, LIMIT).unwrap();
+        pids.push(pid);
+        pids.extend(family(folder, node));
+    }
+    let paused = supervisor.signal(NodeId(2), NodeSignal::Stop).unwrap();
+    evidence::await_stopped(paused, LIMIT).unwrap();
+    assert!(pids.iter().all(|pid| !is_gone(*pid)));
+    pids
+}
+
+/// Returns how many of fifty samples find the process stopped.
+fn looks_stopped(pid: i32) -> usize {
+    let look = |_| {
+        std::thread::sleep(Duration::from_millis(7));
+        evidence::stopped_and_cpu(pid).unwrap().0
+    };
+    (0..50).map(look).filter(|stopped| *stopped).count()
+}
+
+#[test]
+fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
+    supervisor.await_ready(pid, LIMIT).unwrap();
+    let ration = CpuShare { run_ms: 20, stop_ms: 80 };
+    assert_eq!(supervisor.ration(NodeId(1), Some(ration)).unwrap(), pid);
+    let stopped = looks_stopped(pid);
+    assert!((20..50).contains(&stopped), "stopped in {stopped} of 50 looks");
+    supervisor.ration(NodeId(1), None).unwrap();
+    assert_eq!(looks_stopped(pid), 0);
+    supervisor.ration(NodeId(1), Some(ration)).unwrap();
+    supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
+    assert_eq!(looks_stopped(pid), 0, "the signal ended the turns");
+    assert!(supervisor.ration(NodeId(2), Some(ration)).is_err(), "there is no such node");
+    supervisor.close().unwrap();
+    assert_gone(&[pid]);
+}
+
+#[test]
+fn pauses_and_kills_reach_children_in_sessions_of_their_own() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    // The child reports that it is ready only once it has left the group.
+    let script = "setsid sh -c 'echo $$ > /proc/self/fd/200; exec sleep 600' & wait";
+    let pid = supervisor.spawn(shell(folder.path(), 1, script)).unwrap();
+    let child = supervisor.await_ready(pid, LIMIT).unwrap().parse().unwrap();
+    supervisor.signal(NodeId(1), NodeSignal::Stop).unwrap();
+    evidence::await_stopped(child, LIMIT).unwrap();
+    supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
+    evidence::await_running(child, LIMIT).unwrap();
+    supervisor.signal(NodeId(1), NodeSignal::Kill).unwrap();
+    assert_gone(&[pid, child]);
+}
+
+#[test]
+fn files_to_sweep_are_gone_with_the_processes() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let (early, late) = (folder.path().join("early"), folder.path().join("late"));
+    std::fs::write(&early, "").unwrap();
+    supervisor
+        .remove_at_end(vec![early.clone(), late.clone(), folder.path().join("never")])
+        .unwrap();
+    std::fs::write(&late, "").unwrap();
+    assert!(early.exists(), "only at the end");
+    supervisor.close().unwrap();
+    assert!(!early.exists() && !late.exists());
+}
+
+#[test]
+fn a_node_is_started_watched_and_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
+    assert_eq!(supervisor.await_ready(pid, LIMIT).unwrap(), "{\"ok\":1}");
+    let again = supervisor.spawn(shell(folder.path(), 1, FAMILY));
+    assert!(matches!(again, Err(SupervisorError::Refused(_))), "{again:?}");
+
+    supervisor.signal(NodeId(1), NodeSignal::Stop).unwrap();
+    evidence::await_stopped(pid, LIMIT).unwrap();
+    supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
+    evidence::await_running(pid, LIMIT).unwrap();
+
+    supervisor.signal(NodeId(1), NodeSignal::Kill).unwrap();
+    let exit = supervisor.await_exit(pid, LIMIT).unwrap();
+    assert_eq!((exit.node, exit.status), (NodeId(1), ExitStatus::Signal(9)));
+    assert_eq!(exit.status.to_string(), "SIGKILL");
+    assert!(evidence::thread_states(pid).is_empty(), "reaped, not a zombie");
+    let gone = supervisor.signal(NodeId(1), NodeSignal::Kill);
+    assert!(matches!(gone, Err(SupervisorError::Refused(_))), "{gone:?}");
+    let family = family(folder.path(), 1);
+    supervisor.close().unwrap();
+    assert_gone(&family);
+}
+
+/// A shell or a CI agent may start the harness with open descriptors that lack the close-on-exec flag. The nodes must
+/// not inherit them.
+#[test]
+fn nodes_do_not_get_what_the_harness_was_started_with() {
+    let (socket, _other) = UnixStream::pair().unwrap();
+    let inherited = nix::unistd::dup(&socket).unwrap();
+    let place = |pid: u32, fd: &dyn std::fmt::Display| format!("/proc/{pid}/fd/{fd}");
+    let is = std::fs::read_link(place(std::process::id(), &inherited.as_raw_fd())).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let node = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap().unsigned_abs();
+    let held: Vec<PathBuf> = std::fs::read_dir(format!("/proc/{node}/fd"))
+        .unwrap()
+        .filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok())
+        .collect();
+    assert!(held.len() > 2, "{held:?}");
+    assert!(!held.contains(&is), "{is:?} is open in the node: {held:?}");
+}
+
+#[test]
+fn a_start_that_fails_says_why() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let missing = Spawn { program: "/nonexistent".into(), ..shell(folder.path(), 1, "") };
+    let error = supervisor.spawn(missing).unwrap_err().to_string();
+    assert!(error.contains("/nonexistent") && error.contains("No such file"), "{error}");
+    let unwritable = Spawn { log: "/nonexistent/log".into(), ..shell(folder.path(), 1, "") };
+    let error = supervisor.spawn(unwritable).unwrap_err().to_string();
+    assert!(error.contains("/nonexistent/log"), "{error}");
+
+    let pid = supervisor.spawn(shell(folder.path(), 1, "exit 7")).unwrap();
+    let error = supervisor.await_ready(pid, LIMIT).unwrap_err().to_string();
+    assert_eq!(error, "exited before it was ready (exit code 7)");
+    let pid = supervisor.spawn(shell(folder.path(), 1, "exec sleep 600")).unwrap();
+    let late = supervisor.await_ready(pid, Duration::from_millis(50));
+    assert!(matches!(late, Err(SupervisorError::Timeout { .. })), "{late:?}");
+    supervisor.close().unwrap();
+    assert_gone(&[pid]);
+}
+
+#[test]
+fn exits_are_told_once_and_before_the_wait_for_them_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let (sender, exits) = std::sync::mpsc::channel();
+    supervisor.on_exit(Box::new(move |exit| sender.send(exit).unwrap()));
+    let pid = supervisor.spawn(shell(folder.path(), 1, "exit 3")).unwrap();
+    let exit = supervisor.await_exit(pid, LIMIT).unwrap();
+    assert_eq!(exits.try_recv(), Ok(exit));
+    assert_eq!(exit.status, ExitStatus::Code(3));
+    supervisor.close().unwrap();
+    assert!(exits.try_recv().is_err());
+}
+
+#[test]
+fn dropping_the_handle_ends_everything_even_stopped() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let mut pids = two_families(&supervisor, folder.path());
+    pids.push(i32::try_from(supervisor.pid().unwrap()).unwrap());
+    let begin = Instant::now();
+    drop(supervisor);
+    assert!(begin.elapsed() < GONE_LIMIT, "{:?}", begin.elapsed());
+    assert_gone(&pids);
+}
+
+#[test]
+fn the_signals_of_a_terminal_do_not_end_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let own = Pid::from_raw(i32::try_from(supervisor.pid().unwrap()).unwrap());
+    assert_eq!(nix::unistd::getsid(Some(own)), Ok(own), "a session of its own");
+    for signal in [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP, Signal::SIGQUIT] {
+        kill(own, signal).unwrap();
+    }
+    let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
+    supervisor.await_ready(pid, LIMIT).unwrap();
+    // The supervisor blocks SIGTERM, but its nodes must not inherit that.
+    supervisor.signal(NodeId(1), NodeSignal::Terminate).unwrap();
+    assert_eq!(supervisor.await_exit(pid, LIMIT).unwrap().status, ExitStatus::Signal(15));
+    supervisor.close().unwrap();
+}
+
+#[test]
+fn nodes_die_with_a_supervisor_that_is_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let supervisor = supervisor();
+    let nodes = [1, 2].map(|node| {
+        let spawn = shell(folder.path(), node, "exec sleep 600");
+        supervisor.spawn(spawn).unwrap()
+    });
+    supervisor.signal(NodeId(2), NodeSignal::Stop).unwrap();
+    kill(Pid::from_raw(i32::try_from(supervisor.pid().unwrap()).unwrap()), Signal::SIGKILL)
+        .unwrap();
+    assert_gone(&nodes);
+    let error = supervisor.signal(NodeId(1), NodeSignal::Kill).unwrap_err();
+    assert!(matches!(error, SupervisorError::Gone(_)), "{error:?}");
+    let error = supervisor.close().unwrap_err();
+    assert!(matches!(error, SupervisorError::LeftRunning(_)), "{error:?}");
+}
+
+#[test]
+fn a_killed_harness_leaves_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut stand_in = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "supervisor::stand_in_for_a_harness", "--ignored", "--nocapture"])
+        .env(STAND_IN, folder.path())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
+    let lines = BufReader::new(stand_in.stdout.take().unwrap()).lines();
+    let line = lines
+        .map_while(Result::ok)
+        .find_map(|line| line.split_once("pids ").map(|(_, pids)| pids.to_owned()))
+        .expect("the stand-in prints its pids");
+    let pids: Vec<i32> = line.split(' ').filter_map(|pid| pid.parse().ok()).collect();
+    assert_eq!(pids.len(), 7, "six processes and the supervisor: {line}");
+    assert!(pids.iter().all(|pid| !is_gone(*pid)));
+    stand_in.kill().unwrap();
+    assert_gone(&pids);
+    stand_in.wait().unwrap();
+}
+
+/// Not a test: the process that [`a_killed_harness_leaves_nothing`] kills.
+#[test]
+#[ignore = "a part of another test"]
+fn stand_in_for_a_harness() {
+    let Some(folder) = std::env::var_os(STAND_IN) else { return };
+    let supervisor = supervisor();
+    let mut pids = two_families(&supervisor, Path::new(&folder));
+    pids.push(i32::try_from(supervisor.pid().unwrap()).unwrap());
+    let text: Vec<String> = pids.iter().map(ToString::to_string).collect();
+    println!("pids {}", text.join(" "));
+    std::io::stdout().flush().unwrap();
+    std::thread::sleep(Duration::from_secs(30));
+}
+
+/// Starts a supervisor and returns the other end of its socket, so that the test can write to it directly.
+fn raw_supervisor() -> (UnixStream, Child) {
+    let (ours, theirs) = UnixStream::pair().unwrap();
+    ours.set_read_timeout(Some(LIMIT)).unwrap();
+    let fd = theirs.as_raw_fd();
+    let mut command = Command::new(executable());
+    command.arg("guardian").arg(format!("--socket-fd={fd}"));
+    // SAFETY: one async-signal-safe system call on a descriptor that `theirs` keeps open.
+    unsafe {
+        command.pre_exec(move || {
+            if libc::fcntl(fd, libc::F_SETFD, 0) < 0 {
+                return Err(std::io::Error::last_os_error());
+            }
+            Ok(())
+        });
+    }
+    (ours, command.spawn().unwrap())
+}
+
+#[test]
+fn a_harness_that_talks_nonsense_loses_its_nodes() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("n1");
+    let spawn = format!(
+        "{{\"spawn\":{{\"id\":1,\"spawn\":{{\"node\":\"n1\",\"program\":\"/bin/sleep\",\
+         \"args\":[\"600\"],\"env\":[],\"log\":{log:?}}}}}}}\n"
+    );
+    let endless = "x".repeat(1 << 20);
+    for nonsense in ["{\"dance\":{}}\n", "\u{0}\n", endless.as_str()] {
+        let (mut ours, mut process) = raw_supervisor();
+        ours.write_all(spawn.as_bytes()).unwrap();
+        let mut replies = BufReader::new(ours.try_clone().unwrap()).lines();
+        assert_eq!(replies.next().unwrap().unwrap(), "\"here\"");
+        let reply = replies.next().unwrap().unwrap();
+        let pid = reply.split_once("\"pid\":").unwrap().1.trim_end_matches('}').parse().unwrap();
+        assert!(!is_gone(pid), "{reply}");
+        // The supervisor closes the connection partway through the unterminated message.
+        let _ = ours.write_all(nonsense.as_bytes());
+        let farewell = replies.map_while(Result::ok).last().unwrap_or_default();
+        assert!(farewell.contains("broke the protocol"), "{farewell}");
+        assert!(process.wait().unwrap().success());
+        assert_gone(&[pid]);
+    }
+}
+
+#[test]
+fn a_descriptor_that_is_no_socket_is_refused() {
+    for fd in ["0", "1", "999", "-1"] {
+        let status = Command::new(executable())
+            .arg("guardian")
+            .arg(format!("--socket-fd={fd}"))
+            .stdin(Stdio::null())
+            .status()
+            .unwrap();
+        assert_eq!(status.code(), Some(254), "{fd}");
+    }
+}
