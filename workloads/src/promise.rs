@@ -7,7 +7,7 @@
 //! other elements. Without these adds, the other elements would be reported as well.
 
 use checker::{Judgement, Ruling, Violation};
-use history::{NodeId, Operation, Outcome, value_text};
+use history::{History, NodeId, Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -62,16 +62,25 @@ fn violation(finding: PromiseViolation) -> Violation {
     let mut operations = finding.operations;
     operations.sort_unstable();
     operations.dedup();
+    direct_violation("the workload itself", operations, finding.sentences)
+}
+
+/// Returns a violation that needs no order of the operations.
+pub(crate) fn direct_violation(
+    by: &'static str,
+    operations: Vec<u64>,
+    sentences: Vec<String>,
+) -> Violation {
     Violation {
         key: None,
         operations,
         earlier: None,
-        by: "the workload itself",
+        by,
         exact: true,
         steps: Vec::new(),
         blocked: Vec::new(),
         others: Vec::new(),
-        sentences: finding.sentences,
+        sentences,
     }
 }
 
@@ -116,9 +125,13 @@ impl ImpossibleAnswers {
 /// Describes an impossible answer in a sentence: `read → 1.5 (c1 → n2) is not a whole number.`
 pub(crate) fn wrong_answer(operation: &Operation, asked: &str, why: &str) -> String {
     let answer = answer_and_end(operation).map_or(&Value::Null, |(answer, _)| answer);
+    format!("{asked} → {} ({}) {why}.", shortened(answer), route(operation))
+}
+
+/// Formats the process of an operation and the node it asked: `c1 → n2`.
+pub(crate) fn route(operation: &Operation) -> String {
     let process = operation.process;
-    let who = operation.node.map_or(process.to_string(), |node| format!("{process} → {node}"));
-    format!("{asked} → {} ({who}) {why}.", shortened(answer))
+    operation.node.map_or_else(|| process.to_string(), |node| format!("{process} → {node}"))
 }
 
 /// Returns whether `a` had certainly ended when `b` began. With equal timestamps, the order is
@@ -243,6 +256,30 @@ pub(crate) fn pluralized(number: usize, what: &str) -> String {
         1 => format!("1 {what}"),
         number => format!("{number} {what}s"),
     }
+}
+
+/// Returns the operations for which `wanted` is true, as a separate history.
+pub(crate) fn select(history: &History, wanted: impl Fn(&Operation) -> bool) -> History {
+    part(history, history.operations.iter().filter(|operation| wanted(operation)))
+}
+
+/// Returns the given operations of a history, in their order, as a separate history.
+pub(crate) fn part<'a>(
+    history: &History,
+    operations: impl Iterator<Item = &'a Operation>,
+) -> History {
+    let mut part = History::from_events(history.header.clone(), Vec::new(), history.order)
+        .expect("without events none contradicts another");
+    part.null_reads_are_unknown = history.null_reads_are_unknown;
+    part.has_equal_times = history.has_equal_times;
+    part.operations = operations.cloned().collect();
+    part
+}
+
+/// Returns the operation whose invocation has this index.
+pub(crate) fn find(history: &History, index: u64) -> Option<&Operation> {
+    let operations = &history.operations;
+    operations.binary_search_by_key(&index, |one| one.index).ok().map(|place| &operations[place])
 }
 
 #[cfg(test)]

@@ -1,17 +1,20 @@
 //! The trait that every workload implements.
 
-use crate::transactions::TransactionVerdict;
+use crate::client::completion_of_error;
+use crate::generator::change_and_read;
 use crate::{
-    Datum, DecodeError, Generator, Invocation, IsolationJudgement, OnlineJudge, Settings,
-    StoreProgram,
+    Completion, DecodeError, Generator, Invocation, IsolationResult, JudgeOptions, KvClient,
+    OnlineJudge, Properties, Settings, StoreProgram, TransactionVerdict, execute,
 };
 use checker::{Judgement, Limits};
 use history::{Header, History, Nanos, NodeId, Operation};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The operations that clients invoke, and the specification that every history must satisfy.
+///
+/// [`Linearizable`](crate::Linearizable) implements this trait for any sequential specification.
 pub trait Workload: Sync {
     /// Returns the name of the workload, which is used on the command line and in the header of a history.
     fn name(&self) -> &'static str;
@@ -19,11 +22,18 @@ pub trait Workload: Sync {
     /// Returns a description in one line, for `harness list workloads`.
     fn about(&self) -> &'static str;
 
-    /// Returns the name of the check in the verdict, such as `linearizable`.
-    fn check(&self) -> &'static str;
+    /// Returns the name of the check in the verdict.
+    fn check(&self) -> &'static str {
+        "linearizable"
+    }
 
     /// Returns all functions that the generator may use.
     fn functions(&self) -> &'static [&'static str];
+
+    /// Returns what reports, explanations and clients need to know about the workload.
+    fn properties(&self) -> Properties {
+        Properties::DEFAULT
+    }
 
     /// Creates the generator for a run. Returns `None` if the workload can only judge histories.
     fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>>;
@@ -78,7 +88,7 @@ pub trait Workload: Sync {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Option<Result<IsolationJudgement, DecodeError>> {
+    ) -> Option<Result<IsolationResult, DecodeError>> {
         let _ = (history, options);
         None
     }
@@ -125,36 +135,19 @@ pub trait Workload: Sync {
     fn describe(&self, operation: &Operation) -> String;
 }
 
-/// The limits and options for judging a history.
-#[derive(Clone)]
-pub struct JudgeOptions<'a> {
-    /// The limits of the search.
-    pub limits: Limits,
-    /// A cancellation callback that the judge polls often. Once it returns true, undecided keys
-    /// stay unknown. Callers use it to implement time limits.
-    pub stop: &'a (dyn Fn() -> bool + Sync),
-    /// The number of keys that are searched concurrently; 0 counts as 1.
-    pub threads: usize,
-    /// Whether to return a legal order of the operations of each valid key.
-    pub certify: bool,
-}
-
-/// Returns the usual recovery operations on the node's own key: `change` with a number, then `read`.
-pub(crate) fn change_and_read(
-    node: NodeId,
-    change: &'static str,
-    value: u64,
-    read: &'static str,
-) -> Vec<Invocation> {
-    let key = format!("recovery-{node}");
-    vec![Invocation::on_key(change, &key, json!(value)), Invocation::on_key(read, key, Value::Null)]
-}
-
-/// Returns the initial elements of a set or queue. Null means that there are none.
-pub(crate) fn initial_items(history: &History) -> Result<Vec<Datum>, DecodeError> {
-    match &history.header.initial {
-        Value::Null => Ok(Vec::new()),
-        items => crate::decode::datum_list(items, "the initial value")
-            .map_err(|problem| DecodeError::of_initial(items, problem)),
+/// Performs one invocation of `workload` through `client` and returns how it ended.
+pub async fn perform(
+    workload: &dyn Workload,
+    client: &mut dyn KvClient,
+    invocation: &Invocation,
+    deadline: Duration,
+) -> Completion {
+    if workload.is_key_value() {
+        return execute(client, invocation, deadline).await;
     }
+    let answer = match workload.on_store().zip(client.store(deadline)) {
+        Some((program, store)) => program(store, invocation).await,
+        None => client.request(invocation, deadline).await,
+    };
+    answer.map_or_else(completion_of_error, Completion::Ok)
 }

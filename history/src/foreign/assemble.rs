@@ -40,6 +40,7 @@ const REUSED: &str = "operations were invoked by a process whose last one ended 
 pub(super) fn assemble(
     recorded: RecordedEvents,
     options: &ForeignOptions,
+    is_eventual: bool,
 ) -> Result<History, HistoryError> {
     let RecordedEvents { events: mut raw, left_out } = recorded;
     if let Some(problem) = options.workload.as_deref().and_then(unsupported::by_name) {
@@ -78,7 +79,7 @@ pub(super) fn assemble(
                     .to_owned(),
         });
     }
-    if workload::EVENTUAL.contains(&&*name) {
+    if is_eventual || workload::EVENTUAL.contains(&&*name) {
         mark_final(&mut events, &final_reads);
     }
     adopt_functions(&mut events, &name);

@@ -79,7 +79,20 @@ impl ForeignOptions {
         bytes: &[u8],
         stop: &dyn Fn() -> bool,
     ) -> Result<History, HistoryError> {
-        read_plain(&encoding::to_plain_until(bytes.into(), stop)?, self, stop)
+        read_plain(&encoding::to_plain_until(bytes.into(), stop)?, self, stop, false)
+    }
+
+    /// Like [`Self::read_until`], for a workload in which only the final reads must be up to date. A read that the
+    /// file marks as final gets the argument `"final"`, even if this crate does not know the workload.
+    ///
+    /// # Errors
+    /// As [`Self::read_until`].
+    pub fn read_with_final_reads(
+        &self,
+        bytes: &[u8],
+        stop: &dyn Fn() -> bool,
+    ) -> Result<History, HistoryError> {
+        read_plain(&encoding::to_plain_until(bytes.into(), stop)?, self, stop, true)
     }
 }
 
@@ -99,6 +112,7 @@ fn read_plain(
     bytes: &[u8],
     options: &ForeignOptions,
     stop: &dyn Fn() -> bool,
+    is_eventual: bool,
 ) -> Result<History, HistoryError> {
     let Some(reader) = reader(options.format) else { return read_own_format(bytes, options) };
     let text = Text::until(bytes, stop)?;
@@ -114,7 +128,7 @@ fn read_plain(
         let problem = format!("there is no operation in this history of format {}", options.format);
         return Err(text.refuse(SyntaxError::new(text.as_str().len(), problem)));
     }
-    let mut history = assemble::assemble(recorded, options)?;
+    let mut history = assemble::assemble(recorded, options, is_eventual)?;
     if options.format == Format::IsoVista {
         sessions::state_initial_value(&mut history);
     }

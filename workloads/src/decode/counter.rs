@@ -50,6 +50,11 @@ impl Decode for CounterDecoder {
     }
 }
 
+/// Converts the initial value in a header. Null is 0.
+pub(crate) fn initial_sum(value: &Value) -> Result<i64, String> {
+    if value.is_null() { Ok(0) } else { number(value, "the initial value of a counter") }
+}
+
 /// Converts an integer.
 pub(crate) fn number(value: &Value, what: &str) -> Result<i64, String> {
     value.as_i64().ok_or_else(|| format!("{what} must be a whole number, not {}", shortened(value)))

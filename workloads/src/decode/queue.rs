@@ -7,8 +7,8 @@
 //! recorded reason is an empty queue, because Jepsen's tests record other errors in the same way.
 
 use super::{
-    Decode, Response, acknowledged, answer, datum, datum_list, elements, response_without_answer,
-    unknown_function,
+    Decode, Response, acknowledged, answer, datum, elements, initial_items,
+    response_without_answer, unknown_function,
 };
 use crate::{Datum, DecodeError, JudgeOptions};
 use checker::specs::queue::{Op, Queue, Ret};
@@ -23,11 +23,6 @@ pub(crate) const FUNCTIONS: &[&str] = &["enqueue", "dequeue", "drain"];
 /// The warning for a violation that may be an artefact of how drains were recorded.
 const DRAINED_IN_STEPS: &str = "a drain overlaps other dequeues: if it took its items one by one, \
     others may have come out between them";
-
-/// Converts the initial value of one queue. Null is an empty queue.
-fn initial_items(value: &Value) -> Result<Vec<Datum>, String> {
-    if value.is_null() { Ok(Vec::new()) } else { datum_list(value, "the initial value") }
-}
 
 /// Converts operations on FIFO queues, one queue per key.
 pub(crate) struct QueueDecoder;

@@ -3,13 +3,13 @@
 use super::{
     Decode, Decoded, Response, acknowledged, answer, response_without_answer, unknown_function,
 };
-use crate::online::DecodingJudge;
+use crate::decode::online::DecodingJudge;
 use crate::promise::shortened;
 use crate::{Datum, MISMATCH, OnlineJudge};
 use checker::specs::keyed::Keyed;
 use checker::specs::register::{Op, Register, Ret};
 use checker::{Call, Limits};
-use history::{Header, History, Operation, Outcome};
+use history::{Header, Operation, Outcome};
 use serde_json::Value;
 
 /// Converts operations on registers.
@@ -17,13 +17,6 @@ use serde_json::Value;
 pub(crate) struct RegisterDecoder {
     /// The functions of the workload.
     pub(crate) functions: &'static [&'static str],
-}
-
-impl RegisterDecoder {
-    /// Returns the initial state of each register.
-    pub(crate) fn initial(history: &History) -> Register<Datum> {
-        Register(Datum::from_json(&history.header.initial))
-    }
 }
 
 /// Creates the judge for registers whose history is still being recorded.

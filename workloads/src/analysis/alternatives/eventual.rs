@@ -1,0 +1,249 @@
+//! Judges eventually consistent sets and counters, whose reads may be stale until the nodes
+//! converge.
+//!
+//! Jepsen's set checker and Maelstrom's `g-set` and counters check the same promise. A read must not show an element
+//! before its add has started. The last reads must show everything that was acknowledged. Which reads count as last
+//! depends on whether the history marks any reads as final:
+//!
+//! - If it does, the marked reads are the last ones, and each must show everything that was
+//!   acknowledged before it began.
+//! - If it does not, a read is last if no other read began after it ended. If changes were still
+//!   being acknowledged when such a read began, it need only show those acknowledged at least
+//!   [`QUIET_PERIOD`] earlier. Maelstrom waits equally long.
+//!
+//! If elements are also removed, the last change to an element wins. Overlapping changes may take
+//! effect in any order.
+
+use super::InvalidHistory;
+use super::initial_values::initial_elements;
+use crate::Datum;
+use crate::builtin::eventual_counter::PossibleSums;
+use crate::builtin::growing_set::QUIET_PERIOD;
+use crate::decode::{counter::number, counter::sum, datum, elements};
+use crate::promise::{FINAL, answer_and_end, failed, precedes};
+use history::{History, Operation, Outcome};
+use serde_json::Value;
+use std::collections::{HashMap, HashSet};
+
+/// Returns the name of the eventually consistent set workload, if it fits the history.
+pub(super) fn workload_of_set(case: &InvalidHistory<'_>) -> Option<&'static str> {
+    let keyed = case.keys.keys().any(Option::is_some);
+    let removes = |operation: &Operation| !matches!(operation.f.as_str(), "add" | "read");
+    (!keyed && !case.history.operations.iter().any(removes)).then_some("g-set")
+}
+
+/// Returns the name of the eventually consistent counter workload that fits the history, if any.
+pub(super) fn workload_of_counter(case: &InvalidHistory<'_>) -> Option<&'static str> {
+    let operations = &case.history.operations;
+    let falls = |operation: &Operation| {
+        operation.f == "add" && operation.input.as_i64().is_some_and(|amount| amount < 0)
+    };
+    let name = if operations.iter().any(falls) { "pn-counter" } else { "g-counter" };
+    (!case.keys.keys().any(Option::is_some)).then_some(name)
+}
+
+/// Returns whether every set in the history is eventually consistent, or `None` if this is not a
+/// history of sets.
+pub(super) fn set(case: &InvalidHistory<'_>) -> Option<bool> {
+    for key in case.keys.keys() {
+        if !SetOperations::of(&case.of_key(*key))?.is_legal(case.options.stop) {
+            return Some(false);
+        }
+    }
+    Some(true)
+}
+
+/// Returns whether every counter in the history is eventually consistent, or `None` if this is not
+/// a history of counters.
+pub(super) fn counter(case: &InvalidHistory<'_>) -> Option<bool> {
+    for key in case.keys.keys() {
+        if !is_legal_counter(&case.of_key(*key), case.options.stop)? {
+            return Some(false);
+        }
+    }
+    Some(true)
+}
+
+/// Decides which reads are last reads, and which changes each of them must show.
+#[derive(Clone, Copy)]
+struct LastReads {
+    /// Whether the history marks some reads as final. If it does, only these are last reads.
+    marked: bool,
+    /// The latest time at which a read began.
+    start: u64,
+    /// When the last acknowledged change ended.
+    settled: u64,
+}
+
+impl LastReads {
+    fn of<'a>(
+        reads: impl Iterator<Item = &'a Operation>,
+        changes: impl Iterator<Item = &'a Operation>,
+    ) -> Self {
+        let settled = changes.filter_map(|change| Some(answer_and_end(change)?.1)).max();
+        let mut last = Self { marked: false, start: 0, settled: settled.unwrap_or_default() };
+        for read in reads {
+            last.marked |= read.input == FINAL;
+            last.start = last.start.max(read.start);
+        }
+        last
+    }
+
+    fn is_last(&self, read: &Operation) -> bool {
+        match self.marked {
+            true => read.input == FINAL,
+            false => read.end.is_none_or(|end| end >= self.start),
+        }
+    }
+
+    /// Returns whether `read` must show the effect of `change`.
+    fn shows(&self, read: &Operation, change: &Operation) -> bool {
+        let Outcome::Ok { time, .. } = change.outcome else { return false };
+        let waited =
+            || u128::from(read.invoked.0.saturating_sub(time.0)) >= QUIET_PERIOD.as_nanos();
+        precedes(change, read)
+            && self.is_last(read)
+            && (self.marked || read.start > self.settled || waited())
+    }
+}
+
+/// The operations on one set.
+struct SetOperations<'a> {
+    held: HashSet<Datum>,
+    /// The adds and removes of each element, excluding failed ones.
+    changes: HashMap<Datum, Vec<&'a Operation>>,
+    reads: Vec<(&'a Operation, ReadResult)>,
+}
+
+/// The answer of a read.
+enum ReadResult {
+    /// The whole set.
+    All(HashSet<Datum>),
+    /// The element, and whether the read found it.
+    One(Datum, bool),
+}
+
+impl<'a> SetOperations<'a> {
+    fn of(history: &'a History) -> Option<Self> {
+        let held = initial_elements(history).into_iter().collect();
+        let mut set = Self { held, changes: HashMap::new(), reads: Vec::new() };
+        for operation in history.operations.iter().filter(|operation| !failed(operation)) {
+            let element = || datum(&operation.input, "").ok();
+            match operation.f.as_str() {
+                "add" | "remove" => set.changes.entry(element()?).or_default().push(operation),
+                f => {
+                    let Some((answer, _)) = answer_and_end(operation) else { continue };
+                    let shown = match f {
+                        "contains" => match (answer, answer.as_u64()) {
+                            (Value::Null, _) => continue,
+                            (Value::Bool(found), _) => ReadResult::One(element()?, *found),
+                            (_, Some(found @ 0..=1)) => ReadResult::One(element()?, found == 1),
+                            _ => return None,
+                        },
+                        "read" => {
+                            let shown = elements(answer).ok()?;
+                            let count = shown.len();
+                            let shown: HashSet<Datum> = shown.into_iter().collect();
+                            // A set never shows an element twice, however weak the promise is.
+                            (shown.len() == count).then_some(ReadResult::All(shown))?
+                        }
+                        _ => return None,
+                    };
+                    set.reads.push((operation, shown));
+                }
+            }
+        }
+        Some(set)
+    }
+
+    fn is_legal(&self, stop: &dyn Fn() -> bool) -> bool {
+        // The start of the latest `contains` for each element. A `contains` is a last read if no later one asked
+        // about the same element and no later read showed the whole set.
+        let mut asked: HashMap<&Datum, u64> = HashMap::new();
+        for (read, shown) in &self.reads {
+            if let ReadResult::One(element, _) = shown {
+                let start = asked.entry(element).or_default();
+                *start = read.start.max(*start);
+            }
+        }
+        let whole = self.reads.iter().filter(|(_, shown)| matches!(shown, ReadResult::All(_)));
+        let last =
+            LastReads::of(whole.map(|read| read.0), self.changes.values().flatten().copied());
+        self.reads.iter().all(|(read, shown)| match shown {
+            // On timeout, treat the history as valid to avoid a false alarm.
+            _ if stop() => true,
+            ReadResult::All(shown) => {
+                let changed = self.changes.keys().filter(|_| last.is_last(read));
+                let mut missing =
+                    changed.chain(&self.held).filter(|element| !shown.contains(*element));
+                shown.iter().all(|element| self.may_be(read, element, true, last))
+                    && missing.all(|element| self.may_be(read, element, false, last))
+            }
+            ReadResult::One(element, there) => {
+                let start = last.start.max(asked[element]);
+                self.may_be(read, element, *there, LastReads { start, ..last })
+            }
+        })
+    }
+
+    /// Returns whether `read` may report the element as present (if `there`) or as absent
+    /// (otherwise).
+    fn may_be(&self, read: &Operation, element: &Datum, there: bool, last: LastReads) -> bool {
+        let changes = self.changes.get(element).into_iter().flatten();
+        let begun: Vec<&&Operation> = changes.filter(|change| !precedes(read, change)).collect();
+        let certain = begun.iter().filter(|change| last.shows(read, change));
+        let latest = certain.map(|change| change.start).max();
+        let as_at_first = latest.is_none() && self.held.contains(element) == there;
+        let is_over = |change: &Operation| match (change.end, latest) {
+            (Some(end), Some(latest)) => end < latest,
+            _ => false,
+        };
+        as_at_first || begun.iter().any(|change| (change.f == "add") == there && !is_over(change))
+    }
+}
+
+fn is_legal_counter(history: &History, stop: &dyn Fn() -> bool) -> Option<bool> {
+    let amount = |value| number(value, "").map(i128::from).ok();
+    let start = if history.header.initial.is_null() { 0 } else { amount(&history.header.initial)? };
+    let (mut adds, mut reads) = (Vec::new(), Vec::new());
+    for operation in history.operations.iter().filter(|operation| !failed(operation)) {
+        match (operation.f.as_str(), answer_and_end(operation)) {
+            ("add", _) => adds.push((operation, amount(&operation.input)?)),
+            ("read", Some((answer, _))) => reads.push((operation, sum(answer).ok()? - start)),
+            ("read", None) => {}
+            _ => return None,
+        }
+    }
+    let last = LastReads::of(reads.iter().map(|read| read.0), adds.iter().map(|add| add.0));
+    // All sums that a stale read may show at this time.
+    let mut any = Some(PossibleSums::of(0, &[], stop).ok()?);
+    let mut begun = adds.iter().peekable();
+    reads.sort_by_key(|(read, _)| read.end);
+    for (read, sum) in reads {
+        while let Some((_, amount)) =
+            begun.next_if(|(add, _)| read.end.is_none_or(|end| add.start <= end))
+        {
+            any = any.and_then(|any| any.with(*amount, stop).ok());
+        }
+        if any.as_ref().is_some_and(|any| !any.has(sum)) {
+            return Some(false);
+        }
+        if !last.is_last(read) {
+            continue;
+        }
+        let (mut certain, mut open) = (0, Vec::new());
+        for (add, amount) in &adds {
+            if last.shows(read, add) {
+                certain += amount;
+            } else if !precedes(read, add) {
+                open.push(*amount);
+            }
+        }
+        // If too many sums are possible to enumerate, the read counts as valid.
+        let possible = PossibleSums::of(certain, &open, stop);
+        if possible.is_ok_and(|possible| !possible.has(sum)) {
+            return Some(false);
+        }
+    }
+    Some(true)
+}

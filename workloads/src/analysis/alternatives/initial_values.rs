@@ -1,0 +1,388 @@
+//! Finds initial values under which an invalid history is valid.
+//!
+//! Each key is judged separately. Only operations before the first change can observe the initial
+//! value, so the candidates are the values that these operations require. There are few candidates,
+//! and most violations have none.
+
+use super::InvalidHistory;
+use crate::builtin::eventual_counter::{PossibleSums, visible_adds};
+use crate::builtin::transactions::unwritten_values;
+use crate::decode::{counter::number, counter::sum, elements};
+use crate::promise::{self, answer_and_end, failed, may_have_happened, select};
+use crate::{Datum, MISMATCH, Object};
+use checker::{Judgement, Ruling};
+use history::{History, Name, Operation, Outcome};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// The maximum number of initial values to try for a counter.
+const MAX_SUMS: usize = 16;
+/// How many reads to derive a counter's initial value from. The search checks the remaining reads.
+const READS: usize = 16;
+
+/// The initial values that explain an invalid history.
+pub(super) struct InitialValues {
+    pub(super) values: KeyValues,
+    /// Whether the history is proven to be valid with these values.
+    pub(super) decided: bool,
+}
+
+pub(super) enum KeyValues {
+    /// The same value for every key.
+    Same(Value),
+    /// Per-key values. All other keys start out empty.
+    ByKey(BTreeMap<String, Value>),
+}
+
+/// The initial values under which one key is valid or undecided. The flag is true if the key is proven valid.
+type ExplainingValues = Vec<(Value, bool)>;
+
+/// Finds initial values that explain every violation. Returns `None` if a violation has no such explanation.
+pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<InitialValues> {
+    if case.workload.check() == "isolation" {
+        return of_transactions(case);
+    }
+    let stated = &case.history.header.initial_values;
+    let mut explained: BTreeMap<Option<&Name>, (History, ExplainingValues)> = BTreeMap::new();
+    let mut judged = judgement.clone();
+    let mut decided = true;
+    // A check stops early after the first violation, so keys that it left undecided may be invalid too.
+    let rest = loop {
+        for violation in &judged.violations {
+            let key = case.operation(*violation.operations.first()?)?.key.as_ref();
+            if explained.contains_key(&key) {
+                continue;
+            }
+            if key.is_some_and(|key| stated.contains_key(key.as_str())) {
+                return None;
+            }
+            let part = case.of_key(key);
+            let values = explaining_values(case, &part, &violation.operations);
+            if values.is_empty() {
+                return None;
+            }
+            explained.insert(key, (part, values));
+        }
+        let rest =
+            select(case.history, |operation| !explained.contains_key(&operation.key.as_ref()));
+        if rest.operations.is_empty() || judged.unknown.is_empty() {
+            break rest;
+        }
+        judged = case.judge(&rest)?;
+        match judged.ruling {
+            Ruling::Valid => break rest,
+            Ruling::Unknown => {
+                decided = false;
+                break rest;
+            }
+            Ruling::Invalid => {}
+        }
+    };
+    if let Some((value, sure)) = same_value(case, &explained, &rest) {
+        return Some(InitialValues { values: KeyValues::Same(value), decided: decided && sure });
+    }
+    let mut values = BTreeMap::new();
+    for (key, (_, legal)) in &explained {
+        let (value, sure) = legal.first()?;
+        values.insert(key.as_ref()?.to_string(), value.clone());
+        decided &= sure;
+    }
+    Some(InitialValues { values: KeyValues::ByKey(values), decided })
+}
+
+/// Finds initial values for transactions. Their keys cannot be judged separately.
+fn of_transactions(case: &InvalidHistory<'_>) -> Option<InitialValues> {
+    let mut values = unwritten_values(&case.history.operations)?;
+    values.retain(|key, _| !case.history.header.initial_values.contains_key(key));
+    let first = values.values().next()?;
+    if values.values().all(|value| value == first)
+        && let Some(decided) = is_valid_from(case, case.history, first)
+    {
+        return Some(InitialValues { values: KeyValues::Same(first.clone()), decided });
+    }
+    let mut history = case.history.clone();
+    history.header.initial_values.extend(values.clone());
+    let ruling = case.judge(&history)?.ruling;
+    let (values, decided) = (KeyValues::ByKey(values), ruling == Ruling::Valid);
+    (ruling != Ruling::Invalid).then_some(InitialValues { values, decided })
+}
+
+/// Returns the initial values implied by the first answers on a key. Only these values are tried
+/// with a weaker promise, because arbitrary values would excuse a duplicated add or an invented
+/// item.
+pub(super) fn shown_at_first(case: &InvalidHistory<'_>, key: Option<&Name>) -> Vec<Value> {
+    let mut operations = case.of_key(key).operations;
+    let enqueued = first_starts(&operations, "enqueue");
+    let last = operations.iter().find_map(|operation| {
+        let (answer, end) = answer_and_end(operation)?;
+        let is_new = || Datum::from_json(answer).is_none_or(|item| enqueued.contains_key(&item));
+        (operation.f == "read" || operation.f == "dequeue" && is_new()).then_some(end)
+    });
+    operations.retain(|operation| last.is_none_or(|last| operation.start <= last));
+    match case.object {
+        Object::Set => of_set(&operations),
+        Object::Counter => of_counter(&operations, case.options.stop),
+        Object::Queue => of_queue(&operations),
+        _ => Vec::new(),
+    }
+}
+
+/// Finds one initial value that fits every key, including the keys that are valid without it.
+fn same_value(
+    case: &InvalidHistory<'_>,
+    explained: &BTreeMap<Option<&Name>, (History, ExplainingValues)>,
+    rest: &History,
+) -> Option<(Value, bool)> {
+    let (_, values) = explained.values().next()?;
+    values.iter().find_map(|(value, sure)| {
+        let mut sure = *sure;
+        for (part, known) in explained.values() {
+            let known = known.iter().find(|(known, _)| known == value).map(|(_, sure)| *sure);
+            sure &= match known {
+                Some(sure) => sure,
+                None => is_valid_from(case, part, value)?,
+            };
+        }
+        if !rest.operations.is_empty() {
+            let judged = judge_from(case, rest, value, case.null_may_be_unknown)?;
+            match judged {
+                Ruling::Valid => {}
+                Ruling::Unknown => sure = false,
+                Ruling::Invalid => return None,
+            }
+        }
+        Some((value.clone(), sure))
+    })
+}
+
+/// Returns the initial values under which the operations of one key are valid or undecided.
+fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -> ExplainingValues {
+    let is_register = case.object == Object::Register;
+    let candidates = match case.object {
+        Object::Register => of_register(&part.operations),
+        Object::Set => of_set(&part.operations),
+        Object::Counter => of_counter(&part.operations, case.options.stop),
+        Object::Queue | Object::UnorderedQueue => of_queue(&part.operations),
+        _ => Vec::new(),
+    };
+    // Try the counterexample first, because it is small. If it is invalid with an initial value, so
+    // is the whole history. This is sound for registers, because the counterexample contains every
+    // write that its reads may have seen. It is unsound if the counterexample contains a failed
+    // comparison, because the write that caused the failure may be missing.
+    let proof = proof.iter().filter_map(|index| case.operation(*index));
+    let proof = promise::part(part, proof);
+    let is_sound = is_register && !proof.operations.iter().any(is_mismatch);
+    let lenient = case.null_may_be_unknown;
+    let refuted = |value: &Value| {
+        is_sound && judge_from(case, &proof, value, lenient) == Some(Ruling::Invalid)
+    };
+    let candidates = candidates.into_iter().filter(|value| !refuted(value));
+    candidates
+        .filter_map(|value| is_valid_from(case, part, &value).map(|sure| (value, sure)))
+        .collect()
+}
+
+/// Judges a key with an initial value. Returns true if the key is valid, false if it is undecided, and `None` if it is
+/// invalid.
+fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Option<bool> {
+    let legal = |ruling| match ruling {
+        Ruling::Valid => Some(true),
+        Ruling::Unknown => Some(false),
+        Ruling::Invalid => None,
+    };
+    if let Some(sure) = judge_from(case, part, start, false).and_then(legal) {
+        return Some(sure);
+    }
+    // If the key always held a value, null reads can only mean "answer unknown", so they are
+    // ignored. But ignoring them may make the history valid by itself. In that case the initial
+    // value explains nothing, and accepting it would excuse lost writes.
+    let explains_reads = case.null_may_be_unknown
+        && judge_from(case, part, &Value::Null, true) == Some(Ruling::Invalid);
+    if !explains_reads || start.is_null() {
+        return None;
+    }
+    judge_from(case, part, start, true).and_then(legal)
+}
+
+/// Judges operations with the initial value `start` for every key.
+fn judge_from(
+    case: &InvalidHistory<'_>,
+    part: &History,
+    start: &Value,
+    null_reads_are_unknown: bool,
+) -> Option<Ruling> {
+    let mut part = part.clone();
+    part.header.initial.clone_from(start);
+    part.null_reads_are_unknown = null_reads_are_unknown;
+    if let (Some(there), Object::Set) = (start.as_array(), case.object) {
+        // Adding an element that is already in the set changes nothing, unless elements are removed.
+        let adds = |operation: &Operation| operation.f == "add" && there.contains(&operation.input);
+        if !part.operations.iter().any(|operation| operation.f == "remove") {
+            part.operations.retain(|operation| !adds(operation));
+        }
+    }
+    Some(case.judge(&part)?.ruling)
+}
+
+/// Returns the candidate initial values of a register: the value required by each operation that
+/// may have come first.
+fn of_register(operations: &[Operation]) -> Vec<Value> {
+    let null_read = |operation: &&Operation| {
+        operation.f == "read" && answer_and_end(operation).is_none_or(|(value, _)| value.is_null())
+    };
+    let certain = operations.iter().filter(|operation| !null_read(operation));
+    let first_end = certain.filter_map(|operation| Some(answer_and_end(operation)?.1)).min();
+    let first_end = first_end.unwrap_or(u64::MAX);
+    let mut values: Vec<Value> = Vec::new();
+    let mut propose = |value: &Value| {
+        if !value.is_null() && !values.contains(value) {
+            values.push(value.clone());
+        }
+    };
+    for operation in operations.iter().filter(|operation| operation.start <= first_end) {
+        match (operation.f.as_str(), answer_and_end(operation)) {
+            ("read", Some((value, _))) => propose(value),
+            ("cas", _) if !failed(operation) => propose(&operation.input[0]),
+            _ => {}
+        }
+    }
+    if operations.iter().any(is_mismatch) {
+        // A comparison failed, so the initial value may be one that appears nowhere in the history.
+        let numbers: BTreeSet<i64> = operations.iter().flat_map(numbers).collect();
+        if let Some(other) = (0..).find(|number| !numbers.contains(number)) {
+            propose(&json!(other));
+        }
+    }
+    values
+}
+
+fn is_mismatch(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Fail { error, .. } if error.as_deref() == Some(MISMATCH))
+}
+
+/// Returns all numbers in the input and the answer of a register's operation.
+fn numbers(operation: &Operation) -> Vec<i64> {
+    let input = &operation.input;
+    let answer = answer_and_end(operation).map(|(value, _)| value);
+    let pair = input.as_array().into_iter().flatten();
+    pair.chain([input]).chain(answer).filter_map(Value::as_i64).collect()
+}
+
+/// Returns the possible initial elements of a set: elements that a read shows before their first add began. If there
+/// are no such elements and nothing is ever removed, returns the elements that every read shows.
+fn of_set(operations: &[Operation]) -> Vec<Value> {
+    let begun = first_starts(operations, "add");
+    let removes = operations.iter().any(|operation| operation.f == "remove");
+    let mut early: BTreeMap<Datum, Value> = BTreeMap::new();
+    let mut always: Option<BTreeMap<Datum, Value>> = None;
+    for operation in operations {
+        let Some((answer, end)) = answer_and_end(operation) else { continue };
+        let mut shown: BTreeMap<Datum, Value> = BTreeMap::new();
+        let mut show =
+            |value: &Value| shown.extend(Datum::from_json(value).map(|e| (e, value.clone())));
+        match (operation.f.as_str(), answer) {
+            ("read", Value::Array(elements)) => elements.iter().for_each(show),
+            ("contains", Value::Bool(true)) => show(&operation.input),
+            _ => continue,
+        }
+        for (element, value) in &shown {
+            if begun.get(element).is_none_or(|begun| *begun > end) {
+                early.insert(element.clone(), value.clone());
+            }
+        }
+        if operation.f == "read" && !removes {
+            match &mut always {
+                Some(always) => always.retain(|element, _| shown.contains_key(element)),
+                None => always = Some(shown),
+            }
+        }
+    }
+    let mut always = always.unwrap_or_default();
+    let timed_out = operations.iter().filter(|add| add.f == "add" && is_timeout(add));
+    for element in timed_out.filter_map(|add| Datum::from_json(&add.input)) {
+        always.remove(&element);
+    }
+    let lists = [early, always].map(|held| held.into_values().collect::<Vec<Value>>());
+    let mut candidates: Vec<Value> =
+        lists.into_iter().filter(|held| !held.is_empty()).map(Value::Array).collect();
+    candidates.dedup();
+    candidates
+}
+
+/// Returns the candidate initial items of a queue: those dequeued before their first enqueue began.
+/// The items are sorted by the start of their dequeues. They are all present from the beginning, so
+/// if any order is legal, this one is.
+fn of_queue(operations: &[Operation]) -> Vec<Value> {
+    let begun = first_starts(operations, "enqueue");
+    let mut early: Vec<(u64, Value)> = Vec::new();
+    for operation in operations.iter().filter(|operation| operation.f == "dequeue") {
+        let Some((value, end)) = answer_and_end(operation) else { continue };
+        let Some(item) = Datum::from_json(value) else { continue };
+        if begun.get(&item).is_none_or(|begun| *begun > end) {
+            early.push((operation.start, value.clone()));
+        }
+    }
+    early.sort_by_key(|(start, _)| *start);
+    match early.is_empty() {
+        true => Vec::new(),
+        false => vec![early.into_iter().map(|(_, value)| value).collect()],
+    }
+}
+
+/// Returns whether an operation was recorded as failed although it got no answer. If a read shows
+/// its element, the cause is this recording mistake, not the initial value.
+fn is_timeout(operation: &Operation) -> bool {
+    matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if may_have_happened(error))
+}
+
+/// Returns, for each value, when the first operation `f` with this value started. Ignores operations that were refused.
+fn first_starts(operations: &[Operation], f: &str) -> HashMap<Datum, u64> {
+    let mut starts: HashMap<Datum, u64> = HashMap::new();
+    for operation in operations.iter().filter(|one| one.f == f && (!failed(one) || is_timeout(one)))
+    {
+        if let Some(value) = Datum::from_json(&operation.input) {
+            let start = starts.entry(value).or_insert(u64::MAX);
+            *start = operation.start.min(*start);
+        }
+    }
+    starts
+}
+
+/// Returns the possible initial values of a counter: the sum that a read shows, minus the amounts added before the
+/// read. A negative value is only possible if a read showed it before the first add ended. After that, a sum that is
+/// too small means that an add was lost.
+fn of_counter(operations: &[Operation], stop: &dyn Fn() -> bool) -> Vec<Value> {
+    let amount = |value| number(value, "").map(i128::from);
+    let adds = operations.iter().filter(|operation| operation.f == "add" && !failed(operation));
+    let adds: Vec<(&Operation, i128)> =
+        adds.filter_map(|add| Some((add, amount(&add.input).ok()?))).collect();
+    let first_end = adds.iter().filter_map(|(add, _)| Some(answer_and_end(add)?.1)).min();
+    let first_end = first_end.unwrap_or(u64::MAX);
+    let mut starts: Option<BTreeSet<i128>> = None;
+    let reads = operations.iter().filter(|operation| operation.f == "read");
+    for read in reads.filter(|read| answer_and_end(read).is_some()).take(READS) {
+        let Some(sum) = answer_and_end(read).and_then(|(value, _)| sum(value).ok()) else {
+            continue;
+        };
+        let (certain, open) = visible_adds(read, &adds);
+        let Ok(possible) = PossibleSums::of(certain, &open, stop) else { return Vec::new() };
+        let is_early = read.start <= first_end;
+        match &mut starts {
+            Some(starts) => starts.retain(|start| possible.has(sum - start)),
+            None => {
+                let added = possible.sums().take(READS * MAX_SUMS);
+                let held = added.map(|added| sum - added);
+                starts = Some(held.filter(|start| *start >= 0 || is_early).collect());
+            }
+        }
+    }
+    let mut starts: Vec<i128> = starts.unwrap_or_default().into_iter().collect();
+    starts.sort_by_key(|start| start.abs());
+    let starts = starts.into_iter().filter(|start| *start != 0).take(MAX_SUMS);
+    starts.filter_map(|start| i64::try_from(start).ok()).map(|start| json!(start)).collect()
+}
+
+/// Returns the initial elements or items of a history.
+pub(super) fn initial_elements(history: &History) -> Vec<Datum> {
+    elements(&history.header.initial).unwrap_or_default()
+}

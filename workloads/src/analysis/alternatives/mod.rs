@@ -1,0 +1,388 @@
+//! Judges an invalid history again under other assumptions.
+//!
+//! Many files state neither the consistency model nor the initial state. Such a file is judged by
+//! the strictest model that fits its functions, starting from an empty state. If the history is
+//! invalid under these defaults, the system may still be correct, because the user may have assumed
+//! something else. This module tries the following:
+//!
+//! - **Another initial value** (`initial_values`): for example a register that held 0, or a set that was not empty.
+//! - **A weaker promise** (`eventual`): an eventually consistent set or counter, or an unordered
+//!   queue.
+//! - **A weaker consistency model**, if the header names one.
+//!
+//! If neither of the first two is enough, both are tried together. Anything that the file or the
+//! caller states is taken as given. Transactions are always judged by the promised isolation level,
+//! and locks always start out free.
+//!
+//! This module only runs after an invalid verdict, and under the same limits.
+
+mod eventual;
+mod initial_values;
+
+use crate::analysis::judge::judge;
+use crate::analysis::mistakes::are_alike;
+use crate::decode::{IMPOSSIBLE, label};
+use crate::promise::{
+    answer_and_end, explain_failure, failed, find, part, precedes, shortened, truncated,
+};
+use crate::{JudgeOptions, Object, Workload, by_name};
+use checker::{Judgement, Ruling, Violation};
+use history::{History, Name, Operation, Order, Process, shell_word};
+use initial_values::{InitialValues, KeyValues};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The maximum number of operations or keys to name in a message.
+const MAX_NAMED: usize = 4;
+
+/// The assumptions under which an invalid history would be valid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alternatives {
+    /// A one-line summary of the assumptions that make the history valid or invalid.
+    pub message: String,
+    /// The command-line flags that select each assumption, with the resulting verdict.
+    pub hints: Vec<String>,
+    /// The operations that contradict each other under the strictest assumptions.
+    pub conflict: String,
+}
+
+/// An assumption under which the history may be valid.
+struct Assumption {
+    /// The assumption as a clause that can follow "if": `every key held 0 at first`.
+    condition: String,
+    /// The command-line flag that states the assumption, or `None` if there is no such flag.
+    hint: Option<String>,
+}
+
+/// The assumption under which the history was judged.
+struct DefaultAssumption {
+    condition: &'static str,
+    /// The command-line flag that states this assumption.
+    flag: String,
+}
+
+/// Looks for assumptions under which an invalid history is valid. Returns `None` if the history is
+/// not invalid, or is invalid under every assumption that was tried.
+#[must_use]
+pub fn alternatives(
+    workload: &dyn Workload,
+    history: &History,
+    judgement: &Judgement,
+    options: &JudgeOptions<'_>,
+) -> Option<Alternatives> {
+    if judgement.ruling != Ruling::Invalid {
+        return None;
+    }
+    let options = JudgeOptions { certify: false, ..options.clone() };
+    let case = InvalidHistory::new(workload, history, options);
+    if let Some(found) = weaker_model(&case, judgement) {
+        return Some(found);
+    }
+    let start = history.initial_assumed.then(|| other_initial_values(&case, judgement)).flatten();
+    let promise = history.workload_assumed.then(|| weaker_promise(&case, "")).flatten();
+    let (mut legal, mut strict): (Vec<Assumption>, Vec<DefaultAssumption>) =
+        start.into_iter().chain(promise).unzip();
+    if legal.is_empty() {
+        let (both, default) = other_start_and_promise(&case, judgement)?;
+        legal.push(both);
+        strict.push(default);
+    }
+    let legal_if: Vec<&str> = legal.iter().map(|reading| reading.condition.as_str()).collect();
+    let illegal_if: Vec<&str> = strict.iter().map(|strict| strict.condition).collect();
+    let illegal_if = illegal_if.join(" and ");
+    let flags: Vec<&str> = strict.iter().map(|strict| strict.flag.as_str()).collect();
+    let hints = legal.iter().filter_map(|reading| reading.hint.clone());
+    let stated = format!("`{}` if {illegal_if} (then it is invalid)", flags.join(" "));
+    Some(Alternatives {
+        message: format!(
+            "legal if {}, illegal if {illegal_if}; the file does not say which",
+            legal_if.join(", or if ")
+        ),
+        hints: hints.chain([stated]).collect(),
+        conflict: conflict(&case, judgement, &illegal_if),
+    })
+}
+
+/// Checks whether an invalid history may still satisfy the weaker consistency model named in its
+/// header. Only linearizability and strict serializability are checked, so the weaker model may
+/// allow the history, unless some operation is impossible on its own.
+fn weaker_model(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<Alternatives> {
+    let judged = match case.object {
+        Object::UnorderedQueue => return None,
+        _ if case.workload.check() == "linearizable" => "linearizable",
+        _ => return None,
+    };
+    let promised = case.history.header.consistency.as_deref()?;
+    // For operations on one key, linearizability and strict serializability are the same.
+    if matches!(promised, "strict-serializable" | "linearizable") {
+        return None;
+    }
+    let has_one_order = matches!(promised, "serializable" | "sequential");
+    let is_impossible = |found: &Violation| {
+        found.by == IMPOSSIBLE || has_one_order && is_illegal_in_any_order(case, found)
+    };
+    if judgement.violations.iter().any(is_impossible) {
+        return None;
+    }
+    Some(Alternatives {
+        message: format!(
+            "not {judged}, but the header promises only `{promised}`, which is not judged"
+        ),
+        hints: vec![format!(
+            "`\"consistency\":\"{judged}\"` in the header if that is promised (then it is invalid)"
+        )],
+        conflict: conflict(case, judgement, &format!("the system promises to be {judged}")),
+    })
+}
+
+/// Returns whether the violation is a single operation that is illegal in every order, such as a
+/// read of a value that was never written. Tests this by judging the key again with all operations
+/// concurrent.
+fn is_illegal_in_any_order(case: &InvalidHistory<'_>, found: &Violation) -> bool {
+    if found.operations.len() != 1 || found.earlier.is_some() {
+        return false;
+    }
+    let key = found.key.as_deref().map(Name::from);
+    let mut history = case.of_key(key.as_ref());
+    let last = history.operations.iter().filter_map(|operation| operation.end).max();
+    for (process, operation) in (0..).zip(&mut history.operations) {
+        operation.process = Process::Client(process);
+        operation.start = 0;
+        operation.end = operation.end.and(last);
+    }
+    case.judge(&history).is_some_and(|judgement| judgement.ruling == Ruling::Invalid)
+}
+
+/// An invalid history, with everything that is needed to judge parts of it again.
+struct InvalidHistory<'a> {
+    workload: &'a dyn Workload,
+    object: Object,
+    history: &'a History,
+    options: JudgeOptions<'a>,
+    /// The positions of the operations of each key. The key is `None` for operations without a key.
+    keys: BTreeMap<Option<&'a Name>, Vec<usize>>,
+    /// Whether a null read would count as unanswered if an initial value were stated. True for
+    /// foreign histories in which no operation clears a key.
+    null_may_be_unknown: bool,
+}
+
+impl<'a> InvalidHistory<'a> {
+    fn new(workload: &'a dyn Workload, history: &'a History, options: JudgeOptions<'a>) -> Self {
+        let mut keys: BTreeMap<Option<&Name>, Vec<usize>> = BTreeMap::new();
+        for (place, operation) in history.operations.iter().enumerate() {
+            keys.entry(operation.key.as_ref()).or_default().push(place);
+        }
+        let empties = |operation: &Operation| match operation.f.as_str() {
+            "delete" => true,
+            "write" => operation.input.is_null(),
+            _ => false,
+        };
+        let null_may_be_unknown =
+            history.order == Order::Position && !history.operations.iter().any(empties);
+        let object = workload.properties().object;
+        Self { workload, object, history, options, keys, null_may_be_unknown }
+    }
+
+    /// Returns the operations of one key as a separate history, with the initial value of that key.
+    fn of_key(&self, key: Option<&Name>) -> History {
+        let places = self.keys.get(&key).into_iter().flatten();
+        let mut part = part(self.history, places.map(|place| &self.history.operations[*place]));
+        let initial = self.history.header.initial_of(key.map(Name::as_str));
+        part.header.initial.clone_from(initial);
+        part.header.initial_values.clear();
+        part
+    }
+
+    /// Judges a history by its workload. Returns `None` if the operations do not fit the workload.
+    fn judge(&self, history: &History) -> Option<Judgement> {
+        judge(self.workload, history, &self.options).ok()
+    }
+
+    fn operation(&self, index: u64) -> Option<&'a Operation> {
+        find(self.history, index)
+    }
+}
+
+/// Finds initial values under which the history is valid. Returns the assumption that the keys held
+/// these values, and the default assumption.
+fn other_initial_values(
+    case: &InvalidHistory<'_>,
+    judgement: &Judgement,
+) -> Option<(Assumption, DefaultAssumption)> {
+    if case.object == Object::List {
+        return None;
+    }
+    let keyed = case.keys.keys().any(Option::is_some);
+    let InitialValues { values, decided } = initial_values::find(case, judgement)?;
+    if case.history.has_equal_times && keyed && !is_legal_from(case, &values) {
+        return None;
+    }
+    let then = match decided {
+        true => "then it is valid",
+        false => "then it may be valid; there was no time to decide that",
+    };
+    let legal = match values {
+        KeyValues::Same(value) => {
+            let which = match (keyed, case.object) {
+                _ if case.workload.check() == "isolation" => "every key",
+                (true, _) => "every key",
+                (false, Object::Register) => "the register",
+                (false, Object::UnorderedQueue) => "the queue",
+                (false, _) => &format!("the {}", case.workload.name()),
+            };
+            let condition = format!("{which} held {} at first", truncated(value.to_string()));
+            let word = shell_word(&value.to_string());
+            let hint = format!("`--initial {word}` if {condition} ({then})");
+            Assumption { condition, hint: Some(hint) }
+        }
+        KeyValues::ByKey(values) => {
+            let one = |(key, value): (&String, &Value)| format!("key {key} held {value}");
+            let mut named: Vec<String> = values.iter().take(MAX_NAMED).map(one).collect();
+            if values.len() > MAX_NAMED {
+                named.push(format!("{} more keys something else", values.len() - MAX_NAMED));
+            }
+            let condition = format!("{} at first", named.join(" and "));
+            let mut field = case.history.header.initial_values.clone();
+            field.extend(values);
+            let field = truncated(json!(field).to_string());
+            let hint = format!(
+                "`\"initial_values\":{field}` in the header of a JSON Lines history if {condition} ({then})"
+            );
+            Assumption { condition, hint: Some(hint) }
+        }
+    };
+    let strict = match case.object {
+        Object::Counter => {
+            DefaultAssumption { condition: "it was 0 at first", flag: "--initial 0".to_owned() }
+        }
+        _ => DefaultAssumption {
+            condition: "it was empty at first",
+            flag: "--initial null".to_owned(),
+        },
+    };
+    Some((legal, strict))
+}
+
+/// Checks whether the whole history can be valid with these initial values. Each key is valid on
+/// its own, but keys may still conflict if a process used several of them at the same timestamp.
+fn is_legal_from(case: &InvalidHistory<'_>, values: &KeyValues) -> bool {
+    let mut history = case.history.clone();
+    match values {
+        KeyValues::Same(value) => history.header.initial.clone_from(value),
+        KeyValues::ByKey(values) => history.header.initial_values.extend(values.clone()),
+    }
+    case.judge(&history).is_none_or(|judgement| judgement.ruling != Ruling::Invalid)
+}
+
+/// Finds a combination of an initial value and a weaker promise that makes the history valid, if the file states
+/// neither.
+fn other_start_and_promise(
+    case: &InvalidHistory<'_>,
+    judgement: &Judgement,
+) -> Option<(Assumption, DefaultAssumption)> {
+    if !(case.history.initial_assumed && case.history.workload_assumed) {
+        return None;
+    }
+    let key = case.operation(*judgement.violations.first()?.operations.first()?)?.key.as_ref();
+    initial_values::shown_at_first(case, key).into_iter().find_map(|value| {
+        let mut history = case.history.clone();
+        history.header.initial.clone_from(&value);
+        let from_value = InvalidHistory::new(case.workload, &history, case.options.clone());
+        let flags = format!(" --initial {}", shell_word(&value.to_string()));
+        let (mut legal, strict) = weaker_promise(&from_value, &flags)?;
+        let (name, value) = (case.workload.name(), shortened(&value));
+        legal.condition = format!("the {name} held {value} at first and {}", legal.condition);
+        Some((legal, strict))
+    })
+}
+
+/// Finds a weaker promise that the history satisfies. Returns that assumption and the default one.
+/// `flags` are added to the hint.
+fn weaker_promise(
+    case: &InvalidHistory<'_>,
+    flags: &str,
+) -> Option<(Assumption, DefaultAssumption)> {
+    const EVENTUAL: (&str, &str) = (
+        "reads may be stale and all nodes eventually agree",
+        "each read must show all that was acknowledged before it",
+    );
+    const UNORDERED: (&str, &str) = (
+        "items may come out in any order",
+        "items must come out in the order in which they went in",
+    );
+    let (weaker, (condition, strict)) = match case.object {
+        Object::Set if eventual::set(case)? => (eventual::workload_of_set(case), EVENTUAL),
+        Object::Counter if eventual::counter(case)? => {
+            (eventual::workload_of_counter(case), EVENTUAL)
+        }
+        Object::Queue => (Some("unordered-queue"), UNORDERED),
+        _ => return None,
+    };
+    let judged = weaker.and_then(by_name).map(|weaker| judge(weaker, case.history, &case.options));
+    let ruling = judged.and_then(Result::ok).map(|judged| judged.ruling);
+    let then = match ruling {
+        Some(Ruling::Valid) if case.object != Object::Queue || has_output(case.history) => {
+            "then it is valid"
+        }
+        // For sets and counters, `eventual` has already checked this promise. Queues are only
+        // checked here.
+        None | Some(Ruling::Invalid) if case.object == Object::Queue => return None,
+        _ => "then no violation is known",
+    };
+    let hint = weaker.map(|name| format!("`--workload {name}{flags}` if {condition} ({then})"));
+    let flag = format!("--workload {}", case.workload.name());
+    Some((
+        Assumption { condition: condition.to_owned(), hint },
+        DefaultAssumption { condition: strict, flag },
+    ))
+}
+
+/// Returns whether a queue gave an answer other than null. Without one, an unordered queue has shown nothing.
+fn has_output(history: &History) -> bool {
+    let takes = history.operations.iter().filter(|operation| operation.f != "enqueue");
+    takes.filter_map(answer_and_end).any(|(answer, _)| !answer.is_null())
+}
+
+/// Describes the operations of the smallest counterexample in a sentence.
+fn conflict(case: &InvalidHistory<'_>, judgement: &Judgement, strict: &str) -> String {
+    let proof = judgement.violations.first().map_or(&[][..], |violation| &violation.operations);
+    let name = |index: &u64| {
+        let text = case.workload.describe(case.operation(*index)?);
+        let by = label(case.history, *index)?;
+        Some(format!("{text} ({by}, operation {index})"))
+    };
+    // The last operation is the one that contradicts the others.
+    let named: Vec<String> =
+        proof.iter().skip(proof.len().saturating_sub(MAX_NAMED)).filter_map(name).collect();
+    let more = match proof.len().saturating_sub(named.len()) {
+        0 => String::new(),
+        more => format!(", with {more} before them"),
+    };
+    let mistake = proof.last().and_then(|last| likely_mistake(case, *last)).unwrap_or_default();
+    format!("if {strict}, these contradict each other: {}{more}{mistake}", named.join(", "))
+}
+
+/// Describes a recording mistake that would also explain the answer of an operation.
+fn likely_mistake(case: &InvalidHistory<'_>, index: u64) -> Option<String> {
+    let read = case.operation(index)?;
+    let (answer, _) = answer_and_end(read)?;
+    let shown = answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice);
+    let peers = case.keys.get(&read.key.as_ref())?.iter();
+    let peers = peers.map(|place| &case.history.operations[*place]);
+    let is_write = |one: &&Operation| matches!(one.f.as_str(), "write" | "add" | "enqueue");
+    peers.filter(is_write).filter(|write| !precedes(read, write)).find_map(|write| {
+        let name = || format!("{} (operation {})", case.workload.describe(write), write.index);
+        if failed(write) && shown.contains(&write.input) {
+            return Some(format!(
+                ". The value may come from {}. {}",
+                name(),
+                explain_failure(write)?
+            ));
+        }
+        are_alike(answer, &write.input)
+            .then(|| format!(". {} has this value in another spelling", name()))
+    })
+}
+
+#[cfg(test)]
+mod tests;

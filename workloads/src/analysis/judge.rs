@@ -1,0 +1,96 @@
+//! Judges a history by its workload, even if its final reads are not marked.
+//!
+//! Eventually consistent workloads need final reads, but most foreign histories do not mark any. In
+//! that case a read counts as final if it began after every acknowledged change had ended, and no
+//! other read began after it.
+
+use crate::promise::{FINAL, answer_and_end};
+use crate::{DecodeError, JudgeOptions, Workload};
+use checker::{Earlier, Judgement, Ruling};
+use history::{Header, History, Operation, Order};
+
+/// Judges a history by a workload.
+///
+/// # Errors
+/// As for [`Workload::judge`].
+pub fn judge(
+    workload: &dyn Workload,
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Judgement, DecodeError> {
+    if workload.properties().is_eventual
+        && let Some(marked) = with_final_reads(history)
+    {
+        let mut judgement = workload.judge(&marked, options)?;
+        if judgement.ruling == Ruling::Valid {
+            judgement.message += "; no read is marked `:final?`, so only the very last ones count";
+        }
+        return Ok(judgement);
+    }
+    workload.judge(history, options)
+}
+
+/// Returns the history with its last reads marked as final. Returns `None` if some reads are
+/// already marked. Also returns `None` for native histories, which only lack final reads if the run
+/// ended early.
+fn with_final_reads(history: &History) -> Option<History> {
+    let operations = &history.operations;
+    let is_marked = |operation: &Operation| operation.input == FINAL;
+    if history.order == Order::Time || operations.iter().any(is_marked) {
+        return None;
+    }
+    let ends = |reads: bool| {
+        let wanted = operations.iter().filter(move |operation| (operation.f == "read") == reads);
+        wanted.filter_map(|operation| Some((operation.start, answer_and_end(operation)?.1)))
+    };
+    let settled = ends(false).map(|(_, end)| end).max().unwrap_or_default();
+    let latest = ends(true).map(|(start, _)| start).max().filter(|start| *start > settled)?;
+    let mut history = history.clone();
+    for read in history.operations.iter_mut().filter(|operation| operation.f == "read") {
+        if read.start > settled && answer_and_end(read).is_some_and(|(_, end)| end >= latest) {
+            read.input = FINAL.into();
+        }
+    }
+    Some(history)
+}
+
+/// Returns the header of a counterexample that leaves out the `earlier` operations on a key. The initial value is the
+/// state after these operations.
+#[must_use]
+pub fn counterexample_header(header: &Header, key: Option<&str>, earlier: &Earlier) -> Header {
+    // A state that is valid JSON, such as a number, becomes that JSON value. Any other state
+    // becomes a string.
+    let value = serde_json::from_str(&earlier.state);
+    header.for_remainder(
+        key,
+        value.unwrap_or_else(|_| earlier.state.clone().into()),
+        earlier.operations,
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::by_name;
+    use crate::promise::tests::{Line, Line::*, history};
+    use checker::Limits;
+
+    /// The last read counts as final if it began after the last add had ended.
+    #[test]
+    fn a_history_from_elsewhere_need_not_mark_its_final_reads() {
+        let told = |lines: &[Line]| {
+            let mut history = history("g-set", lines);
+            history.order = Order::Position;
+            let limits = Limits::default();
+            let options = JudgeOptions { limits, stop: &|| false, threads: 1, certify: false };
+            judge(by_name("g-set").unwrap(), &history, &options).unwrap().ruling
+        };
+        let lines =
+            |last| [Ok("add", "1", "1"), Ok("read", "null", "[]"), Ok("read", "null", last)];
+        assert_eq!(told(&lines("[1]")), Ruling::Valid);
+        assert_eq!(told(&lines("[]")), Ruling::Invalid);
+        let mut later = lines("[]").to_vec();
+        later.push(Ok("add", "2", "2"));
+        assert_eq!(told(&later), Ruling::Unknown);
+    }
+}

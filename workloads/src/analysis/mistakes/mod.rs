@@ -1,0 +1,592 @@
+//! Explains violations that are probably caused by mistakes in a client or recorder.
+//!
+//! Many violations are recording mistakes rather than bugs in the system: a timeout recorded as a
+//! failure, a number read as a string, mixed-up keys, or clock skew. [`explain`] searches the whole
+//! history for such a mistake, and prepends the explanation to the violation's sentences.
+//!
+//! The operations that the explanation names are added to the violation, so that they are printed, drawn and written to
+//! `counterexample.jsonl`. The write that a stale read saw is added too. Without it, the counterexample would seem to
+//! show a value that was never written.
+//!
+//! Invariant: judging the counterexample alone gives the same sentences. The sentences are
+//! therefore taken from the verdict on the counterexample, not on the whole history. If the
+//! explanation names more operations, they are added and the counterexample is judged again
+//! ([`Explainer::explain_until_stable`]).
+
+mod missing_element;
+mod values;
+
+pub(crate) use values::are_alike;
+
+use crate::analysis::judge::counterexample_header;
+use crate::decode::{IMPOSSIBLE, label};
+use crate::promise::{
+    self, answer_and_end, explain_failure, failed, find, may_have_happened, precedes, shortened,
+    truncated,
+};
+use crate::{JudgeOptions, MISMATCH, Object, Properties, Workload};
+use checker::{Judgement, Limits, Ruling, Violation};
+use history::{Header, History, Operation, Outcome, Process, value_text};
+use serde_json::Value;
+use std::cell::Cell;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use values::micros;
+
+/// How many violations to explain. Users only read the first few.
+const MAX_EXPLAINED: usize = 64;
+/// How many times a counterexample may change before giving up on a stable explanation.
+const MAX_ROUNDS: usize = 6;
+/// How many failed operations to try as the cause of a violation.
+const MAX_FAILURES: usize = 24;
+/// The largest number of failed operations that one explanation may name.
+const MAX_NAMED: usize = 2;
+/// The maximum length of a compare-and-set chain to follow back to the write of a value.
+const MAX_CHAIN: usize = 8;
+/// How many values per answer to look up writers for.
+const MAX_VALUES: usize = 16;
+/// A history with more operations than this gets at most [`MAX_SEARCHES`] searches for values.
+const MANY_OPERATIONS: usize = 50_000;
+const MAX_SEARCHES: usize = 8;
+/// The step limit for judging a counterexample. Reaching it takes less than a tenth of a second.
+const STEPS: u64 = 1_000_000;
+
+/// Explains each violation by a common mistake where possible, and adds the operations that the
+/// explanation names. Then moves the explained violations to the front. Within each group, they
+/// stay sorted by size.
+pub fn explain(
+    workload: &dyn Workload,
+    history: &History,
+    judgement: &mut Judgement,
+    options: &JudgeOptions<'_>,
+) {
+    let steps = STEPS.min(options.limits.steps);
+    let limits = Limits { steps, ..options.limits };
+    let options = JudgeOptions { limits, threads: 1, certify: false, ..options.clone() };
+    let properties = workload.properties();
+    let explainer = Explainer { workload, properties, options, searches: Cell::new(MAX_SEARCHES) };
+    let peers = by_key(history, &judgement.violations);
+    let mut violations = std::mem::take(&mut judgement.violations);
+    let mut named = BTreeSet::new();
+    for (place, violation) in violations.iter_mut().enumerate().take(MAX_EXPLAINED) {
+        if properties.object == Object::Set && violation.blocked.is_empty() {
+            missing_element::reduce(history, violation);
+        }
+        // An impossible answer needs no explanation. If the counterexample is large, the checker does not say which
+        // operations are blocked, so there is nothing to explain.
+        if violation.by == IMPOSSIBLE || violation.blocked.is_empty() {
+            continue;
+        }
+        let has_mistake = if violation.earlier.is_some() {
+            let later = without_earlier(history, violation);
+            let peers = by_key(&later, std::slice::from_ref(violation));
+            explainer.explain(&later, &peers, violation)
+        } else {
+            explainer.explain(history, &peers, violation)
+        };
+        if has_mistake {
+            named.insert(place);
+        }
+    }
+    let mut ranked: Vec<(usize, Violation)> = violations.into_iter().enumerate().collect();
+    ranked.sort_by_key(|(place, _)| !named.contains(place));
+    judgement.violations = ranked.into_iter().map(|(_, violation)| violation).collect();
+}
+
+struct Explainer<'a> {
+    workload: &'a dyn Workload,
+    properties: Properties,
+    options: JudgeOptions<'a>,
+    /// How many searches for values remain in a large history.
+    searches: Cell<usize>,
+}
+
+/// For each key that has a violation, the operations on this key.
+type OperationsByKey<'a> = HashMap<Option<&'a str>, Vec<&'a Operation>>;
+
+/// The explanation of a violation.
+#[derive(Default)]
+struct Explanation {
+    advice: Vec<String>,
+    /// The operations of the violation and those that the explanation names.
+    operations: BTreeSet<u64>,
+}
+
+/// A written value, with the name of its list if an operation can use several lists.
+type WrittenValue<'a> = (Option<&'a Value>, &'a Value);
+
+impl Explainer<'_> {
+    /// Explains one violation. Returns whether a common mistake is the likely cause.
+    fn explain(
+        &self,
+        history: &History,
+        peers: &OperationsByKey<'_>,
+        violation: &mut Violation,
+    ) -> bool {
+        let explanation = self.find_explanation(history, peers, violation);
+        let advice = explanation.advice.clone();
+        let has_mistake = !advice.is_empty();
+        match self.explain_until_stable(history, explanation) {
+            Some(settled) => {
+                violation.operations = settled.operations;
+                violation.earlier = settled.earlier;
+                violation.steps = settled.steps;
+                violation.blocked = settled.blocked;
+                violation.others = settled.others;
+                violation.sentences = settled.sentences;
+            }
+            None => drop(violation.sentences.splice(0..0, advice)),
+        }
+        has_mistake
+    }
+
+    /// Judges and explains the counterexample alone, until its operations no longer change. Returns `None` if they keep
+    /// changing.
+    fn explain_until_stable(
+        &self,
+        history: &History,
+        mut explanation: Explanation,
+    ) -> Option<Violation> {
+        let mut header = history.header.clone();
+        for _ in 0..MAX_ROUNDS {
+            let mut part = part(history, &explanation.operations);
+            part.header = header;
+            let mut violations = self.workload.judge(&part, &self.options).ok()?.violations;
+            let is_single = violations.len() == 1;
+            // If there are several violations, the smallest is enough.
+            let mut violation = violations.drain(..).next()?;
+            part.header = starting_header(&part.header, &violation);
+            header = part.header.clone();
+            let peers = by_key(&part, std::slice::from_ref(&violation));
+            let next = self.find_explanation(&part, &peers, &violation);
+            if is_single && next.operations == explanation.operations {
+                violation.operations = next.operations.into_iter().collect();
+                violation.sentences.splice(0..0, next.advice);
+                return Some(violation);
+            }
+            explanation = next;
+        }
+        None
+    }
+
+    fn find_explanation<'a>(
+        &self,
+        history: &'a History,
+        peers: &OperationsByKey<'a>,
+        violation: &Violation,
+    ) -> Explanation {
+        let mut explanation = Explanation {
+            advice: Vec::new(),
+            operations: violation.operations.iter().copied().collect(),
+        };
+        let blocked = violation.blocked.iter().filter_map(|one| find(history, one.operation));
+        let blocked: Vec<&Operation> = blocked.filter(|one| one.end.is_some()).collect();
+        let (mut named, mut context) = (BTreeSet::new(), BTreeSet::new());
+        for operation in &blocked {
+            let peers = peers.get(&operation.key.as_deref()).into_iter().flatten().copied();
+            let peers = peers.filter(|one| one.index != operation.index).collect();
+            let case = BlockedOperation { history, operation, peers };
+            if explanation.advice.is_empty()
+                && let Some((advice, operations)) = self.find_mistake(&case, violation)
+            {
+                explanation.advice = advice;
+                let failures = operations.iter().filter_map(|index| find(history, *index));
+                for failure in failures.filter(|one| failed(one)) {
+                    context.extend(self.cas_dependencies(&case, failure));
+                }
+                named.extend(operations);
+            }
+            context.extend(self.missing_writers(&case, &explanation.operations));
+        }
+        context.extend(&named);
+        let suspects = blocked.iter().map(|one| one.index).chain(named.iter().copied()).collect();
+        for more in [context, named] {
+            let all: BTreeSet<u64> = explanation.operations.union(&more).copied().collect();
+            if all.len() > explanation.operations.len() && self.is_sound(history, &all, &suspects) {
+                explanation.operations = all;
+                break;
+            }
+        }
+        explanation
+    }
+
+    /// Returns whether the `suspects` make `all` invalid, rather than the absence of other
+    /// operations.
+    fn is_sound(&self, history: &History, all: &BTreeSet<u64>, suspects: &BTreeSet<u64>) -> bool {
+        let ruling = |operations| self.ruling(&part(history, operations));
+        let rest = all.difference(suspects).copied().collect();
+        ruling(&rest) == Some(Ruling::Valid) && ruling(all) == Some(Ruling::Invalid)
+    }
+
+    fn ruling(&self, history: &History) -> Option<Ruling> {
+        self.workload.judge(history, &self.options).ok().map(|judgement| judgement.ruling)
+    }
+
+    /// Finds the first mistake that explains why the operation cannot come next in a legal order. Returns the
+    /// explanation, and the operations that it names.
+    fn find_mistake(
+        &self,
+        case: &BlockedOperation<'_>,
+        violation: &Violation,
+    ) -> Option<(Vec<String>, Vec<u64>)> {
+        if failed(case.operation) {
+            return self.explain_visible_effect(case);
+        }
+        let unwritten_values = self.unwritten_values(case);
+        let failures = self.failures(case, violation);
+        // If a successful operation wrote the required value, this may be a stale read. In that
+        // case, blame a failed operation only if its error is indefinite.
+        let is_likely =
+            |one: &&Operation| !unwritten_values.is_empty() || may_have_happened(reason(one));
+        if !failures.is_empty()
+            && (!self.properties.shows_written_values || failures.iter().all(is_likely))
+        {
+            let names: Vec<String> = failures.iter().map(|one| self.describe(case, one)).collect();
+            let mut advice = vec![format!(
+                "{} could follow if {} had happened.",
+                self.describe(case, case.operation),
+                names.join(" and ")
+            )];
+            advice.extend(failures.first().and_then(|one| explain_failure(one)));
+            return Some((advice, failures.iter().map(|one| one.index).collect()));
+        }
+        unwritten_values
+            .into_iter()
+            .take(MAX_VALUES)
+            .find_map(|item| self.explain_misplaced(case, item))
+    }
+
+    /// Finds an operation that observed the effect of a compare-and-set that was recorded as
+    /// failed.
+    fn explain_visible_effect(
+        &self,
+        case: &BlockedOperation<'_>,
+    ) -> Option<(Vec<String>, Vec<u64>)> {
+        let written_values = self.written_values(case.operation);
+        let saw_it = |one: &&&Operation| {
+            let others = case.peers.iter().copied().filter(|other| other.index != one.index);
+            let other =
+                BlockedOperation { history: case.history, operation: one, peers: others.collect() };
+            !precedes(one, case.operation)
+                && self.unwritten_values(&other).iter().any(|item| written_values.contains(item))
+        };
+        let may_see = |one: &&&Operation| {
+            self.required_values(one).iter().any(|item| written_values.contains(item))
+        };
+        let witness = case.peers.iter().filter(may_see).take(MAX_VALUES).find(saw_it)?;
+        let mut advice = vec![format!(
+            "{} shows a value that only {} could have written.",
+            self.describe(case, witness),
+            self.describe(case, case.operation)
+        )];
+        advice.extend(explain_failure(case.operation));
+        Some((advice, vec![witness.index]))
+    }
+
+    /// Finds failed operations that explain the violation: if their outcomes are treated as unknown, the history is
+    /// valid.
+    fn failures<'a>(
+        &self,
+        case: &BlockedOperation<'a>,
+        violation: &Violation,
+    ) -> Vec<&'a Operation> {
+        let required_values = self.required_values(case.operation);
+        let is_needed = |one: &Operation| {
+            self.written_values(one).iter().any(|item| required_values.contains(item))
+        };
+        let may_change = |one: &Operation| !self.properties.reads.contains(&one.f.as_str());
+        let mut failures: Vec<&Operation> = case
+            .peers
+            .iter()
+            .copied()
+            .filter(|one| failed(one) && may_change(one) && !precedes(case.operation, one))
+            .collect();
+        // Try the most likely causes last, because the minimisation below keeps the last ones.
+        failures.sort_by_key(|one| (is_needed(one), one.index));
+        failures.drain(..failures.len().saturating_sub(MAX_FAILURES));
+        let explains = |failures: &[&Operation]| {
+            let mut operations: BTreeSet<u64> = violation.operations.iter().copied().collect();
+            operations.extend(failures.iter().flat_map(|one| self.cas_dependencies(case, one)));
+            let mut part = part(case.history, &operations);
+            part.operations.retain(|one| failures.iter().all(|failure| failure.index != one.index));
+            part.operations.extend(failures.iter().copied().cloned());
+            part.operations.sort_by_key(|one| one.index);
+            make_outcomes_unknown(&mut part.operations, failures);
+            self.ruling(&part) == Some(Ruling::Valid)
+        };
+        if failures.is_empty() || !explains(&failures) {
+            return Vec::new();
+        }
+        let mut place = 0;
+        while place < failures.len() {
+            let one = failures.remove(place);
+            if failures.is_empty() || !explains(&failures) {
+                failures.insert(place, one);
+                place += 1;
+            }
+        }
+        failures.truncate(if failures.len() > MAX_NAMED { 0 } else { MAX_NAMED });
+        failures
+    }
+
+    /// Returns the values that an operation requires but no operation wrote in time.
+    fn unwritten_values<'a>(&self, case: &BlockedOperation<'a>) -> Vec<WrittenValue<'a>> {
+        let mut required_values = self.required_values(case.operation);
+        let may_bring = |one: &&&Operation| !failed(one) && !precedes(case.operation, one);
+        let brought: HashSet<WrittenValue<'a>> = match required_values.is_empty() {
+            true => HashSet::new(),
+            false => case
+                .peers
+                .iter()
+                .filter(may_bring)
+                .flat_map(|one| self.written_values(one))
+                .collect(),
+        };
+        required_values.retain(|item| !case.held_at_first(item) && !brought.contains(item));
+        required_values
+    }
+
+    /// Returns the last operation that may have written a value before it was read.
+    fn last_writer<'a>(
+        &self,
+        case: &BlockedOperation<'a>,
+        item: &WrittenValue<'_>,
+    ) -> Option<&'a Operation> {
+        let may_bring = |one: &&&Operation| {
+            !failed(one)
+                && !precedes(case.operation, one)
+                && self.written_values(one).contains(item)
+        };
+        case.peers.iter().rev().find(may_bring).copied()
+    }
+
+    /// Explains an unexpected value in an answer: it was written as another type, too late, or
+    /// under another key.
+    fn explain_misplaced(
+        &self,
+        case: &BlockedOperation<'_>,
+        item: WrittenValue<'_>,
+    ) -> Option<(Vec<String>, Vec<u64>)> {
+        let (list, value) = item;
+        let value_shown = shortened(value);
+        let what = self.describe(case, case.operation);
+        let puts = |one: &Operation, wanted: &dyn Fn(&WrittenValue<'_>) -> bool| {
+            !failed(one) && one.f != "cas" && self.written_values(one).iter().any(wanted)
+        };
+        let peer = |wanted: &dyn Fn(&WrittenValue<'_>) -> bool| {
+            case.peers.iter().copied().find(|one| puts(one, wanted))
+        };
+        if let Some(one) = peer(&|other| other.0 == list && are_alike(other.1, value)) {
+            let written = self.written_values(one);
+            let written = written.iter().find(|other| are_alike(other.1, value))?;
+            let advice = format!(
+                "{what} shows {value_shown} where {} was written, by {}: these are different values. Does the client record \
+                 what it reads as it records what it writes?",
+                shortened(written.1),
+                self.describe(case, one)
+            );
+            return Some((vec![advice], vec![one.index]));
+        }
+        if let Some(one) = peer(&|other| *other == item) {
+            let advice = format!(
+                "{what} shows {value_shown} before {} began, which wrote it. If the system is right, the clocks of the \
+                 clients differ, or the events are not in the order in which they happened.",
+                self.describe(case, one)
+            );
+            return Some((vec![advice], vec![one.index]));
+        }
+        if case.history.operations.len() > MANY_OPERATIONS {
+            self.searches.set(self.searches.get().checked_sub(1)?);
+        }
+        let elsewhere = |one: &&Operation| {
+            one.key != case.operation.key && !precedes(case.operation, one)
+                || list.is_some() && one.key == case.operation.key
+        };
+        let mut others = case.history.operations.iter().filter(elsewhere);
+        let one = others.find(|one| puts(one, &|other| other.1 == value))?;
+        let written_values = self.written_values(one);
+        let home = written_values.iter().find(|other| other.1 == value).and_then(|other| other.0);
+        let home = home.map(value_text).or(one.key.as_deref().map(str::to_owned))?;
+        let advice = format!(
+            "{what} shows {value_shown}, which only {} wrote, under key {}: are keys mixed up?",
+            self.describe(case, one),
+            truncated(home)
+        );
+        Some((vec![advice], vec![one.index]))
+    }
+
+    /// Finds the writers of the required values that no `kept` operation wrote. If a writer is a
+    /// compare-and-set, its dependencies are included.
+    fn missing_writers(&self, case: &BlockedOperation<'_>, kept: &BTreeSet<u64>) -> Vec<u64> {
+        let mut missing_writers = Vec::new();
+        for item in self.required_values(case.operation).into_iter().take(MAX_VALUES) {
+            let is_kept = |one: &&Operation| kept.contains(&one.index) && !failed(one);
+            let mut brought = case.peers.iter().copied().filter(is_kept);
+            if case.held_at_first(&item)
+                || brought.any(|one| self.written_values(one).contains(&item))
+            {
+                continue;
+            }
+            if let Some(last_writer) = self.last_writer(case, &item) {
+                missing_writers.push(last_writer.index);
+                missing_writers.extend(self.cas_dependencies(case, last_writer));
+            }
+        }
+        missing_writers
+    }
+
+    /// Follows a chain of compare-and-sets backwards, and returns the writer of each expected
+    /// value.
+    fn cas_dependencies(&self, case: &BlockedOperation<'_>, operation: &Operation) -> Vec<u64> {
+        let mut cas_dependencies = Vec::new();
+        let mut next = operation;
+        while next.f == "cas" && cas_dependencies.len() < MAX_CHAIN {
+            let Some(from) = next.input.get(0).filter(|from| !from.is_null()) else { break };
+            let peers = case.peers.iter().copied().filter(|peer| peer.index < next.index);
+            let before =
+                BlockedOperation { history: case.history, operation: next, peers: peers.collect() };
+            let item = (None, from);
+            let last_writer =
+                self.last_writer(&before, &item).filter(|_| !before.held_at_first(&item));
+            let Some(last_writer) = last_writer else { break };
+            cas_dependencies.push(last_writer.index);
+            next = last_writer;
+        }
+        cas_dependencies
+    }
+
+    /// Returns the values that an operation writes.
+    fn written_values<'a>(&self, operation: &'a Operation) -> Vec<WrittenValue<'a>> {
+        let input = &operation.input;
+        match operation.f.as_str() {
+            _ if !self.properties.shows_written_values => Vec::new(),
+            "write" | "add" | "enqueue" => vec![(None, input)],
+            "cas" => input.get(1).map(|to| (None, to)).into_iter().collect(),
+            "txn" => micros(input, "append").map(|micro| (micro.get(1), &micro[2])).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns the values that must have been written before an operation could get its answer.
+    fn required_values<'a>(&self, operation: &'a Operation) -> Vec<WrittenValue<'a>> {
+        let answer = answer_and_end(operation).map_or(&Value::Null, |(answer, _)| answer);
+        let mut required_values: Vec<WrittenValue<'a>> = match (operation.f.as_str(), answer) {
+            _ if !self.properties.shows_written_values => Vec::new(),
+            ("cas", _) if answer_and_end(operation).is_some() => {
+                operation.input.get(0).map(|from| (None, from)).into_iter().collect()
+            }
+            ("read", Value::Array(items)) if self.properties.object == Object::Set => {
+                items.iter().map(|item| (None, item)).collect()
+            }
+            ("drain", _) => {
+                answer.as_array().into_iter().flatten().map(|item| (None, item)).collect()
+            }
+            ("read" | "dequeue", _) => vec![(None, answer)],
+            ("contains", Value::Bool(true)) => vec![(None, &operation.input)],
+            ("txn", _) => micros(answer, "r")
+                .flat_map(|micro| {
+                    let items = micro[2].as_array().into_iter().flatten();
+                    items.map(|item| (micro.get(1), item))
+                })
+                .collect(),
+            _ => Vec::new(),
+        };
+        required_values.retain(|(_, value)| !value.is_null());
+        required_values
+    }
+
+    /// Describes an operation with its process and node: `write 38 (c1 → n2)`.
+    fn describe(&self, case: &BlockedOperation<'_>, operation: &Operation) -> String {
+        let text = truncated(self.workload.describe(operation));
+        match label(case.history, operation.index) {
+            Some(label) => format!("{text} ({label})"),
+            None => text,
+        }
+    }
+}
+
+/// An operation that cannot come next in a legal order, together with the other operations on its
+/// key.
+struct BlockedOperation<'a> {
+    history: &'a History,
+    operation: &'a Operation,
+    peers: Vec<&'a Operation>,
+}
+
+impl BlockedOperation<'_> {
+    /// Returns whether a value was part of the initial state.
+    fn held_at_first(&self, item: &WrittenValue<'_>) -> bool {
+        let initial = self.history.header.initial_of(self.operation.key.as_deref());
+        initial == item.1 || initial.as_array().is_some_and(|items| items.contains(item.1))
+    }
+}
+
+/// Returns the error of a failed operation. The result is empty for a mismatch.
+fn reason(operation: &Operation) -> &str {
+    match &operation.outcome {
+        Outcome::Fail { error, .. } => error.as_deref().filter(|error| *error != MISMATCH),
+        _ => None,
+    }
+    .unwrap_or_default()
+}
+
+/// Changes the `failures` among the `operations` into operations that never completed.
+fn make_outcomes_unknown(operations: &mut [Operation], failures: &[&Operation]) {
+    let mut continuing = HashSet::new();
+    for operation in operations.iter_mut().rev() {
+        let continues = !continuing.insert(operation.process);
+        if failures.iter().any(|failure| failure.index == operation.index) {
+            operation.end = None;
+            operation.outcome = Outcome::Info { index: None, time: None, error: None };
+            // A process cannot continue after an open operation. Other operations keep their
+            // process, because only the owner can release a lock.
+            if continues {
+                operation.process = Process::Client(u64::MAX - operation.index);
+            }
+        }
+    }
+}
+
+fn by_key<'a>(history: &'a History, violations: &[Violation]) -> OperationsByKey<'a> {
+    let blocked = violations.iter().flat_map(|violation| &violation.blocked);
+    let blocked = blocked.filter_map(|one| find(history, one.operation));
+    let mut peers: OperationsByKey<'a> =
+        blocked.map(|one| (one.key.as_deref(), Vec::new())).collect();
+    if !peers.is_empty() {
+        for one in &history.operations {
+            if let Some(peers) = peers.get_mut(&one.key.as_deref()) {
+                peers.push(one);
+            }
+        }
+    }
+    peers
+}
+
+/// Returns the header for a violation's counterexample. The initial value is the state in which the
+/// counterexample starts.
+fn starting_header(header: &Header, violation: &Violation) -> Header {
+    match &violation.earlier {
+        Some(earlier) => counterexample_header(header, violation.key.as_deref(), earlier),
+        None => header.clone(),
+    }
+}
+
+/// Returns a standalone history for a counterexample that omits earlier operations, whose effects
+/// become the initial value. Includes the failed operations on the same key, because any of them
+/// may have happened.
+fn without_earlier(history: &History, violation: &Violation) -> History {
+    let may_explain =
+        |one: &&Operation| failed(one) && one.key.as_deref() == violation.key.as_deref();
+    let failures = history.operations.iter().filter(may_explain).map(|one| one.index);
+    let operations = failures.chain(violation.operations.iter().copied()).collect();
+    let mut later = part(history, &operations);
+    later.header = starting_header(&history.header, violation);
+    later
+}
+
+/// Returns the sub-history of the operations with these indexes.
+fn part(history: &History, operations: &BTreeSet<u64>) -> History {
+    promise::part(history, operations.iter().filter_map(|index| find(history, *index)))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,168 @@
+//! The form that each workload expects of an answer.
+//!
+//! A form is coarser than a value: a whole number, a string, a list. An answer of the right form may still be wrong.
+//! That is for the workload to judge.
+
+use crate::Workload;
+use crate::builtin::{bank, kafka};
+use crate::decode::{Response, acknowledged, answer};
+use crate::promise::answer_field;
+use history::{History, Operation, value_text};
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Form {
+    Boolean,
+    Integer,
+    Decimal,
+    Text,
+    List,
+    Map,
+}
+
+impl Form {
+    /// Returns the form of a value, or `None` for null.
+    fn of(value: &Value) -> Option<Self> {
+        Some(match value {
+            Value::Null => return None,
+            Value::Bool(_) => Self::Boolean,
+            Value::Number(number) if number.is_f64() => Self::Decimal,
+            Value::Number(_) => Self::Integer,
+            Value::String(_) => Self::Text,
+            Value::Array(_) => Self::List,
+            // A number that fits no machine type is stored as an object.
+            Value::Object(_) => match value_text(value) {
+                text if text.starts_with('{') => Self::Map,
+                number if number.contains('.') => Self::Decimal,
+                _ => Self::Integer,
+            },
+        })
+    }
+}
+
+/// The forms that a workload expects in one history.
+pub(super) struct ExpectedForms {
+    workload: &'static str,
+    has_transactions: bool,
+    /// The forms of the values that clients wrote, and of the initial value.
+    written: BTreeSet<Form>,
+}
+
+impl ExpectedForms {
+    pub(super) fn new(workload: &dyn Workload, history: &History) -> Self {
+        let has_transactions = workload.check() == "isolation";
+        let mut written = BTreeSet::new();
+        for Operation { f, input, .. } in &history.operations {
+            match (f.as_str(), input) {
+                (_, Value::Array(steps)) if has_transactions => {
+                    let writes = steps.iter().filter(|step| step[0] != "r");
+                    written.extend(writes.filter_map(|write| Form::of(&write[2])));
+                }
+                ("cas", _) => written.extend(Form::of(&input[1])),
+                ("write" | "append" | "add" | "broadcast" | "enqueue", _) => {
+                    written.extend(Form::of(input));
+                }
+                _ => {}
+            }
+        }
+        match (workload.name(), &history.header.initial) {
+            ("set" | "queue", Value::Array(items)) => {
+                written.extend(items.iter().filter_map(Form::of))
+            }
+            (_, initial) => written.extend(Form::of(initial)),
+        }
+        // The proof of a violation may lack the writes. Nearly all tests write whole numbers.
+        if written.is_empty() {
+            written.insert(Form::Integer);
+        }
+        Self { workload: workload.name(), has_transactions, written }
+    }
+
+    pub(super) fn has_transactions(&self) -> bool {
+        self.has_transactions
+    }
+
+    /// Returns the function of an operation. All transactions count as one function, whatever their names.
+    pub(super) fn function<'a>(&self, operation: &'a Operation) -> &'a str {
+        if self.has_transactions { "txn" } else { operation.f.as_str() }
+    }
+
+    /// Returns whether the answer of an operation has the expected form. Returns `None` if there is no answer, or if it
+    /// would look the same in any notation, as null and an empty list do.
+    pub(super) fn fits(&self, operation: &Operation) -> Option<bool> {
+        let answer = answer(operation)?;
+        match (self.workload, self.function(operation)) {
+            (_, "txn") if self.has_transactions => self.fits_transaction(answer),
+            ("kafka", _) => kafka::has_expected_form(operation),
+            ("bank", "read") => bank::has_expected_form(answer),
+            ("set" | "g-set", "read") => self.lists_written(answer_field(answer, "value")),
+            ("broadcast", "read") => self.lists_written(answer_field(answer, "messages")),
+            (_, "drain") => self.lists_written(answer),
+            ("register" | "kv" | "porcupine-kv", "read") | (_, "dequeue") => {
+                self.is_written(answer)
+            }
+            ("register" | "kv" | "porcupine-kv", "write" | "cas") => {
+                Some(!matches!(acknowledged(operation, ()), Ok(Response::Impossible(_))))
+            }
+            ("watch", "write") => Some(answer.is_u64()),
+            ("watch", "watch") => Some(answer["changes"].is_array()),
+            (_, "contains") => {
+                Form::of(answer).map(|form| form == Form::Boolean || *answer == 0 || *answer == 1)
+            }
+            (_, "acquire") if *answer == operation.input => None,
+            (_, "acquire") => Form::of(answer).map(|form| form <= Form::Integer),
+            (_, "generate") => Some(!answer.is_null()),
+            (_, "echo") => {
+                Some(Form::of(answer_field(answer, "echo")) == Form::of(&operation.input))
+            }
+            _ => None,
+        }
+    }
+
+    /// Describes the form that is expected of a function.
+    pub(super) fn describe(&self, f: &str) -> &'static str {
+        match (self.workload, f) {
+            ("kafka", "send") => "an offset",
+            ("kafka", _) => "a map from logs to their offsets and messages",
+            ("bank", _) => "a map from accounts to whole numbers",
+            ("watch", _) => "a revision, or a list of changes",
+            ("append", _) => "its micro-operations with lists of values like those appended",
+            (_, "txn") => "its micro-operations with values like those written",
+            ("set" | "g-set" | "broadcast", "read") | (_, "drain") => {
+                "a list of values like those added"
+            }
+            (_, "write" | "cas" | "echo") => "its own argument",
+            (_, "contains") => "true or false",
+            (_, "acquire") => "a whole number or null",
+            (_, "generate") => "an id",
+            _ => "a value like those written",
+        }
+    }
+
+    /// Returns whether a value has the form of some value that was written, or `None` for null.
+    pub(super) fn is_written(&self, value: &Value) -> Option<bool> {
+        Form::of(value).map(|form| self.written.contains(&form))
+    }
+
+    fn lists_written(&self, value: &Value) -> Option<bool> {
+        match value {
+            Value::Null => None,
+            Value::Array(items) => items.iter().filter_map(|item| self.is_written(item)).max(),
+            _ => Some(false),
+        }
+    }
+
+    fn fits_transaction(&self, answer: &Value) -> Option<bool> {
+        let steps = match answer {
+            Value::Null => return None,
+            Value::Array(steps) if steps.iter().all(|step| step[0].is_string()) => steps,
+            _ => return Some(false),
+        };
+        let results = steps.iter().filter(|step| step[0] == "r").map(|read| &read[2]);
+        match self.workload {
+            "append" => results.filter_map(|result| self.lists_written(result)).max(),
+            _ => results.filter_map(|result| self.is_written(result)).max(),
+        }
+    }
+}

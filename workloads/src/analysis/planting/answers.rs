@@ -1,0 +1,58 @@
+//! Finds the parts of recorded answers that show the state of an object, such as a key or an account.
+
+use crate::AnswerSource;
+use crate::promise::{FINAL, answer_and_end};
+use history::{History, Operation};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// A part of an answer.
+pub(super) struct AnswerPart<'a> {
+    pub(super) operation: &'a Operation,
+    /// The position in the answer, as a JSON pointer.
+    pub(super) pointer: String,
+    pub(super) value: &'a Value,
+}
+
+/// Returns the answers for each object, in invocation order.
+pub(super) fn by_object(history: &History, source: AnswerSource) -> Vec<Vec<AnswerPart<'_>>> {
+    let mut objects: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let last_read = history.operations.iter().rfind(|one| one.f == "read").map(|one| one.index);
+    for operation in &history.operations {
+        let Some((answer, _)) = answer_and_end(operation) else { continue };
+        let mut add = |object: String, pointer, value| {
+            let part = AnswerPart { operation, pointer, value };
+            objects.entry((&operation.key, object)).or_default().push(part);
+        };
+        let is_whole = match source {
+            AnswerSource::Whole(f) => operation.f == f,
+            AnswerSource::Items(f) => operation.f == f && !answer.is_null(),
+            AnswerSource::FinalReads => {
+                operation.input == FINAL || Some(operation.index) == last_read
+            }
+            AnswerSource::Fields(f) => {
+                for (name, value) in
+                    answer.as_object().filter(|_| operation.f == f).into_iter().flatten()
+                {
+                    add(
+                        name.clone(),
+                        format!("/{}", name.replace('~', "~0").replace('/', "~1")),
+                        value,
+                    );
+                }
+                false
+            }
+            AnswerSource::Transactions => {
+                let steps = answer.as_array().into_iter().flatten().enumerate();
+                for (number, step) in steps.filter(|(_, step)| step[0] == "r") {
+                    add(step[1].to_string(), format!("/{number}/2"), &step[2]);
+                }
+                false
+            }
+        };
+        if is_whole {
+            add(String::new(), String::new(), answer);
+        }
+    }
+    objects.into_values().collect()
+}

@@ -1,0 +1,496 @@
+//! `g-set` and `broadcast`: an eventually consistent grow-only set.
+//!
+//! Reads may be stale, and nodes may disagree for a while. But a read must never show an element
+//! before its add has started. After the same quiet period as in Maelstrom ([`QUIET_PERIOD`]), each
+//! node gets a final read ([`FINAL`]), which must show every acknowledged element. Only final reads
+//! can detect lost elements. A broadcast may deliver a message twice, but a set holds an element
+//! once. Operations
+//! with equal times may have happened in either order.
+//!
+//! Reads of a large set are long, so reads become rarer as the set grows. In this workload, even the read-only clients
+//! add elements.
+
+use crate::PlantedViolation::LostElement;
+use crate::decode::{datum, elements, unknown_function};
+use crate::generator::random::WorkerStreams;
+use crate::promise::{
+    FINAL, FinalReadNodes, ImpossibleAnswers, PromiseViolation, WorkloadVerdict, answer_and_end,
+    answer_field, explain_failure, failed, pluralized, precedes, process_and_node, shortened,
+    truncated,
+};
+use crate::properties::{AnswerSource, Culprit, Object, Properties};
+use crate::{Caller, Datum, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
+use checker::Judgement;
+use history::{History, NodeId, Operation};
+use serde_json::{Value, json};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
+
+/// How long Maelstrom waits before its final reads.
+pub(crate) const QUIET_PERIOD: Duration = Duration::from_secs(10);
+/// While the set is small, one in this many operations is a read.
+const READ_EVERY: u64 = 2;
+/// The average number of elements read per operation. Reads become rarer as the set grows, to keep
+/// this constant.
+const SHOWN_PER_OPERATION: u64 = 50;
+/// The first element used for recovery checks. It is greater than any ordinary element of a run,
+/// and fits in 32 bits.
+const RECOVERY_ELEMENTS: u64 = 1_000_000_000;
+/// How many recovery elements to reserve per node. No run is long enough to make more attempts.
+const RECOVERY_ATTEMPTS: u64 = 100_000;
+
+/// The set and broadcast workloads. They differ only in the name of the operation that adds an
+/// element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum GrowingSet {
+    Set,
+    Broadcast,
+}
+
+impl GrowingSet {
+    fn add(self) -> &'static str {
+        self.functions()[0]
+    }
+
+    fn add_of(self, element: u64) -> Invocation {
+        Invocation { f: self.add(), key: None, value: json!(element) }
+    }
+
+    /// Parses an operation.
+    fn step(self, operation: &Operation) -> Result<SetOperation, DecodeError> {
+        let refuse = |problem| DecodeError::new(operation, problem);
+        if operation.f.as_str() == self.add() {
+            return datum(&operation.input, "an element").map(SetOperation::Add).map_err(refuse);
+        }
+        if operation.f != "read" {
+            return Err(refuse(unknown_function(operation, self.functions())));
+        }
+        let name = if self == Self::Broadcast { "messages" } else { "value" };
+        let shown =
+            answer_and_end(operation).map(|(answer, _)| elements(answer_field(answer, name)));
+        Ok(SetOperation::SetRead { last: operation.input == FINAL, shown: shown.transpose() })
+    }
+}
+
+enum SetOperation {
+    Add(Datum),
+    /// A read. `last` says whether it is a final read. `shown` contains the elements that it shows, or `None` if it was
+    /// not answered. The error says why the answer is impossible.
+    SetRead {
+        last: bool,
+        shown: Result<Option<Vec<Datum>>, &'static str>,
+    },
+}
+
+struct GrowingSetGenerator {
+    kind: GrowingSet,
+    streams: WorkerStreams,
+    added: u64,
+}
+
+fn read(value: Value) -> Invocation {
+    Invocation { f: "read", key: None, value }
+}
+
+impl Generator for GrowingSetGenerator {
+    fn next(&mut self, caller: &Caller) -> Invocation {
+        let draw = self.streams.of(caller.worker);
+        if draw.below(READ_EVERY.max(self.added / SHOWN_PER_OPERATION)) == 0 {
+            return read(Value::Null);
+        }
+        self.added += 1;
+        self.kind.add_of(self.added - 1)
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        vec![read(json!(FINAL))]
+    }
+}
+
+impl Workload for GrowingSet {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Set => "g-set",
+            Self::Broadcast => "broadcast",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self {
+            Self::Set => {
+                "a set that only grows: add, read; in the end all nodes show all of it (Maelstrom)"
+            }
+            Self::Broadcast => {
+                "messages sent to all nodes: broadcast, read; in the end all nodes show all of them (Maelstrom)"
+            }
+        }
+    }
+
+    fn check(&self) -> &'static str {
+        "complete"
+    }
+
+    fn functions(&self) -> &'static [&'static str] {
+        match self {
+            Self::Set => &["add", "read"],
+            Self::Broadcast => &["broadcast", "read"],
+        }
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            promise: Some(match self {
+                Self::Set => {
+                    "Every acknowledged element reaches every node in the end, and no element is made up."
+                }
+                Self::Broadcast => {
+                    "Every acknowledged message reaches every node in the end, and no message is made up."
+                }
+            }),
+            object: Object::GrowingSet,
+            culprit: Culprit::LastOf("read"),
+            is_eventual: true,
+            answers: AnswerSource::FinalReads,
+            violations: &[LostElement],
+            ..Properties::DEFAULT
+        }
+    }
+
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        let streams = WorkerStreams::new(settings.seed);
+        Some(Box::new(GrowingSetGenerator { kind: *self, streams, added: 0 }))
+    }
+
+    fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
+        let element = RECOVERY_ELEMENTS + RECOVERY_ATTEMPTS * u64::from(node.0) + attempt;
+        vec![self.add_of(element), read(Value::Null)]
+    }
+
+    fn quiet(&self) -> Duration {
+        QUIET_PERIOD
+    }
+
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+        let (mut seen, mut wrong) = (SetHistory::default(), ImpossibleAnswers::default());
+        let initial = &history.header.initial;
+        let refuse = |why| DecodeError::of_initial(initial, format!("it {why}"));
+        seen.initial.extend(elements(initial).map_err(refuse)?);
+        for operation in &history.operations {
+            match self.step(operation)? {
+                SetOperation::Add(element) => seen.adds.entry(element).or_default().push(operation),
+                SetOperation::SetRead { last, shown } => {
+                    if last {
+                        seen.final_read_nodes.record(operation);
+                    }
+                    match shown {
+                        Ok(shown) => {
+                            if *self == Self::Set
+                                && let Some(element) = shown.as_deref().and_then(first_repeated)
+                            {
+                                let element = truncated(element.to_string());
+                                wrong.record(operation, &format!("shows {element} twice"));
+                                continue;
+                            }
+                            seen.reads.extend(shown.map(|shown| SetRead {
+                                operation,
+                                last,
+                                shown,
+                            }));
+                        }
+                        Err(why) => wrong.record(operation, why),
+                    }
+                }
+            }
+        }
+        Ok(wrong.and(seen.verdict()).into())
+    }
+
+    fn describe(&self, operation: &Operation) -> String {
+        match self.step(operation) {
+            Ok(SetOperation::SetRead { shown: Ok(Some(shown)), .. }) => {
+                format!("read → {}", pluralized(shown.len(), "element"))
+            }
+            Ok(SetOperation::SetRead { shown: Err(_), .. }) => {
+                let answer = answer_and_end(operation).map_or(&Value::Null, |(answer, _)| answer);
+                format!("read → {}", shortened(answer))
+            }
+            Ok(SetOperation::Add(element)) => {
+                format!("{} {}", self.add(), truncated(element.to_string()))
+            }
+            _ => operation.f.to_string(),
+        }
+    }
+}
+
+fn first_repeated(elements: &[Datum]) -> Option<&Datum> {
+    let mut seen = HashSet::with_capacity(elements.len());
+    elements.iter().find(|element| !seen.insert(*element))
+}
+
+struct SetRead<'a> {
+    operation: &'a Operation,
+    last: bool,
+    shown: Vec<Datum>,
+}
+
+/// All adds by element, and all reads.
+#[derive(Default)]
+struct SetHistory<'a> {
+    initial: BTreeSet<Datum>,
+    adds: HashMap<Datum, Vec<&'a Operation>>,
+    reads: Vec<SetRead<'a>>,
+    final_read_nodes: FinalReadNodes,
+}
+
+impl SetHistory<'_> {
+    fn verdict(&self) -> WorkloadVerdict {
+        let lost = self.lost();
+        let wrong: Vec<PromiseViolation> = lost
+            .first
+            .into_iter()
+            .chain(self.find_lost_initial())
+            .chain(self.find_unexplained())
+            .collect();
+        if !wrong.is_empty() {
+            return WorkloadVerdict::Invalid(wrong);
+        }
+        let last = self.reads.iter().filter(|read| read.last).count();
+        let kept = pluralized(lost.acknowledged, "acknowledged element");
+        match (last, lost.acknowledged, self.final_read_nodes.unanswered()) {
+            (0, ..) => WorkloadVerdict::Unknown(
+                "no final read was answered, so lost elements cannot be detected".to_owned(),
+            ),
+            (_, 0, _) => WorkloadVerdict::Unknown("no add was acknowledged".to_owned()),
+            (.., Some(silent)) => WorkloadVerdict::Unknown(format!(
+                "the contents of {silent} are unknown: no final read was answered there"
+            )),
+            (last, _, None) => WorkloadVerdict::Valid(format!(
+                "{kept}, none missing from {}",
+                pluralized(last, "final read")
+            )),
+        }
+    }
+
+    /// Finds acknowledged elements that are missing from a later final read.
+    fn lost(&self) -> LostElements {
+        let mut acknowledged: Vec<(&Datum, &Operation, u64)> = Vec::new();
+        for (element, adds) in &self.adds {
+            let ends = adds.iter().filter_map(|add| Some((add, answer_and_end(add)?.1)));
+            if let Some((add, end)) = ends.min_by_key(|(_, end)| *end) {
+                acknowledged.push((element, add, end));
+            }
+        }
+        acknowledged.sort_by_key(|(_, add, _)| add.index);
+        let mut elements: HashSet<&Datum> = HashSet::new();
+        let mut first = None;
+        for read in self.reads.iter().filter(|read| read.last) {
+            let shown: HashSet<&Datum> = read.shown.iter().collect();
+            for (element, add, end) in &acknowledged {
+                let start = read.operation.start;
+                let is_later = *end > start || *end == start && !self.had_added(element, read);
+                if is_later || shown.contains(element) {
+                    continue;
+                }
+                elements.insert(element);
+                first.get_or_insert((*element, *add, read.operation));
+            }
+        }
+        let first = first.map(|(element, add, read)| {
+            let element = truncated(element.to_string());
+            let from = match elements.len() {
+                1 => format!("{element} is"),
+                more => format!("{element} and {} more are", more - 1),
+            };
+            let sentence = format!(
+                "{} added {element} and the add was acknowledged; the final read of {} does not show it.",
+                process_and_node(add),
+                process_and_node(read)
+            );
+            PromiseViolation {
+                message: format!("{from} lost: acknowledged, but missing at the end"),
+                operations: vec![add.index, read.index],
+                sentences: vec![sentence],
+            }
+        });
+        LostElements { acknowledged: acknowledged.len(), first }
+    }
+
+    /// Finds a final read that lacks an element of the initial value.
+    fn find_lost_initial(&self) -> Option<PromiseViolation> {
+        self.reads.iter().filter(|read| read.last).find_map(|read| {
+            let element = self.initial.iter().find(|element| !read.shown.contains(element))?;
+            let (element, reader) =
+                (truncated(element.to_string()), process_and_node(read.operation));
+            Some(PromiseViolation {
+                message: format!("{element} is lost: present at first, but missing at the end"),
+                operations: vec![read.operation.index],
+                sentences: vec![format!("The final read of {reader} does not show {element}.")],
+            })
+        })
+    }
+
+    /// Returns whether an add of this element had certainly ended when a read began.
+    fn had_added(&self, element: &Datum, read: &SetRead<'_>) -> bool {
+        let mut adds = self.adds.get(element).into_iter().flatten();
+        adds.any(|add| precedes(add, read.operation))
+    }
+
+    /// Finds the first read that shows an element before the add of the element started.
+    fn find_unexplained(&self) -> Option<PromiseViolation> {
+        let may_show = |element: &Datum, read: &Operation| {
+            let adds = self.adds.get(element);
+            self.initial.contains(element)
+                || adds
+                    .is_some_and(|adds| adds.iter().any(|add| !failed(add) && !precedes(read, add)))
+        };
+        self.reads.iter().find_map(|read| {
+            let stranger = read.shown.iter().find(|element| !may_show(element, read.operation))?;
+            // Include the adds of every element that the read shows, this one too. Otherwise the
+            // other elements would look as if they had never been added when the counterexample is
+            // judged alone.
+            let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
+            let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
+            operations.push(read.operation.index);
+            let (why, advice) = match self.adds.get(stranger) {
+                None => ("which no client added", None),
+                Some(adds) => match adds.iter().find(|add| failed(add)) {
+                    Some(add) if adds.iter().all(|add| failed(add)) => {
+                        ("although adding it had failed", explain_failure(add))
+                    }
+                    _ => ("which was added only later", None),
+                },
+            };
+            let stranger = truncated(stranger.to_string());
+            let sentence = format!(
+                "The read of {} shows {stranger}, {why}.",
+                process_and_node(read.operation)
+            );
+            Some(PromiseViolation {
+                message: format!("a read shows {stranger}, {why}"),
+                operations,
+                sentences: std::iter::once(sentence).chain(advice).collect(),
+            })
+        })
+    }
+}
+
+struct LostElements {
+    acknowledged: usize,
+    first: Option<PromiseViolation>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::promise::tests::{At, Line::*, judge, judge_at, read as history_of};
+
+    #[test]
+    fn what_was_acknowledged_is_there_at_the_end() {
+        let stale = [
+            Ok("add", "1", "1"),
+            Ok("read", "null", "[]"),
+            Info("add", "2"),
+            Fail("add", "3"),
+            Ok("add", "4", "4"),
+            Ok("read", "null", "[4]"),
+            Ok("read", "\"final\"", "[4,1]"),
+            Ok("read", "\"final\"", "[1,2,4]"),
+        ];
+        let right = "valid: 2 acknowledged elements, none missing from 2 final reads []";
+        assert_eq!(judge("g-set", &stale), right);
+        let mut lost = stale.to_vec();
+        lost.push(Ok("read", "\"final\"", "[4]"));
+        let said = "invalid: 1 is lost: acknowledged, but missing at the end [0, 16] \
+                    c0 on n1 added 1 and the add was acknowledged; the final read of c8 on n1 \
+                    does not show it.";
+        assert_eq!(judge("g-set", &lost), said);
+        let unread = "unknown: no final read was answered, so lost elements cannot be detected []";
+        assert_eq!(judge("g-set", &stale[..6]), unread);
+        let mut silent = stale.to_vec();
+        silent.push(On("n3", "read", "\"final\""));
+        let said = "unknown: the contents of n3 are unknown: no final read was answered there []";
+        assert_eq!(judge("g-set", &silent), said);
+        let nothing = [Fail("add", "1"), Ok("read", "\"final\"", "[]")];
+        assert_eq!(judge("g-set", &nothing), "unknown: no add was acknowledged []");
+    }
+
+    #[test]
+    fn nothing_comes_from_nowhere() {
+        for (lines, said) in [
+            (
+                vec![Ok("broadcast", "1", "1"), Ok("read", "null", "[1,7]")],
+                "a read shows 7, which no client added [0, 2]",
+            ),
+            (
+                vec![Fail("broadcast", "7"), Ok("read", "null", "[7]")],
+                "a read shows 7, although adding it had failed [0, 2]",
+            ),
+            (
+                vec![Ok("read", "null", "[7]"), Ok("broadcast", "7", "7")],
+                "a read shows 7, which was added only later [0, 2]",
+            ),
+        ] {
+            let judged = judge("broadcast", &lines);
+            assert!(judged.starts_with(&format!("invalid: {said}")), "{judged}");
+        }
+        assert!(history_of("broadcast", &[Ok("add", "1", "1")]).is_err());
+        assert!(history_of("broadcast", &[Ok("add", "1", "1")]).is_err());
+        let late = [Fail("broadcast", "7"), Ok("broadcast", "7", "7"), Ok("read", "null", "[7]")];
+        assert!(judge("broadcast", &late).starts_with("unknown"), "one of two adds suffices");
+    }
+
+    #[test]
+    fn an_impossible_answer_is_a_violation_and_hides_no_other() {
+        let lines = [
+            Ok("add", "1", "1"),
+            Ok("read", "null", "3"),
+            Ok("read", "\"final\"", "null"),
+            Ok("read", "null", "[null]"),
+        ];
+        let said = "invalid: 1 is lost: acknowledged, but missing at the end; 2 answers are \
+                    impossible [0, 4] c0 on n1 added 1 and the add was acknowledged; the final \
+                    read of c2 on n1 does not show it. [2] read → 3 (c1 → n1) is not a list.";
+        assert_eq!(judge("g-set", &lines), said);
+        let whole = [
+            Ok("broadcast", "1", r#"{"type":"broadcast_ok"}"#),
+            Ok("read", "\"final\"", r#"{"type":"read_ok","messages":[1]}"#),
+        ];
+        assert!(judge("broadcast", &whole).starts_with("valid"));
+    }
+
+    /// Each operation is given as (process, function, input, answer, start, end).
+    #[test]
+    fn what_carries_the_same_time_may_have_happened_in_either_order() {
+        let judged = |lines: &[At]| judge_at("g-set", lines);
+        let add = |process, start, end| (process, "add", "3", "3", start, end);
+        let last = |process, answer, start, end| (process, "read", "\"final\"", answer, start, end);
+        assert!(judged(&[last(1, "[]", 0, 0), add(2, 0, 0)]).starts_with("valid"));
+        assert!(judged(&[add(2, 0, 5), last(1, "[]", 5, 6)]).starts_with("valid"));
+        assert!(judged(&[add(2, 0, 5), last(2, "[]", 5, 6)]).starts_with("invalid: 3 is lost"));
+        assert!(judged(&[add(2, 0, 5), last(1, "[]", 6, 7)]).starts_with("invalid: 3 is lost"));
+        assert!(judged(&[last(1, "[3]", 0, 5), add(2, 5, 6)]).starts_with("valid"));
+        let later = "invalid: a read shows 3, which was added only later";
+        assert!(judged(&[last(2, "[3]", 0, 5), add(2, 5, 6)]).starts_with(later));
+        assert!(judged(&[last(1, "[3]", 0, 5), add(2, 6, 7)]).starts_with(later));
+    }
+
+    /// The total number of elements in all reads must grow in proportion to the number of operations.
+    #[test]
+    fn reads_become_rarer_as_the_set_grows_and_never_end() {
+        let settings = Settings { seed: 1, keys: 1, retire_operations: 1, retire_unknown: 1 };
+        let mut generator = GrowingSet::Set.generator(&settings).expect("it can be run");
+        let (mut added, mut shown, mut late) = (0_u64, 0, 0);
+        for number in 0..40_000_u64 {
+            let caller = Caller { worker: usize::from(number % 3 == 0), reads_only: false };
+            let next = generator.next(&caller);
+            if next.f == "read" {
+                (shown, late) = (shown + added, late + u64::from(number >= 20_000));
+            } else {
+                assert_eq!(next.value, json!(added), "no element twice");
+                added += 1;
+            }
+        }
+        assert!(late > 20, "{late} reads in the second half");
+        assert!(shown < 60 * 40_000, "{shown} elements shown");
+    }
+}

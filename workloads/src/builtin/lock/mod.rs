@@ -1,0 +1,118 @@
+//! `lock`: clients acquire leased locks, and make writes that are guarded by fencing tokens.
+//!
+//! | file | question |
+//! |---|---|
+//! | `operation` | which operations are there, and how does a store perform them? |
+//! | `generate` | what does a client do next? |
+//! | `tenures` | did each lock have one holder at a time, for as long as its lease promised? |
+//! | `fencing` | did every token come from an acquire, and did it keep old holders from writing? |
+//!
+//! The guarded values are judged as registers. Foreign histories have only `acquire` and `release`,
+//! without leases. Such a lock never expires, so it is judged as a linearizable object.
+
+mod fencing;
+mod generate;
+mod operation;
+mod tenures;
+
+use crate::PlantedViolation::{RepeatedAnswer, SwappedAnswers};
+use crate::builtin::register::Registers;
+use crate::client::store::StoreProgram;
+use crate::decode::lock::LockDecoder;
+use crate::promise::{WorkloadVerdict, part};
+use crate::properties::{AnswerSource, Culprit, Properties};
+use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode};
+use checker::specs::lock::Lock;
+use checker::{Judgement, Ruling};
+use history::{History, NodeId, Operation};
+use operation::LockOperation;
+
+/// The workload `lock`.
+pub(crate) struct Locks;
+
+impl Workload for Locks {
+    fn name(&self) -> &'static str {
+        "lock"
+    }
+
+    fn about(&self) -> &'static str {
+        "locks with leases and fencing tokens, and writes that they guard"
+    }
+
+    fn functions(&self) -> &'static [&'static str] {
+        operation::FUNCTIONS
+    }
+
+    fn properties(&self) -> Properties {
+        Properties {
+            promise: Some(
+                "A lock has one holder until it is released or its lease ends, and only the newest, highest token is valid.",
+            ),
+            culprit: Culprit::Contradicting,
+            has_independent_keys: false,
+            shows_written_values: false,
+            without_result: &["revoke"],
+            answers: AnswerSource::Items("acquire"),
+            violations: &[SwappedAnswers, RepeatedAnswer],
+            ..Properties::DEFAULT
+        }
+    }
+
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        Some(Box::new(generate::LockGenerator::new(settings)))
+    }
+
+    fn recovery(&self, node: NodeId, _: u64) -> Vec<Invocation> {
+        vec![generate::grant(), generate::read(&format!("recovery-{node}"))]
+    }
+
+    fn on_store(&self) -> Option<StoreProgram> {
+        Some(|store, invocation| Box::pin(operation::perform(store, invocation)))
+    }
+
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Judgement, DecodeError> {
+        if operation::have_leases(&history.operations) {
+            return judge_with_leases(history, options);
+        }
+        decode::refuse_initial_value(history)?;
+        decode::judge(&LockDecoder, &Lock::default(), history, options)
+    }
+
+    fn describe(&self, operation: &Operation) -> String {
+        match LockOperation::decode(operation) {
+            Ok(decoded) => decoded.to_string(),
+            Err(_) => decode::describe(&LockDecoder, operation),
+        }
+    }
+}
+
+fn judge_with_leases(
+    history: &History,
+    options: &JudgeOptions<'_>,
+) -> Result<Judgement, DecodeError> {
+    let decoded = history.operations.iter().map(LockOperation::decode);
+    let operations = decoded.collect::<Result<Vec<_>, _>>()?;
+    let locks = Judgement::from(tenures::judge(&operations));
+    if locks.ruling == Ruling::Invalid {
+        return Ok(locks);
+    }
+    let accesses: Vec<Operation> =
+        operations.iter().filter_map(LockOperation::on_register).collect();
+    let values = Registers::Unique.judge(&part(history, accesses.iter()), options)?;
+    // Check for unissued tokens last. Counterexamples of the other rules omit acquires, so their tokens would look
+    // unissued.
+    if values.ruling != Ruling::Invalid
+        && let Some(found) =
+            fencing::late_write(&operations).or_else(|| fencing::unissued_token(&operations))
+    {
+        return Ok(WorkloadVerdict::Invalid(vec![found]).into());
+    }
+    Ok(if accesses.is_empty() || values.ruling == Ruling::Valid { locks } else { values })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,87 @@
+//! The built-in workloads, one module for each family. `counter` is the shortest example of a workload that is judged by
+//! a sequential specification, and `unique_ids` of one that checks its own invariant.
+//!
+//! A new workload needs its own file and one line here.
+
+use crate::Workload;
+
+/// Declares each module, and lists its workloads in `ALL`.
+macro_rules! register {
+    ($($module:ident: $($workload:path),+;)+) => {
+        $(pub(crate) mod $module;)+
+
+        static ALL: &[&dyn Workload] = &[$($({ use $module::*; &$workload },)+)+];
+    };
+}
+
+register! {
+    register: Registers::Unique, Registers::Repeated;
+    unique_ids: UniqueIds;
+    echo: Echo;
+    growing_set: GrowingSet::Broadcast, GrowingSet::Set;
+    eventual_counter: EventualCounter::Growing, EventualCounter::Signed;
+    set: Sets;
+    counter: Counters;
+    queue: Queues::Ordered, Queues::Unordered;
+    lock: Locks;
+    watch: Watches;
+    kafka: Kafka;
+    transactions: Transactions::Append, Transactions::RwRegister, Transactions::LongFork, Transactions::Causal;
+    bank: Bank::Covered, Bank::Overdraft;
+    porcupine_kv: PorcupineKv;
+}
+
+/// Returns all workloads, in the order in which they are shown.
+#[must_use]
+pub fn all() -> &'static [&'static dyn Workload] {
+    ALL
+}
+
+/// Returns the workload with this name. Maelstrom's names are accepted too.
+#[must_use]
+pub fn by_name(name: &str) -> Option<&'static dyn Workload> {
+    let name = match name {
+        "lin-kv" => "register",
+        "txn-list-append" => "append",
+        "txn-rw-register" => "rw-register",
+        name => name,
+    };
+    ALL.iter().copied().find(|workload| workload.name() == name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Caller, Settings};
+
+    #[test]
+    fn every_workload_is_found_by_its_name_only() {
+        for workload in all() {
+            assert_eq!(by_name(workload.name()).map(|found| found.about()), Some(workload.about()));
+        }
+        assert!(by_name("kw").is_none());
+        assert_eq!(all().iter().filter(|workload| workload.name() == "kv").count(), 1);
+    }
+
+    /// Each generator uses exactly the functions that its workload lists.
+    #[test]
+    fn generators_issue_the_functions_they_name() {
+        let settings = Settings { seed: 1, keys: 3, retire_operations: 300, retire_unknown: 10 };
+        for workload in all() {
+            let Some(mut generator) = workload.generator(&settings) else { continue };
+            let caller = Caller { worker: 1, reads_only: false };
+            let mut issued = std::collections::BTreeSet::new();
+            for _ in 0..500 {
+                let invocation = generator.next(&caller);
+                let ok = crate::Completion::Ok(match invocation.f {
+                    "poll" => serde_json::json!({"1": [[3, 1]]}),
+                    _ => serde_json::json!(3),
+                });
+                generator.complete(&caller, &invocation, &ok);
+                issued.insert(invocation.f);
+            }
+            issued.extend(generator.final_reads().iter().map(|read| read.f));
+            assert_eq!(issued, workload.functions().iter().copied().collect());
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! `queue` and `unordered-queue`: clients enqueue unique items and dequeue them. At the end, they drain every queue.
+//!
+//! On a store, a queue is a list in one key, updated by an optimistic read-modify-write.
+
+use crate::PlantedViolation::{LostItem, RepeatedAnswer, SwappedItems};
+use crate::client::store::{self, Store, StoreProgram};
+use crate::decode::queue::{FUNCTIONS, QueueDecoder, UnorderedQueueDecoder};
+use crate::generator::change_and_read;
+use crate::generator::mix::{Argument, MixGenerator};
+use crate::properties::{AnswerSource, DISTINCT_VALUES, Object, Properties};
+use crate::{
+    ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
+};
+use checker::Judgement;
+use checker::specs::{queue::Queue, unordered_queue::UnorderedQueue};
+use history::{History, NodeId, Operation};
+use serde_json::Value;
+use std::collections::VecDeque;
+
+/// A workload of queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Queues {
+    /// Items come out in the order in which they went in.
+    Ordered,
+    /// Items come out in any order.
+    Unordered,
+}
+
+impl Workload for Queues {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Ordered => "queue",
+            Self::Unordered => "unordered-queue",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self {
+            Self::Ordered => "first-in first-out queues: enqueue, dequeue, drain",
+            Self::Unordered => "work queues without order: enqueue, dequeue, drain",
+        }
+    }
+
+    fn functions(&self) -> &'static [&'static str] {
+        FUNCTIONS
+    }
+
+    fn properties(&self) -> Properties {
+        let is_ordered = *self == Self::Ordered;
+        Properties {
+            promise: Some(match self {
+                Self::Ordered => {
+                    "Every enqueued item stays in the queue until it is dequeued, once and in order."
+                }
+                Self::Unordered => "Every enqueued item comes out exactly once.",
+            }),
+            object: if is_ordered { Object::Queue } else { Object::UnorderedQueue },
+            answers: AnswerSource::Items("dequeue"),
+            violations: match self {
+                Self::Ordered => &[LostItem, SwappedItems, RepeatedAnswer],
+                Self::Unordered => &[LostItem, RepeatedAnswer],
+            },
+            advice_if_slow: is_ordered.then_some(DISTINCT_VALUES),
+            ..Properties::DEFAULT
+        }
+    }
+
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        // Enqueues slightly outnumber dequeues, so that queues hold items when a fault strikes.
+        let mix = [("enqueue", 11, Argument::Unique), ("dequeue", 9, Argument::None)];
+        Some(Box::new(MixGenerator::new(settings, &mix, Some("drain"))))
+    }
+
+    fn recovery(&self, node: NodeId, attempt: u64) -> Vec<Invocation> {
+        change_and_read(node, "enqueue", attempt, "dequeue")
+    }
+
+    fn on_store(&self) -> Option<StoreProgram> {
+        Some(|store, invocation| Box::pin(perform(store, invocation)))
+    }
+
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Judgement, DecodeError> {
+        let items = decode::initial(history, decode::initial_items)?;
+        match self {
+            Self::Ordered => QueueDecoder::judge(&Queue(items.into()), history, options),
+            Self::Unordered => {
+                let decoder = UnorderedQueueDecoder::of(&history.operations);
+                decode::judge(&decoder, &UnorderedQueue::new(items), history, options)
+            }
+        }
+    }
+
+    fn describe(&self, operation: &Operation) -> String {
+        match self {
+            Self::Ordered => decode::describe(&QueueDecoder, operation),
+            Self::Unordered => decode::describe(&UnorderedQueueDecoder::default(), operation),
+        }
+    }
+}
+
+async fn perform(store: &mut dyn Store, invocation: &Invocation) -> Result<Value, ClientError> {
+    let change = |queue: &mut VecDeque<Value>| match invocation.f {
+        "enqueue" => {
+            queue.push_back(invocation.value.clone());
+            invocation.value.clone()
+        }
+        "dequeue" => queue.pop_front().unwrap_or_default(),
+        _ => queue.drain(..).collect(),
+    };
+    store::update(store, invocation.key_text().to_owned(), change).await
+}

@@ -1,0 +1,99 @@
+//! `kv` and `register`: registers with read, write and compare-and-set.
+//!
+//! `kv` also deletes, and writes each value once. So each read shows which write it saw, and stale reads and lost writes
+//! are always visible.
+//!
+//! `register` is Jepsen's classic workload, with five small values. With so few values, each one is written many times.
+//! So a compare-and-set can succeed even if the system applies it twice, or evaluates it on a stale node. With unique
+//! values, the second application would be refused and the bug would stay hidden.
+
+use crate::decode::Decode;
+use crate::decode::register::{self, RegisterDecoder};
+use crate::generator::keyed::{FunctionWeights, KeyedGenerator, Values};
+use crate::properties::{DISTINCT_VALUES, Object, Properties};
+use crate::{DecodeError, Generator, JudgeOptions, OnlineJudge, Settings, Workload, decode};
+use checker::{Judgement, Limits};
+use history::{Header, History, Operation};
+
+/// A workload of registers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Registers {
+    /// Every written value is unique.
+    Unique,
+    /// A few values are written again and again.
+    Repeated,
+}
+
+impl Workload for Registers {
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Unique => "kv",
+            Self::Repeated => "register",
+        }
+    }
+
+    fn about(&self) -> &'static str {
+        match self {
+            Self::Unique => {
+                "many keys: read, write, compare-and-set and delete, every written value unique"
+            }
+            Self::Repeated => {
+                "a few registers: read, write and compare-and-set over five small values"
+            }
+        }
+    }
+
+    fn functions(&self) -> &'static [&'static str] {
+        match self {
+            Self::Unique => &["read", "write", "cas", "delete"],
+            Self::Repeated => &["read", "write", "cas"],
+        }
+    }
+
+    fn properties(&self) -> Properties {
+        let advice = "repeated values hide violations; `--workload kv` writes each value once";
+        Properties {
+            object: Object::Register,
+            advice_if_slow: Some(DISTINCT_VALUES),
+            advice_if_weak: (*self == Self::Repeated).then_some(advice),
+            ..Properties::DEFAULT
+        }
+    }
+
+    fn generator(&self, settings: &Settings) -> Option<Box<dyn Generator>> {
+        let (mix, values) = match self {
+            Self::Unique => {
+                (FunctionWeights { read: 40, write: 30, cas: 22, delete: 8 }, Values::Unique)
+            }
+            Self::Repeated => {
+                (FunctionWeights { read: 44, write: 30, cas: 26, delete: 0 }, Values::Small(5))
+            }
+        };
+        Some(Box::new(KeyedGenerator::new(settings, mix, values)))
+    }
+
+    fn is_key_value(&self) -> bool {
+        true
+    }
+
+    fn judge(
+        &self,
+        history: &History,
+        options: &JudgeOptions<'_>,
+    ) -> Result<Judgement, DecodeError> {
+        let registers = RegisterDecoder { functions: self.functions() };
+        let initial = decode::initial(history, |value| registers.initial_state(value))?;
+        decode::judge(&registers, &initial, history, options)
+    }
+
+    fn online(&self, header: &Header, limits: Limits) -> Option<Box<dyn OnlineJudge>> {
+        // The online judge requires the same initial value for all keys. This is the case in every
+        // run.
+        let is_uniform = header.initial_values.is_empty();
+        is_uniform.then(|| register::online(header, limits, self.functions()))
+    }
+
+    fn describe(&self, operation: &Operation) -> String {
+        decode::describe(&RegisterDecoder { functions: self.functions() }, operation)
+    }
+}

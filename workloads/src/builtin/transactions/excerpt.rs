@@ -1,0 +1,90 @@
+//! Reduces a history to the transactions that prove a violation.
+//!
+//! The reads of these transactions may return values written by omitted transactions. Such values
+//! would look unwritten, which is a different violation. So they are removed: a list read loses the
+//! element, and a register read is dropped. Removing a transaction together with its values
+//! preserves legality, so an illegal excerpt proves that the original history is illegal.
+
+use super::decode::{self, Access, full_key};
+use crate::Datum;
+use crate::promise::select;
+use checker::transactions::DataType;
+use history::{History, Operation, Outcome, key_text};
+use serde_json::Value;
+use std::collections::{BTreeSet, HashSet};
+
+/// Returns the operations with these indexes as a history of their own.
+pub(super) fn excerpt(
+    data_type: DataType,
+    history: &History,
+    operations: &BTreeSet<u64>,
+) -> Option<History> {
+    let mut part = select(history, |operation| operations.contains(&operation.index));
+    let shown = values(data_type, &part.operations, false);
+    let own = values(data_type, &part.operations, true);
+    let mut removed = HashSet::new();
+    for operation in &history.operations {
+        if !operations.contains(&operation.index) {
+            let written = values(data_type, std::slice::from_ref(operation), true);
+            removed.extend(written.into_iter().filter(|one| shown.contains(one)));
+        }
+    }
+    removed.retain(|one| !own.contains(one));
+    part.operations.retain_mut(|operation| keep(data_type, operation, &removed));
+    Some(part)
+}
+
+/// A value with its key.
+type KeyValue = (String, Datum);
+
+/// Returns the values that the operations wrote (if `written`) or read (otherwise).
+fn values(data_type: DataType, operations: &[Operation], written: bool) -> HashSet<KeyValue> {
+    let mut found = HashSet::new();
+    for operation in operations {
+        let Ok(transaction) = decode::transaction(data_type, operation) else { continue };
+        for (key, access) in transaction.accesses {
+            let values = match access {
+                Access::Write(value) if written => vec![value],
+                Access::Read(Some(values)) if !written => values,
+                _ => continue,
+            };
+            let key = full_key(operation.key.as_deref(), &key);
+            found.extend(values.into_iter().map(|value| (key.to_string(), value)));
+        }
+    }
+    found
+}
+
+/// Strips the `removed` values from an operation's reads. Returns false if the operation was a
+/// single read and must be dropped.
+fn keep(data_type: DataType, operation: &mut Operation, removed: &HashSet<KeyValue>) -> bool {
+    let is_removed = |key: &str, value: &Value| {
+        let key = full_key(operation.key.as_deref(), key).into_owned();
+        Datum::from_json(value).is_some_and(|value| removed.contains(&(key, value)))
+    };
+    let Outcome::Ok { value: answer, .. } = &mut operation.outcome else { return true };
+    if operation.f == "read" && !operation.input.is_array() {
+        return !is_removed(operation.key.as_deref().unwrap_or_default(), answer);
+    }
+    let (Value::Array(asked), Value::Array(answered)) = (&mut operation.input, answer) else {
+        return true;
+    };
+    let mut kept = Vec::with_capacity(answered.len());
+    for micro in answered.iter_mut() {
+        let is_read = micro.get(0).is_some_and(|f| f == "r");
+        let key = micro.get(1).map(key_text).unwrap_or_default();
+        kept.push(match micro.get_mut(2) {
+            Some(Value::Array(items)) if is_read && data_type == DataType::List => {
+                items.retain(|item| !is_removed(&key, item));
+                true
+            }
+            Some(value) if is_read => !is_removed(&key, value),
+            _ => true,
+        });
+    }
+    for micros in [asked, answered] {
+        let mut kept = kept.iter();
+        micros.retain(|_| kept.next().copied().unwrap_or(true));
+    }
+    true
+}

@@ -1,0 +1,182 @@
+//! Explains an anomaly in terms of the user's own operations.
+
+use super::decode;
+use super::names::Names;
+use crate::promise::{answer_and_end, explain_failure};
+use crate::{Dependency, TransactionProof};
+use checker::Violation;
+use checker::transactions::{
+    self, Anomaly, AnomalyKind, Cases, DataType, Proof, Reason, Step, TxnId,
+};
+use history::{Operation, key_text, value_text};
+use serde_json::Value;
+
+/// Explains the anomalies of a history.
+pub(super) struct Explainer<'a> {
+    pub(super) data_type: DataType,
+    pub(super) names: &'a Names,
+    pub(super) cases: &'a Cases,
+    /// Returns the operation of a transaction.
+    pub(super) operation: &'a dyn Fn(TxnId) -> Option<&'a Operation>,
+}
+
+impl Explainer<'_> {
+    /// Converts an anomaly to a violation. The transactions are numbered from T1, in the order in which they began.
+    pub(super) fn explain(&self, anomaly: &Anomaly) -> (Violation, TransactionProof) {
+        let mut anomaly = anomaly.clone();
+        if let Proof::Cycle(steps) = &mut anomaly.proof
+            && let Some(first) = (0..steps.len()).min_by_key(|place| steps[*place].from)
+        {
+            steps.rotate_left(first);
+        }
+        let proof = TransactionProof {
+            operations: self.descriptions(&anomaly),
+            cycle: self.cycle(&anomaly.proof),
+        };
+        let operations = anomaly.transactions.iter().filter_map(|txn| (self.operation)(*txn));
+        let violation = Violation {
+            key: None,
+            operations: operations.map(|operation| operation.index).collect(),
+            earlier: None,
+            by: "dependencies",
+            exact: true,
+            steps: Vec::new(),
+            blocked: Vec::new(),
+            others: Vec::new(),
+            sentences: self.sentences(&anomaly),
+        };
+        (violation, proof)
+    }
+
+    fn sentences(&self, anomaly: &Anomaly) -> Vec<String> {
+        let number = |txn: TxnId| {
+            let place = anomaly.transactions.binary_search(&txn);
+            place.map_or("another transaction".to_owned(), |place| format!("T{}", place + 1))
+        };
+        let mut sentences = self.cases.explain(
+            anomaly,
+            &transactions::Names {
+                data_type: self.data_type,
+                transaction: &number,
+                key: &|key| self.names.key_text(key).to_owned(),
+                value: &|_, value| self.names.value_text(value),
+            },
+        );
+        if let (DataType::List, Proof::Cycle(steps)) = (self.data_type, &anomaly.proof) {
+            for (sentence, step) in sentences.iter_mut().zip(steps) {
+                if let Some(evidence) = self.unseen_append(anomaly, step, &number) {
+                    *sentence = evidence;
+                }
+            }
+        }
+        sentences.push(format!("This is {}, which {} forbids.", anomaly.name(), anomaly.rules_out));
+        // If a value of a failed transaction was read, the transaction may have committed after all.
+        if let Proof::Access { other: Some(other), .. } = anomaly.proof {
+            sentences.extend((self.operation)(other).and_then(explain_failure));
+        }
+        sentences.extend(self.spelling(anomaly));
+        sentences
+    }
+
+    /// Explains a write-write dependency by a read that saw the first append but not the second. If
+    /// the second append was lost, this order contradicts real time, so the explanation must name
+    /// the read.
+    fn unseen_append(
+        &self,
+        anomaly: &Anomaly,
+        step: &Step,
+        number: &dyn Fn(TxnId) -> String,
+    ) -> Option<String> {
+        let Reason::Write { key, earlier, later } = step.reason else { return None };
+        let key = self.names.key_text(key);
+        let [earlier, later] = [earlier, later].map(|value| self.names.value_text(value));
+        let is_evidence = |read: &Value| {
+            let shows = |text: &str| {
+                read[2]
+                    .as_array()
+                    .is_some_and(|list| list.iter().any(|one| value_text(one) == text))
+            };
+            read[0] == "r" && key_text(&read[1]) == key && shows(&earlier) && !shows(&later)
+        };
+        let steps_of = |txn| answer_and_end((self.operation)(txn)?)?.0.as_array();
+        let has_evidence =
+            |txn: &TxnId| steps_of(*txn).is_some_and(|steps| steps.iter().any(is_evidence));
+        let reader = anomaly.transactions.iter().copied().find(has_evidence)?;
+        let [reader, from, to] = [reader, step.from, step.to].map(number);
+        Some(format!(
+            "{reader} read {key} with {from}'s {earlier} but without {to}'s {later}, so {from} came before {to}."
+        ))
+    }
+
+    /// Returns a hint if a value may look unwritten only because the recorder spells the value or
+    /// its key in two ways.
+    fn spelling(&self, anomaly: &Anomaly) -> Option<String> {
+        let (AnomalyKind::UnwrittenValue, Proof::Access { key, value, .. }) =
+            (anomaly.kind, &anomaly.proof)
+        else {
+            return None;
+        };
+        let (key, value) = (self.names.key_text(*key), self.names.value_text((*value)?));
+        let (other_key, other_value) =
+            (decode::other_spelling(key), decode::other_spelling(&value));
+        let difference = if self.names.has_key(&other_key) {
+            format!("{key} and {other_key} are different keys")
+        } else if other_value.parse::<i64>().is_ok() {
+            format!("{value} and {other_value} are different values")
+        } else {
+            return None;
+        };
+        Some(format!("{difference}. Does the client record reads and writes in the same way?"))
+    }
+
+    fn descriptions(&self, anomaly: &Anomaly) -> Vec<String> {
+        let keys = self.cases.keys(anomaly).into_iter();
+        let keys: Vec<&str> = keys.map(|key| self.names.key_text(key)).collect();
+        let operations = anomaly.transactions.iter().filter_map(|txn| (self.operation)(*txn));
+        let described = (1..).zip(operations).map(|(number, operation)| {
+            format!("T{number}  {}", decode::describe_keys(self.data_type, operation, &keys))
+        });
+        described.collect()
+    }
+
+    fn cycle(&self, proof: &Proof) -> Vec<Dependency> {
+        let Proof::Cycle(steps) = proof else { return Vec::new() };
+        let index = |txn| (self.operation)(txn).map(|operation| operation.index);
+        let dependency = |step: &Step| {
+            let name = |kind, key| format!("{kind} {}", self.names.key_text(key));
+            let why = match &step.reason {
+                Reason::Write { key, .. } => name("ww", *key),
+                Reason::Read { key, .. } => name("wr", *key),
+                Reason::Overwrite { key, .. } => name("rw", *key),
+                Reason::Process => "process".to_owned(),
+                Reason::RealTime => "real time".to_owned(),
+            };
+            Some(Dependency { from: index(step.from)?, to: index(step.to)?, why })
+        };
+        steps.iter().filter_map(dependency).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::promise::tests::{Line, judge};
+
+    #[test]
+    fn the_read_that_lacks_an_append_is_named() {
+        let (first, second) =
+            (r#"[["append","x",1],["append","y",2]]"#, r#"[["append","x",3],["append","y",4]]"#);
+        let read = Line::Ok(
+            "txn",
+            r#"[["r","x",null],["r","y",null]]"#,
+            r#"[["r","x",[1,3]],["r","y",[4]]]"#,
+        );
+        let verdict = judge(
+            "append",
+            &[Line::Ok("txn", first, first), Line::Ok("txn", second, second), read],
+        );
+        assert!(
+            verdict.contains("T3 read y with T2's 4 but without T1's 2, so T2 came before T1."),
+            "{verdict}"
+        );
+    }
+}

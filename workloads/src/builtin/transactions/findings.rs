@@ -1,0 +1,214 @@
+//! Combines the checker's per-level results into a verdict on the promised level.
+
+use super::explain::Explainer;
+use super::names::Names;
+use super::promise::{LevelsToCheck, Promise, STRONGEST_FIRST};
+use crate::decode::IMPOSSIBLE;
+use crate::promise::direct_violation;
+use crate::{IsolationResult, LevelVerdict, TransactionProof};
+use checker::transactions::{Cases, DataType, KeyId, Level, Report, TxnId, Undecided, ValueId};
+use checker::{Halt, Judgement, Ruling, UnknownKey, Violation};
+use history::Operation;
+
+impl IsolationResult {
+    /// Replaces the verdict with the result of the general search for a strictly serializable
+    /// order.
+    pub(super) fn decide_strict(&mut self, judgement: Judgement) {
+        let strict = Level::StrictSerializable.name();
+        for found in &mut self.levels {
+            let is_decided = judgement.ruling == Ruling::Valid
+                || judgement.ruling == Ruling::Invalid && found.level == strict;
+            if is_decided {
+                found.ruling = judgement.ruling;
+                found.reason = None;
+            }
+        }
+        self.proofs.clear();
+        self.judgement = judgement;
+    }
+
+    /// Adds the operations with impossible answers, which violate every level.
+    pub(super) fn add_impossible(&mut self, impossible: &[(u64, String)]) {
+        let Some((_, sentence)) = impossible.first() else { return };
+        let violations = impossible.iter().map(|(index, sentence)| {
+            let violation = direct_violation(IMPOSSIBLE, vec![*index], vec![sentence.clone()]);
+            (violation, TransactionProof::default())
+        });
+        let message = sentence.trim_end_matches('.');
+        self.violate_every_level(message, "impossible answer", violations.collect());
+    }
+
+    /// Puts violations that no level allows before the others. `reason` names them in the table of levels.
+    pub(super) fn violate_every_level(
+        &mut self,
+        message: &str,
+        reason: &str,
+        violations: Vec<(Violation, TransactionProof)>,
+    ) {
+        let judgement = &mut self.judgement;
+        judgement.message = match judgement.ruling {
+            Ruling::Invalid => format!("{message}; {}", judgement.message),
+            Ruling::Valid | Ruling::Unknown => message.to_owned(),
+        };
+        judgement.ruling = Ruling::Invalid;
+        judgement.valid = 0;
+        judgement.unknown.clear();
+        let (violations, proofs): (Vec<_>, Vec<_>) = violations.into_iter().unzip();
+        self.proofs.splice(0..0, proofs);
+        judgement.violations.splice(0..0, violations);
+        for found in &mut self.levels {
+            found.ruling = Ruling::Invalid;
+            found.reason = Some(reason.to_owned());
+        }
+    }
+
+    /// Replaces the verdict with unknown, because it depends on something that the file does not say.
+    pub(super) fn leave_undecided(&mut self, message: String) {
+        self.judgement =
+            Judgement { ruling: Ruling::Unknown, message, partitions: 1, ..Judgement::default() };
+        self.proofs.clear();
+        self.levels.clear();
+    }
+}
+
+/// The checker's findings on a history.
+pub(super) struct Findings<'a> {
+    pub(super) data_type: DataType,
+    pub(super) report: &'a Report,
+    pub(super) cases: &'a Cases,
+    pub(super) names: &'a Names,
+    /// The memory limit of the check, in bytes.
+    pub(super) limit_bytes: u64,
+    /// An example from the [`Rewrites`](super::collect::Rewrites), used to explain why a level is unknown.
+    pub(super) rewritten_initial: Option<(KeyId, ValueId)>,
+    /// Returns the operation of a transaction.
+    pub(super) operation: &'a dyn Fn(TxnId) -> Option<&'a Operation>,
+}
+
+impl Findings<'_> {
+    /// Returns the ruling on a level that was checked, with the reason if it is not valid.
+    fn ruling(&self, level: Level) -> (Ruling, Option<String>) {
+        let Some(found) = self.report.levels.iter().find(|found| found.level == level) else {
+            return (Ruling::Unknown, None);
+        };
+        if let (Ruling::Unknown, None, Some((key, value))) =
+            (found.ruling, found.undecided, self.rewritten_initial)
+        {
+            let (key, value) = (self.names.key_text(key), self.names.value_text(value));
+            let reason = format!("{value}, the initial value of {key}, was also written to {key}");
+            return (Ruling::Unknown, Some(reason));
+        }
+        let anomaly = found.anomaly.and_then(|place| self.report.anomalies.get(place));
+        let reason = anomaly.map(|anomaly| anomaly.name());
+        (found.ruling, reason.or_else(|| found.undecided.map(|undecided| self.reason(undecided))))
+    }
+
+    fn reason(&self, undecided: Undecided) -> String {
+        match undecided {
+            Undecided::WrittenTwice { key, value, writers } => {
+                let (key, value) = (self.names.key_text(key), self.names.value_text(value));
+                let [one, other] = writers.map(|txn| match (self.operation)(txn) {
+                    Some(operation) => operation.index.to_string(),
+                    None => "?".to_owned(),
+                });
+                format!(
+                    "{value} was written to {key} more than once (operations {one} and {other}), so reads cannot be matched \
+                     to writes"
+                )
+            }
+            Undecided::Halted(Halt::Bytes) => {
+                let limit = match self.limit_bytes >> 20 {
+                    0 => format!("{} KiB", self.limit_bytes >> 10),
+                    mebibytes => format!("{mebibytes} MiB"),
+                };
+                format!("the check needs more than its {limit} of memory")
+            }
+            Undecided::Halted(Halt::Steps) => "the step limit was reached".to_owned(),
+            Undecided::Halted(_) => STOPPED.to_owned(),
+        }
+    }
+
+    fn levels(&self) -> Vec<LevelVerdict> {
+        let finding = |level: Level| {
+            let (ruling, reason) = self.ruling(level);
+            LevelVerdict { level: level.name(), ruling, reason }
+        };
+        STRONGEST_FIRST.into_iter().map(finding).collect()
+    }
+
+    /// Returns the verdict on the promised level. Adds the findings on all levels if the promise was not stated.
+    pub(super) fn judgement(&self, to_check: LevelsToCheck) -> IsolationResult {
+        let LevelsToCheck { promise, is_stated } = to_check;
+        let levels = if is_stated { Vec::new() } else { self.levels() };
+        let (ruling, message) = self.verdict(&promise);
+        let (violations, proofs) = match ruling {
+            Ruling::Invalid => self.violations(&promise),
+            Ruling::Unknown | Ruling::Valid => (Vec::new(), Vec::new()),
+        };
+        let unknown = (ruling == Ruling::Unknown).then(|| self.unknown(promise.sufficient));
+        let judgement = Judgement {
+            ruling,
+            message,
+            partitions: 1,
+            valid: usize::from(ruling == Ruling::Valid),
+            violations,
+            unknown: unknown.flatten().into_iter().collect(),
+            ..Judgement::default()
+        };
+        IsolationResult { judgement, proofs, promise: promise.name, levels }
+    }
+
+    fn verdict(&self, promise: &Promise) -> (Ruling, String) {
+        let name = &promise.name;
+        let (sufficient, reason) = self.ruling(promise.sufficient);
+        let anomaly = self.report.anomalies.iter().find(|one| promise.forbids(one, self.cases));
+        let reason = reason.unwrap_or_default();
+        match (sufficient, anomaly) {
+            _ if promise.is_kept(self.report) => {
+                (Ruling::Valid, format!("the transactions are {name}"))
+            }
+            (_, Some(anomaly)) => (Ruling::Invalid, format!("not {name}: {}", anomaly.name())),
+            (Ruling::Valid | Ruling::Unknown, _) => (Ruling::Unknown, reason),
+            (Ruling::Invalid, _) => {
+                let level = promise.sufficient;
+                let message =
+                    format!("{name} is not judged, and the stronger {level} is violated: {reason}");
+                (Ruling::Unknown, message)
+            }
+        }
+    }
+
+    /// Returns the violations of the promised level, the worst first, each with its proof.
+    fn violations(&self, promise: &Promise) -> (Vec<Violation>, Vec<TransactionProof>) {
+        let anomalies = self.report.anomalies.iter();
+        anomalies
+            .filter(|anomaly| promise.forbids(anomaly, self.cases))
+            .map(|anomaly| {
+                let explainer = Explainer {
+                    data_type: self.data_type,
+                    names: self.names,
+                    cases: self.cases,
+                    operation: self.operation,
+                };
+                explainer.explain(anomaly)
+            })
+            .unzip()
+    }
+
+    /// Returns the limit that left the level undecided, so that the caller can suggest a remedy.
+    fn unknown(&self, level: Level) -> Option<UnknownKey> {
+        let found = self.report.levels.iter().find(|found| found.level == level)?;
+        let Some(Undecided::Halted(halt)) = found.undecided else { return None };
+        Some(UnknownKey {
+            key: None,
+            reason: self.reason(Undecided::Halted(halt)),
+            halt: Some(halt),
+            declined: None,
+            explored: 0,
+            reached: format!("{level} was not decided"),
+        })
+    }
+}
+
+/// The placeholder reason for a stopped check. The caller replaces it with its own.
+const STOPPED: &str = "the check was stopped";

@@ -1,0 +1,136 @@
+//! Generates the transactions of a run.
+//!
+//! Keys are numbers, and every written value is unique. Most keys are replaced after a few writes, because databases
+//! often go wrong around rows that were just inserted.
+
+use crate::generator::random::{Random, WorkerStreams};
+use crate::{Caller, Generator, Invocation, Settings};
+use history::NodeId;
+use serde_json::{Value, json};
+
+/// The first key of the work phase. Lower keys are reserved for the recovery phase, one per node.
+const FIRST_KEY: u64 = 10;
+const MOST_STEPS: u64 = 4;
+/// The base-2 logarithm of the maximum number of writes to a key.
+const MOST_WRITES_LOG2: u64 = 6;
+/// How many keys a final read covers.
+const KEYS_PER_FINAL_READ: usize = 16;
+/// How many keys of `long-fork` are read together.
+const GROUP_SIZE: u64 = 4;
+
+/// Returns whether only the recovery phase uses a key.
+pub(super) fn is_recovery_key(key: u64) -> bool {
+    key < FIRST_KEY
+}
+
+fn transaction(steps: Vec<Value>) -> Invocation {
+    Invocation { f: "txn", key: None, value: Value::Array(steps) }
+}
+
+fn read(key: u64) -> Value {
+    json!(["r", key, null])
+}
+
+/// Returns reads of all keys of the work phase below `end`.
+fn read_all(end: u64) -> Vec<Invocation> {
+    let reads: Vec<Value> = (FIRST_KEY..end).map(read).collect();
+    reads.chunks(KEYS_PER_FINAL_READ).map(|steps| transaction(steps.to_vec())).collect()
+}
+
+/// Returns two transactions on the node's own key: one that writes it with the micro-operation
+/// `write`, and one that reads it.
+pub(super) fn recovery(write: &str, node: NodeId, attempt: u64) -> Vec<Invocation> {
+    let key = u64::from(node.0);
+    vec![transaction(vec![read(key), json!([write, key, attempt])]), transaction(vec![read(key)])]
+}
+
+/// Generates short transactions that read and write a few keys.
+pub(super) struct MixedTransactions {
+    /// The name of the write micro-operation: `append` or `w`.
+    write: &'static str,
+    streams: WorkerStreams,
+    /// The keys in use, each with the number of writes that it has left.
+    active: Vec<(u64, u64)>,
+    next_key: u64,
+    last_value: u64,
+}
+
+impl MixedTransactions {
+    pub(super) fn new(settings: &Settings, write: &'static str) -> Self {
+        let next_key = FIRST_KEY + settings.keys.max(1) as u64;
+        let active = (FIRST_KEY..next_key).map(|key| (key, MOST_STEPS)).collect();
+        Self { write, streams: WorkerStreams::new(settings.seed), active, next_key, last_value: 0 }
+    }
+}
+
+/// Returns an index below `count`. Low indexes are more likely, so that transactions contend for them.
+fn skewed(random: &mut Random, count: usize) -> usize {
+    random.below(count as u64).min(random.below(count as u64)) as usize
+}
+
+impl Generator for MixedTransactions {
+    fn next(&mut self, caller: &Caller) -> Invocation {
+        let random = self.streams.of(caller.worker);
+        let mut steps: Vec<Value> = Vec::new();
+        for _ in 0..=random.below(MOST_STEPS) {
+            let place = skewed(random, self.active.len());
+            let (key, writes_left) = self.active[place];
+            let writes = !caller.reads_only && random.below(2) == 0;
+            // The version order of a register can only be inferred if each writer first reads the version that it
+            // overwrites.
+            if !writes || self.write == "w" && !steps.iter().any(|step| step[1] == key) {
+                steps.push(read(key));
+            }
+            if !writes {
+                continue;
+            }
+            self.last_value += 1;
+            steps.push(json!([self.write, key, self.last_value]));
+            self.active[place].1 -= 1;
+            if writes_left == 1 {
+                self.active[place] = (self.next_key, 1 << random.below(MOST_WRITES_LOG2 + 1));
+                self.next_key += 1;
+            }
+        }
+        transaction(steps)
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        read_all(self.next_key)
+    }
+}
+
+/// Generates transactions that write one new key or read a group of recent keys. In a long fork,
+/// two readers see two of the writes in opposite orders.
+pub(super) struct LongForkTransactions {
+    streams: WorkerStreams,
+    written: u64,
+}
+
+impl LongForkTransactions {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self { streams: WorkerStreams::new(settings.seed), written: 0 }
+    }
+}
+
+impl Generator for LongForkTransactions {
+    fn next(&mut self, caller: &Caller) -> Invocation {
+        let random = self.streams.of(caller.worker);
+        if !caller.reads_only && random.below(2) == 0 {
+            self.written += 1;
+            return transaction(vec![json!(["w", FIRST_KEY + self.written - 1, 1])]);
+        }
+        let recent = self.written.saturating_sub(1 + random.below(GROUP_SIZE));
+        let first = FIRST_KEY + recent - recent % GROUP_SIZE;
+        // Start readers at different keys, so that a system that reads key by key exposes different
+        // orders.
+        let offset = random.below(GROUP_SIZE);
+        transaction(
+            (0..GROUP_SIZE).map(|step| read(first + (offset + step) % GROUP_SIZE)).collect(),
+        )
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        read_all(FIRST_KEY + self.written)
+    }
+}

@@ -1,0 +1,227 @@
+//! Judges a history by the isolation level that the system promised.
+
+use super::collect::{Attribution, Collected, Rewrites, collect_primary, collect_with};
+use super::findings::Findings;
+use super::initial::may_start_otherwise;
+use super::lost::{LossReport, Losses, Search};
+use super::promise::LevelsToCheck;
+use super::{StreamedTransactions, Transactions};
+use crate::TransactionVerdict;
+use crate::decode::{self, append};
+use crate::{DecodeError, JudgeOptions};
+use checker::specs::list;
+use checker::transactions::{Cases, DataType, Level, Report, TxnId, Undecided, check_with_cases};
+use checker::{Judgement, Ruling};
+use history::{Header, History, Order};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io::Read;
+
+/// From this many transactions on, a second thread looks for lost writes during the check.
+const MANY_TRANSACTIONS: usize = 10_000;
+
+/// Judges a history as it is written. Also returns whether other initial values might change the verdict.
+///
+/// # Errors
+/// A [`DecodeError`] if the lists do not start empty.
+pub(super) fn judge_collected(
+    workload: Transactions,
+    history: &History,
+    collected: &Collected,
+    options: &JudgeOptions<'_>,
+) -> Result<(TransactionVerdict, bool), DecodeError> {
+    let data_type = workload.data_type();
+    refuse_filled_lists(data_type, &history.header)?;
+    let mut to_check = LevelsToCheck::new(workload.default_promise(), &history.header);
+    let promised = to_check.promise.sufficient;
+    let spares_replicas = collected.has_replica_reads && is_beyond_replicas(&to_check);
+    let promises_durability = to_check.promise.necessary.is_some();
+    let finals = if promises_durability { &collected.finals[..] } else { &[] };
+    let Collected { transactions, clock, rewrites, .. } = collected;
+    let lost = Search { transactions, clock, finals };
+    let on_primary = spares_replicas
+        .then(|| std::mem::replace(&mut to_check, stated(Level::ReadAtomic, &history.header)));
+    let ((mut report, mut cases), losses) = match rewrites.is_empty() {
+        true => check_with_losses(&lost, &to_check, options),
+        false => {
+            (check_rewritten(history, rewrites, &to_check.levels(), options)?, Losses::default())
+        }
+    };
+    let on_primary =
+        on_primary.filter(|_| rewrites.is_empty() && holds(&report, Level::ReadAtomic));
+    let is_primary_judged = on_primary.is_some();
+    if let Some(on_primary) = on_primary {
+        let primary = collect_primary(data_type, history)?.transactions;
+        (report, cases) =
+            check_with_cases(&primary, &on_primary.levels(), options.limits, options.stop);
+        to_check = on_primary;
+    }
+    let findings = Findings {
+        data_type,
+        report: &report,
+        cases: &cases,
+        names: &collected.names,
+        limit_bytes: options.limits.bytes,
+        rewritten_initial: rewrites.keys().next().copied(),
+        operation: &|txn| history.operations.get(txn as usize),
+    };
+    let mut judged = findings.judgement(to_check);
+    if is_primary_judged && judged.judgement.ruling == Ruling::Valid {
+        judged.judgement.message += ", and reads on replicas are read-atomic";
+    }
+    let is_ambiguous = is_ambiguous(&report, promised);
+    let needs_search = data_type == DataType::List
+        && promised == Level::StrictSerializable
+        && (options.certify || is_ambiguous);
+    let searched = needs_search.then(|| search(history, options)).transpose()?;
+    match searched.filter(|found| is_ambiguous || found.ruling != Ruling::Unknown) {
+        Some(judgement) => judged.decide_strict(judgement),
+        None => judged.add_impossible(&collected.impossible),
+    }
+    let mut verdict = TransactionVerdict::from(judged);
+    LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
+    verdict.is_durability_in_doubt &= promises_durability;
+    Ok((verdict, may_start_otherwise(transactions, &report)))
+}
+
+fn refuse_filled_lists(data_type: DataType, header: &Header) -> Result<(), DecodeError> {
+    let mut stated = std::iter::once(&header.initial).chain(header.initial_values.values());
+    let is_empty = |value: &Value| value.is_null() || value.as_array().is_some_and(Vec::is_empty);
+    if data_type == DataType::List
+        && let Some(initial) = stated.find(|value| !is_empty(value))
+    {
+        let problem = "lists must start empty; record their first elements as appends".to_owned();
+        return Err(DecodeError::of_initial(initial, problem));
+    }
+    Ok(())
+}
+
+/// Returns whether the promise is a level that a primary offers and its asynchronous replicas do not.
+fn is_beyond_replicas(to_check: &LevelsToCheck) -> bool {
+    to_check.promise.necessary.is_some_and(|level| {
+        level.implies(Level::SnapshotIsolation) && Level::Serializable.implies(level)
+    })
+}
+
+/// Returns the levels to check if the header promised `level`.
+fn stated(level: Level, header: &Header) -> LevelsToCheck {
+    LevelsToCheck::new(
+        level,
+        &Header { consistency: Some(level.name().to_owned()), ..header.clone() },
+    )
+}
+
+/// Returns whether a level that implies `level` is known to hold.
+fn holds(report: &Report, level: Level) -> bool {
+    report.levels.iter().any(|found| found.ruling == Ruling::Valid && found.level.implies(level))
+}
+
+/// Checks the levels, and looks for lost writes.
+fn check_with_losses(
+    lost: &Search<'_>,
+    to_check: &LevelsToCheck,
+    options: &JudgeOptions<'_>,
+) -> ((Report, Cases), Losses) {
+    // At this level every read shows all that was acknowledged before it.
+    const FRESH: Level = Level::StrongSnapshotIsolation;
+    let levels = to_check.levels();
+    let check = || check_with_cases(lost.transactions, &levels, options.limits, options.stop);
+    if options.threads > 1
+        && lost.transactions.len() >= MANY_TRANSACTIONS
+        && !levels.iter().any(|level| level.implies(FRESH))
+    {
+        return std::thread::scope(|scope| {
+            let losses = scope.spawn(|| lost.run());
+            (check(), losses.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        });
+    }
+    let (report, cases) = check();
+    let losses = if holds(&report, FRESH) { Losses::default() } else { lost.run() };
+    ((report, cases), losses)
+}
+
+/// Checks registers whose initial value was also written, so that reads of that value are
+/// ambiguous.
+///
+/// A level is violated if it is violated without the ambiguous reads. It holds if it holds under at
+/// least one attribution of these reads to versions. Otherwise it is unknown.
+fn check_rewritten(
+    history: &History,
+    rewrites: &Rewrites,
+    levels: &[Level],
+    options: &JudgeOptions<'_>,
+) -> Result<(Report, Cases), DecodeError> {
+    let check_with = |attribution, levels: &[Level]| {
+        let collected = collect_with(DataType::Register, history, rewrites, attribution)?;
+        Ok(check_with_cases(&collected.transactions, levels, options.limits, options.stop))
+    };
+    let (mut report, cases) = check_with(Attribution::Unknown, levels)?;
+    let valid = report.levels.iter().filter(|found| found.ruling == Ruling::Valid);
+    let mut open: Vec<Level> = valid.map(|found| found.level).collect();
+    for guess in
+        [Attribution::WrittenOnceBegun, Attribution::WrittenOnceEnded, Attribution::Initial]
+    {
+        if !open.is_empty() {
+            let found = check_with(guess, &open)?.0.levels.into_iter();
+            open = found.filter(|one| one.ruling != Ruling::Valid).map(|one| one.level).collect();
+        }
+    }
+    for found in report.levels.iter_mut().filter(|found| open.contains(&found.level)) {
+        found.ruling = Ruling::Unknown;
+    }
+    Ok((report, cases))
+}
+
+/// Returns whether a level is undecided because a value was written twice, so that the dependencies are unknown.
+fn is_ambiguous(report: &Report, level: Level) -> bool {
+    let found = report.levels.iter().find(|found| found.level == level);
+    let undecided = found.and_then(|found| found.undecided);
+    matches!(undecided, Some(Undecided::WrittenTwice { .. }))
+}
+
+/// Searches for a strictly serializable order. Unlike the dependency check, this can decide
+/// histories in which a value was appended twice.
+fn search(history: &History, options: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+    let lists = append::ListDecoder::of(&history.operations);
+    decode::judge(&lists, &list::Transactions(BTreeMap::new()), history, options)
+}
+
+/// Judges streamed transactions. `again` reopens the input, to read the operations that prove a
+/// violation. Returns these operations with the judgement, or `None` if the caller must fall back
+/// to the general reader.
+pub(super) fn judge_streamed<R: Read + Send>(
+    streamed: &StreamedTransactions,
+    again: impl FnOnce() -> Option<R>,
+    options: &JudgeOptions<'_>,
+) -> Option<(TransactionVerdict, History)> {
+    let to_check = LevelsToCheck::new(streamed.workload().default_promise(), &streamed.header);
+    let StreamedTransactions { transactions, clock, .. } = streamed;
+    // The fast reader declines marked reads.
+    let lost = Search { transactions, clock, finals: &[] };
+    let ((report, cases), losses) = check_with_losses(&lost, &to_check, options);
+    // Leave these cases to the general reader, which tries other initial values and uses a search for repeated appends.
+    if is_ambiguous(&report, to_check.promise.sufficient)
+        || may_start_otherwise(transactions, &report)
+    {
+        return None;
+    }
+    let proof: BTreeSet<TxnId> =
+        report.anomalies.iter().flat_map(|anomaly| anomaly.transactions.iter().copied()).collect();
+    let history = match proof.is_empty() {
+        true => History::from_events(streamed.header.clone(), Vec::new(), Order::Time).ok()?,
+        false => streamed.select(again()?, &proof)?,
+    };
+    let places: HashMap<TxnId, usize> = proof.iter().copied().zip(0..).collect();
+    let findings = Findings {
+        data_type: streamed.workload().data_type(),
+        report: &report,
+        cases: &cases,
+        names: &streamed.names,
+        limit_bytes: options.limits.bytes,
+        rewritten_initial: None,
+        operation: &|txn| history.operations.get(*places.get(&txn)?),
+    };
+    let mut verdict = TransactionVerdict::from(findings.judgement(to_check));
+    LossReport { findings: &findings, losses: &losses }.add_to(&mut verdict);
+    Some((verdict, history))
+}

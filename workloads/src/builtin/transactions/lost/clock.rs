@@ -1,0 +1,32 @@
+//! Remembers roughly when each transaction began, in little memory.
+
+use checker::transactions::TxnId;
+use history::Nanos;
+use std::time::Duration;
+
+/// The precision of the clock, in nanoseconds.
+const TICK_NANOS: u64 = 10_000_000;
+
+/// The times of the invocations of a history.
+#[derive(Debug, Default)]
+pub(in crate::builtin::transactions) struct Clock {
+    /// The first transaction of each tick in which one began, with its time. Both ascend.
+    ticks: Vec<(TxnId, u64)>,
+}
+
+impl Clock {
+    /// Records the invocation of the next transaction. A time that goes back is ignored.
+    #[inline]
+    pub(in crate::builtin::transactions) fn invoke(&mut self, txn: TxnId, time: Nanos) {
+        if self.ticks.last().is_none_or(|(_, last)| time.0.saturating_sub(*last) >= TICK_NANOS) {
+            self.ticks.push((txn, time.0));
+        }
+    }
+
+    /// Returns the time between two invocations, or `None` if the history has no times.
+    pub(super) fn between(&self, earlier: TxnId, later: TxnId) -> Option<Duration> {
+        let time = |txn| self.ticks[self.ticks.partition_point(|(first, _)| *first <= txn) - 1].1;
+        (self.ticks.len() > 1)
+            .then(|| Duration::from_nanos(time(later).saturating_sub(time(earlier))))
+    }
+}

@@ -1,0 +1,112 @@
+//! Adds missing writes to a verdict: as a violation if they are lost, and otherwise as a warning.
+
+use super::{Evidence, Loss, Losses};
+use crate::builtin::transactions::decode;
+use crate::builtin::transactions::findings::Findings;
+use crate::promise::direct_violation;
+use crate::{TransactionProof, TransactionVerdict};
+use checker::Ruling;
+use checker::transactions::{DataType, TxnId};
+
+/// The name of the anomaly.
+const LOST: &str = "lost commit";
+
+/// Puts the missing writes of a history into words.
+pub(in crate::builtin::transactions) struct LossReport<'a> {
+    pub(in crate::builtin::transactions) findings: &'a Findings<'a>,
+    pub(in crate::builtin::transactions) losses: &'a Losses,
+}
+
+impl LossReport<'_> {
+    pub(in crate::builtin::transactions) fn add_to(&self, verdict: &mut TransactionVerdict) {
+        let all = &self.losses.all;
+        if let Some((loss, transactions)) = &self.losses.proof {
+            let count = all.iter().filter(|loss| loss.evidence == Evidence::FinalReads).count();
+            let message = self.summary(loss, count, ["is", "are"]);
+            let operations = transactions.iter().filter_map(|txn| (self.findings.operation)(*txn));
+            let indexes = operations.clone().map(|operation| operation.index).collect();
+            let violation =
+                direct_violation("final reads", indexes, self.sentences(loss, transactions));
+            let keys = [self.findings.names.key_text(loss.key)];
+            let described = (1..).zip(operations).map(|(number, operation)| {
+                let text = decode::describe_keys(self.findings.data_type, operation, &keys);
+                format!("T{number}  {text}")
+            });
+            let proof = TransactionProof { operations: described.collect(), cycle: Vec::new() };
+            verdict.isolation.violate_every_level(&message, LOST, vec![(violation, proof)]);
+            verdict.lost_writes = count;
+            return;
+        }
+        let overtaken = all.iter().find(|loss| matches!(loss.evidence, Evidence::Overtaken(_)));
+        let Some(loss) = overtaken.or(all.first()) else { return };
+        let summary = self.summary(loss, all.len(), ["seems", "seem"]);
+        let judgement = &mut verdict.isolation.judgement;
+        judgement.message = format!("{}; {summary}", judgement.message);
+        let mut warning = format!("{summary}: {}", self.evidence(loss));
+        if judgement.ruling == Ruling::Valid {
+            warning += ". The level allows this, because it does not say when a commit must become visible";
+        }
+        verdict.warnings.push(warning);
+        verdict.is_durability_in_doubt =
+            overtaken.is_some() && self.findings.data_type == DataType::List;
+    }
+
+    fn noun(&self) -> &'static str {
+        match self.findings.data_type {
+            DataType::List => "append",
+            DataType::Register => "write",
+        }
+    }
+
+    /// Returns words such as `append of 2 to key x`.
+    fn write(&self, loss: &Loss) -> String {
+        let names = self.findings.names;
+        let (value, key) = (names.value_text(loss.value), names.key_text(loss.key));
+        format!("{} of {value} to key {key}", self.noun())
+    }
+
+    fn summary(&self, example: &Loss, count: usize, [singular, plural]: [&str; 2]) -> String {
+        let write = self.write(example);
+        match count {
+            1 => format!("the acknowledged {write} {singular} lost"),
+            _ => {
+                format!("{count} acknowledged {}s {plural} lost, such as the {write}", self.noun())
+            }
+        }
+    }
+
+    fn evidence(&self, loss: &Loss) -> String {
+        match loss.evidence {
+            Evidence::FinalReads => "No final read shows it".to_owned(),
+            Evidence::Overtaken(later) => format!(
+                "the later {} of {} was built on a version without it, and the last read of the key lacks it",
+                self.noun(),
+                self.findings.names.value_text(later)
+            ),
+            Evidence::MissingFor(time) => format!(
+                "the last read of the key lacks it, and no read has shown it for {:.0} s",
+                time.as_secs_f64()
+            ),
+            Evidence::MissingFrom(reads) => format!("the last {reads} reads of the key lack it"),
+        }
+    }
+
+    fn sentences(&self, loss: &Loss, transactions: &[TxnId]) -> Vec<String> {
+        let writer = transactions.partition_point(|txn| *txn < loss.writer) + 1;
+        let key = self.findings.names.key_text(loss.key);
+        let instead = match self.findings.data_type {
+            DataType::List => "",
+            DataType::Register => {
+                ": each returned the initial value, or a version on which this write was built"
+            }
+        };
+        vec![
+            format!("The acknowledged {} is lost.", self.write(loss)),
+            format!("T{writer} had committed before the final reads of key {key} began."),
+            format!("{}{instead}.", self.evidence(loss)),
+            "Final reads follow the last fault and go through every node, so a stale read does not explain this."
+                .to_owned(),
+            format!("This is a {LOST}, which every level forbids."),
+        ]
+    }
+}

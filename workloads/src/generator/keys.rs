@@ -1,0 +1,139 @@
+//! Chooses the active keys, and replaces each one after a while.
+//!
+//! The cost of a check grows with the number of operations on one key, and steeply with the number of unknown outcomes.
+//! So a key *retires* when either number reaches a limit, and a new key takes its place. Retired keys are remembered in
+//! the order of first use. The final phase reads them all, so a write that was lost on any of them is still detected.
+
+use crate::Settings;
+use crate::generator::random::Random;
+use std::collections::HashMap;
+
+/// The weight of the first key relative to each other key. With five keys, the first gets half of
+/// the operations, so they overlap there. The other keys get few enough operations to stay active
+/// across several faults.
+const FIRST_KEY_WEIGHT: u64 = 4;
+
+/// The active keys and all keys used before.
+#[derive(Clone, Debug)]
+pub(crate) struct ActiveKeys {
+    retire_operations: u64,
+    retire_unknown: u64,
+    active: Vec<ActiveKey>,
+    place_of: HashMap<String, usize>,
+    used: Vec<String>,
+}
+
+#[derive(Clone, Debug)]
+struct ActiveKey {
+    key: String,
+    operations: u64,
+    unknown: u64,
+}
+
+impl ActiveKeys {
+    /// Creates `settings.keys` active keys, but at least one.
+    pub(crate) fn new(settings: &Settings) -> Self {
+        let mut keys = Self {
+            retire_operations: settings.retire_operations.max(1),
+            retire_unknown: settings.retire_unknown.max(1),
+            active: Vec::new(),
+            place_of: HashMap::new(),
+            used: Vec::new(),
+        };
+        for place in 0..settings.keys.max(1) {
+            let new_key = keys.new_key(place);
+            keys.active.push(new_key);
+        }
+        keys
+    }
+
+    /// Returns a random active key.
+    pub(crate) fn draw(&self, draw: &mut Random) -> String {
+        let weights =
+            (0..self.active.len()).map(|place| if place == 0 { FIRST_KEY_WEIGHT } else { 1 });
+        self.active[draw.weighted(weights)].key.clone()
+    }
+
+    /// Returns whether `key` is still in use.
+    pub(crate) fn is_active(&self, key: &str) -> bool {
+        self.place_of.contains_key(key)
+    }
+
+    /// Counts an operation that will be invoked on `key`. If the key has reached the limit, a new key takes its
+    /// place.
+    pub(crate) fn count_operation(&mut self, key: &str) {
+        self.count(key, |active| &mut active.operations, self.retire_operations);
+    }
+
+    /// Counts an unknown outcome on `key`. If the key has reached the limit, a new key takes its
+    /// place.
+    pub(crate) fn count_unknown(&mut self, key: &str) {
+        self.count(key, |active| &mut active.unknown, self.retire_unknown);
+    }
+
+    /// Returns every key ever used, in order of first use.
+    pub(crate) fn used(&self) -> &[String] {
+        &self.used
+    }
+
+    fn count(&mut self, key: &str, counter: fn(&mut ActiveKey) -> &mut u64, limit: u64) {
+        let Some(&place) = self.place_of.get(key) else { return };
+        let count = counter(&mut self.active[place]);
+        *count += 1;
+        if *count >= limit {
+            self.place_of.remove(key);
+            self.active[place] = self.new_key(place);
+        }
+    }
+
+    fn new_key(&mut self, place: usize) -> ActiveKey {
+        let key = format!("k{}", self.used.len() + 1);
+        self.used.push(key.clone());
+        self.place_of.insert(key.clone(), place);
+        ActiveKey { key, operations: 0, unknown: 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys() -> ActiveKeys {
+        ActiveKeys::new(&Settings { seed: 1, keys: 2, retire_operations: 3, retire_unknown: 2 })
+    }
+
+    #[test]
+    fn a_key_retires_after_its_operations() {
+        let mut keys = keys();
+        assert_eq!(keys.used(), ["k1", "k2"]);
+        keys.count_operation("k1");
+        keys.count_operation("k1");
+        assert!(keys.is_active("k1"));
+        keys.count_operation("k1");
+        assert!(!keys.is_active("k1"));
+        assert_eq!(keys.used(), ["k1", "k2", "k3"]);
+    }
+
+    #[test]
+    fn a_key_retires_after_its_unknown_outcomes_and_stays_retired() {
+        let mut keys = keys();
+        keys.count_unknown("k2");
+        keys.count_unknown("k2");
+        keys.count_unknown("k2");
+        assert!(!keys.is_active("k2"));
+        assert_eq!(keys.used(), ["k1", "k2", "k3"]);
+    }
+
+    #[test]
+    fn the_first_place_is_where_clients_meet() {
+        let keys = ActiveKeys::new(&Settings {
+            seed: 1,
+            keys: 5,
+            retire_operations: 9,
+            retire_unknown: 9,
+        });
+        let mut draw = Random::new(1, 1);
+        let first = (0..8_000).filter(|_| keys.draw(&mut draw) == "k1").count();
+        assert!((3_800..4_200).contains(&first), "{first}");
+    }
+}

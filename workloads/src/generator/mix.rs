@@ -1,0 +1,103 @@
+//! A generator for workloads that draw each operation independently from a table of functions.
+
+use crate::generator::keys::ActiveKeys;
+use crate::generator::random::WorkerStreams;
+use crate::{Caller, Completion, Generator, Invocation, Settings};
+use serde_json::{Value, json};
+use std::collections::HashMap;
+
+/// How many of a key's latest values [`Argument::Recent`] chooses from.
+const RECENT: u64 = 8;
+
+/// A function, its relative frequency, and its argument.
+pub(crate) type MixRow = (&'static str, u64, Argument);
+
+/// How the argument of a function is drawn.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Argument {
+    /// Null.
+    None,
+    /// A number that was not used on this key before.
+    Unique,
+    /// One of the latest unique numbers of this key.
+    Recent,
+    /// A number from 1 to this bound.
+    UpTo(u64),
+    /// The value that this function makes from a number that was not used on this key before.
+    With(fn(u64) -> Value),
+}
+
+impl Argument {
+    /// Returns an argument for an operation outside the generator. `unique` counts from 1.
+    pub(crate) fn example(self, unique: u64) -> Value {
+        match self {
+            Self::None => Value::Null,
+            Self::Unique | Self::Recent => json!(unique),
+            Self::UpTo(_) => json!(1),
+            Self::With(make) => make(unique),
+        }
+    }
+}
+
+/// A generator that picks a random key and table row for each operation. Read-only clients always
+/// invoke `read`, if the table has it.
+pub(crate) struct MixGenerator {
+    rows: Vec<MixRow>,
+    final_read: Option<&'static str>,
+    keys: ActiveKeys,
+    streams: WorkerStreams,
+    /// The latest unique number of each key.
+    latest: HashMap<String, u64>,
+}
+
+impl MixGenerator {
+    /// Creates a generator. At the end of a run, the function `final_read` is invoked on every key.
+    pub(crate) fn new(
+        settings: &Settings,
+        rows: &[MixRow],
+        final_read: Option<&'static str>,
+    ) -> Self {
+        let (keys, streams) = (ActiveKeys::new(settings), WorkerStreams::new(settings.seed));
+        Self { rows: rows.to_vec(), final_read, keys, streams, latest: HashMap::new() }
+    }
+}
+
+impl Generator for MixGenerator {
+    fn next(&mut self, caller: &Caller) -> Invocation {
+        let random = self.streams.of(caller.worker);
+        let key = self.keys.draw(random);
+        self.keys.count_operation(&key);
+        let drawn = &self.rows[random.weighted(self.rows.iter().map(|(_, weight, _)| *weight))];
+        let read = self.rows.iter().find(|(f, ..)| caller.reads_only && *f == "read");
+        let (f, _, argument) = *read.unwrap_or(drawn);
+        let latest = self.latest.entry(key.clone()).or_default();
+        let value = match argument {
+            Argument::None => Value::Null,
+            Argument::Unique | Argument::With(_) => {
+                *latest += 1;
+                argument.example(*latest)
+            }
+            Argument::Recent => json!(latest.saturating_sub(random.below(RECENT))),
+            Argument::UpTo(most) => json!(1 + random.below(most)),
+        };
+        Invocation::on_key(f, key, value)
+    }
+
+    fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
+        if matches!(completion, Completion::Info { .. }) && invocation.f != "read" {
+            self.keys.count_unknown(invocation.key_text());
+        }
+    }
+
+    fn exclude(&mut self, excluded: &str) {
+        if self.rows.len() > 1 {
+            self.rows.retain(|(f, ..)| *f != excluded);
+        }
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        let read = |key| Some(Invocation::on_key(self.final_read?, key, Value::Null));
+        self.keys.used().iter().filter_map(read).collect()
+    }
+}

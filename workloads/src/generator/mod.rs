@@ -1,0 +1,102 @@
+//! Decides which operations the clients invoke.
+//!
+//! Each worker asks the [`Generator`] for its next [`Invocation`] and reports how it ended. A generator does no I/O,
+//! reads no clock and draws random numbers only from its seed. So the same seed and the same sequence of calls give the
+//! same operations. Each worker has its own random stream. Workers only affect each other through the set of active
+//! keys and the counter that makes written values unique.
+//!
+//! `mix` draws operations from a table, and `keyed` generates those of registers. Both take their keys from `keys` and
+//! their numbers from `random`, as `settings` says.
+
+pub(crate) mod keyed;
+pub(crate) mod keys;
+pub(crate) mod mix;
+pub(crate) mod random;
+pub(crate) mod settings;
+
+use history::NodeId;
+use serde_json::{Value, json};
+
+/// The worker that asks for an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Caller {
+    /// The worker number, from 0. Unlike the process number, it does not change after an unknown
+    /// outcome.
+    pub worker: usize,
+    /// Whether the worker only reads. Read-only workers stick to one node, even a deposed leader,
+    /// to expose stale reads.
+    pub reads_only: bool,
+}
+
+/// An operation to perform.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Invocation {
+    /// The function, such as `read`.
+    pub f: &'static str,
+    /// The key, if the workload has keys.
+    pub key: Option<String>,
+    /// The input, in the form used in `history.jsonl`.
+    pub value: Value,
+}
+
+impl Invocation {
+    /// Creates an invocation with a key.
+    pub fn on_key(f: &'static str, key: impl Into<String>, value: Value) -> Self {
+        Self { f, key: Some(key.into()), value }
+    }
+
+    /// Returns the key. Empty if there is none.
+    pub(crate) fn key_text(&self) -> &str {
+        self.key.as_deref().unwrap_or_default()
+    }
+}
+
+/// How an invocation ended.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Completion {
+    /// The operation happened, with this answer.
+    Ok(Value),
+    /// The operation certainly did not happen.
+    Fail {
+        /// A short error code. `mismatch` means that a compare-and-set found another value.
+        error: String,
+    },
+    /// The operation may or may not have happened.
+    Info {
+        /// A short error code, such as `timeout`.
+        error: String,
+    },
+}
+
+/// The source of a run's operations.
+pub trait Generator: Send {
+    /// Returns the next operation of `caller`. There is always a next operation. The run decides when the work ends.
+    fn next(&mut self, caller: &Caller) -> Invocation;
+
+    /// Reports to the generator how an operation of `caller` ended.
+    fn complete(&mut self, caller: &Caller, invocation: &Invocation, completion: &Completion) {
+        let _ = (caller, invocation, completion);
+    }
+
+    /// Stops generating `f`, because the system does not support it. Generators that have no other function ignore
+    /// this.
+    fn exclude(&mut self, f: &str) {
+        let _ = f;
+    }
+
+    /// Returns the operations that are invoked on each node at the end of the run. For workloads with keys, these
+    /// read every key that was ever used, in the order of first use. Workloads without reads repeat one of their
+    /// normal operations.
+    fn final_reads(&self) -> Vec<Invocation>;
+}
+
+/// Returns the usual recovery operations on the node's own key: `change` with a number, then `read`.
+pub(crate) fn change_and_read(
+    node: NodeId,
+    change: &'static str,
+    value: u64,
+    read: &'static str,
+) -> Vec<Invocation> {
+    let key = format!("recovery-{node}");
+    vec![Invocation::on_key(change, &key, json!(value)), Invocation::on_key(read, key, Value::Null)]
+}

@@ -1,0 +1,79 @@
+//! The results of judging transactions by isolation levels.
+
+use checker::{Judgement, Ruling};
+
+/// The result of judging transactions.
+#[derive(Clone, Debug)]
+pub struct IsolationResult {
+    /// The verdict on the promised level, with the violations that rule it out.
+    pub judgement: Judgement,
+    /// For each violation, what its transactions did and how they depend on each other. Empty if the general search
+    /// found the violations.
+    pub proofs: Vec<TransactionProof>,
+    /// The promised level, such as `serializable`.
+    pub promise: String,
+    /// The result for each level, strongest first. Empty if the history or the caller stated the
+    /// promise.
+    pub levels: Vec<LevelVerdict>,
+}
+
+/// The result of judging transactions, with what a user must be told besides.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TransactionVerdict {
+    /// The verdict on the promised level, and the findings on the others.
+    pub isolation: IsolationResult,
+    /// Writes that seem lost, and assumptions on which the verdict rests.
+    pub warnings: Vec<String>,
+    /// How many acknowledged writes the final reads lack. If there are any, they are the first violation.
+    pub lost_writes: usize,
+    /// Whether a list went on without an acknowledged append, and final reads do not settle whether it is lost.
+    pub is_durability_in_doubt: bool,
+}
+
+impl From<IsolationResult> for TransactionVerdict {
+    fn from(isolation: IsolationResult) -> Self {
+        Self { isolation, warnings: Vec::new(), lost_writes: 0, is_durability_in_doubt: false }
+    }
+}
+
+impl IsolationResult {
+    /// Returns the strongest level that the history satisfies, if all levels were checked.
+    #[must_use]
+    pub fn strongest(&self) -> Option<&'static str> {
+        self.levels.iter().find(|found| found.ruling == Ruling::Valid).map(|found| found.level)
+    }
+}
+
+/// Whether a history satisfies a level.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LevelVerdict {
+    /// The level, such as `serializable`.
+    pub level: &'static str,
+    /// Whether the history satisfies it.
+    pub ruling: Ruling,
+    /// The anomaly that violates the level, such as `G2-item`, or the reason why the ruling is unknown.
+    pub reason: Option<String>,
+}
+
+/// What the transactions of a violation did, and how they depend on each other.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TransactionProof {
+    /// A description of each transaction, such as `T1  read x → [1]`. For long transactions, only the keys of the
+    /// violation are described.
+    pub operations: Vec<String>,
+    /// The dependencies of a cycle: each transaction came before the next, and the last before the first. Empty if the
+    /// violation is not a cycle.
+    pub cycle: Vec<Dependency>,
+}
+
+/// Why one operation came before another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependency {
+    /// The earlier operation, by the index of its invocation.
+    pub from: u64,
+    /// The later operation.
+    pub to: u64,
+    /// The kind of the dependency with its key, such as `rw x`. See `docs/histories.md`.
+    pub why: String,
+}

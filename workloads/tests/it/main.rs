@@ -1,0 +1,7 @@
+//! The integration tests of the crate, in one binary.
+
+mod docs;
+mod oracle;
+mod own_workload;
+mod simulated;
+mod transactions;

@@ -1,0 +1,169 @@
+//! Which levels hold, and which one decides the verdict.
+
+use super::{Txn, history, judge, ruling};
+use checker::Ruling;
+
+/// Write skew: each of two transactions reads the key that the other then writes.
+const WRITE_SKEW: [Txn; 3] = [
+    (0, 0, 5, r#"[["r","x",null],["append","y",1]]"#, r#"[["r","x",[]],["append","y",1]]"#),
+    (1, 1, 6, r#"[["r","y",null],["append","x",1]]"#, r#"[["r","y",[]],["append","x",1]]"#),
+    (2, 7, 8, r#"[["r","x",null],["r","y",null]]"#, r#"[["r","x",[1]],["r","y",[1]]]"#),
+];
+
+#[test]
+fn without_a_promise_all_levels_are_judged() {
+    let judged = judge(&history("append", "", &WRITE_SKEW));
+    assert_eq!(judged.judgement.ruling, Ruling::Invalid);
+    assert_eq!(judged.promise, "strict-serializable");
+    assert_eq!(judged.strongest(), Some("strong-snapshot-isolation"));
+    assert_eq!(ruling(&judged, "serializable"), Ruling::Invalid);
+    assert_eq!(ruling(&judged, "snapshot-isolation"), Ruling::Valid);
+    let reason = |level| judged.levels.iter().find(|found| found.level == level)?.reason.clone();
+    assert_eq!(reason("serializable").as_deref(), Some("G2-item"));
+}
+
+#[test]
+fn the_promise_of_the_header_decides() {
+    for (promise, expected) in [
+        ("snapshot-isolation", Ruling::Valid),
+        ("serializable", Ruling::Invalid),
+        ("linearizable", Ruling::Invalid),
+        ("monotonic-atomic-view", Ruling::Valid),
+        ("pram", Ruling::Valid),
+    ] {
+        let header = format!(",\"consistency\":\"{promise}\"");
+        let judged = judge(&history("append", &header, &WRITE_SKEW));
+        assert_eq!(judged.judgement.ruling, expected, "{promise}");
+        assert_eq!((judged.promise.as_str(), judged.levels.len()), (promise, 0));
+    }
+}
+
+/// Both transactions read the empty list, and both appended to it.
+const LOST_UPDATE: [Txn; 3] = [
+    (0, 0, 5, r#"[["r","x",null],["append","x",1]]"#, r#"[["r","x",[]],["append","x",1]]"#),
+    (1, 1, 6, r#"[["r","x",null],["append","x",2]]"#, r#"[["r","x",[]],["append","x",2]]"#),
+    (2, 7, 8, r#"[["r","x",null]]"#, r#"[["r","x",[1,2]]]"#),
+];
+
+/// The third transaction sees the second, but not the first, which the second saw.
+const MISSED_CAUSE: [Txn; 3] = [
+    (0, 0, 9, r#"[["append","x",1]]"#, r#"[["append","x",1]]"#),
+    (1, 1, 9, r#"[["r","x",null],["append","y",1]]"#, r#"[["r","x",[1]],["append","y",1]]"#),
+    (2, 2, 9, r#"[["r","y",null],["r","x",null]]"#, r#"[["r","y",[1]],["r","x",[]]]"#),
+];
+
+/// The checker does not support most of these models directly. It checks a weaker and a stronger
+/// level instead, and between them the verdict is unknown.
+#[test]
+fn other_models_are_judged_by_the_levels_around_them() {
+    use Ruling::{Invalid, Unknown, Valid};
+    for (model, expected) in [
+        ("strong-serializable", [Invalid, Invalid, Invalid]),
+        ("PL-3", [Invalid, Invalid, Invalid]),
+        ("1SR", [Invalid, Invalid, Invalid]),
+        ("update-serializable", [Unknown, Invalid, Invalid]),
+        ("PL-SI", [Valid, Invalid, Invalid]),
+        ("consistent-view", [Valid, Invalid, Invalid]),
+        ("parallel-snapshot-isolation", [Valid, Invalid, Invalid]),
+        ("update-atomic", [Valid, Invalid, Unknown]),
+        ("cursor-stability", [Valid, Invalid, Unknown]),
+        ("prefix", [Valid, Unknown, Unknown]),
+        ("causal-cerone", [Valid, Valid, Unknown]),
+        ("monotonic-atomic-view", [Valid, Valid, Valid]),
+        ("PL-2", [Valid, Valid, Valid]),
+    ] {
+        let header = format!(",\"consistency\":\"{model}\"");
+        for (transactions, expected) in [WRITE_SKEW, LOST_UPDATE, MISSED_CAUSE].iter().zip(expected)
+        {
+            let judged = judge(&history("append", &header, transactions)).judgement;
+            assert_eq!(judged.ruling, expected, "{model}: {}", judged.message);
+            assert_eq!(judged.violations.is_empty(), expected != Invalid, "{model}");
+            assert_eq!(judged.message.contains("is not judged"), expected == Unknown, "{model}");
+        }
+    }
+}
+
+/// A transaction misses an earlier write of its own process.
+#[test]
+fn the_order_of_a_process_belongs_to_causal_consistency() {
+    let transactions = [
+        (0, 0, 1, r#"[["w","x",1]]"#, r#"[["w","x",1]]"#),
+        (0, 2, 3, r#"[["r","x",null]]"#, r#"[["r","x",null]]"#),
+    ];
+    let judged = judge(&history("causal", "", &transactions));
+    assert_eq!((judged.judgement.ruling, judged.promise.as_str()), (Ruling::Invalid, "causal"));
+    assert_eq!(ruling(&judged, "serializable"), Ruling::Valid);
+    let judged = judge(&history("long-fork", "", &transactions));
+    assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
+}
+
+/// The process begins its second transaction at the timestamp at which the first ends.
+#[test]
+fn equal_times_keep_the_order_of_a_process() {
+    let transactions = [
+        (0, 0, 1, r#"[["append","x",1]]"#, r#"[["append","x",1]]"#),
+        (0, 1, 2, r#"[["r","x",null]]"#, r#"[["r","x",[]]]"#),
+    ];
+    let judged = judge(&history("append", "", &transactions));
+    assert_eq!(ruling(&judged, "strong-session-serializable"), Ruling::Invalid);
+    assert_eq!(ruling(&judged, "serializable"), Ruling::Valid);
+}
+
+#[test]
+fn a_number_and_its_text_are_different_keys() {
+    let transactions = |key| {
+        [
+            (0, 0, 1, r#"[["append",1,1]]"#, r#"[["append",1,1]]"#),
+            (0, 2, 3, r#"[["r","1",null]]"#, key),
+        ]
+    };
+    let judged = judge(&history("append", "", &transactions(r#"[["r","1",[]]]"#)));
+    assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
+    let judged = judge(&history("append", "", &transactions(r#"[["r","1",[1]]]"#)));
+    assert_eq!(judged.judgement.ruling, Ruling::Invalid, "nobody wrote to the second key");
+}
+
+#[test]
+fn a_list_with_a_repeated_value_is_judged_by_a_search() {
+    let twice = |read| {
+        [
+            (0, 0, 1, r#"[["append","x",1]]"#, r#"[["append","x",1]]"#),
+            (0, 2, 3, r#"[["append","x",1]]"#, r#"[["append","x",1]]"#),
+            (0, 4, 5, r#"[["r","x",null]]"#, read),
+        ]
+    };
+    let judged = judge(&history("append", "", &twice(r#"[["r","x",[1,1]]]"#)));
+    assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
+    let judged = judge(&history("append", "", &twice(r#"[["r","x",[1]]]"#)));
+    assert_eq!(judged.judgement.ruling, Ruling::Invalid, "{}", judged.judgement.message);
+}
+
+#[test]
+fn a_register_with_a_repeated_value_is_unknown() {
+    let transactions = [
+        (0, 0, 1, r#"[["w","x",1]]"#, r#"[["w","x",1]]"#),
+        (0, 2, 3, r#"[["w","x",1]]"#, r#"[["w","x",1]]"#),
+        (0, 4, 5, r#"[["r","x",null]]"#, r#"[["r","x",1]]"#),
+    ];
+    let judged = judge(&history("rw-register", "", &transactions)).judgement;
+    assert_eq!(judged.ruling, Ruling::Unknown);
+    assert!(judged.message.contains("1 was written to x more than once"), "{}", judged.message);
+}
+
+#[test]
+fn an_initial_value_may_be_written_again() {
+    let judged = |second, last| {
+        let transactions = [
+            (0, 0, 1, r#"[["r","x",null],["w","x",1]]"#, r#"[["r","x",0],["w","x",1]]"#),
+            (1, 2, 3, r#"[["r","x",null]]"#, second),
+            (2, 4, 5, r#"[["w","x",0]]"#, r#"[["w","x",0]]"#),
+            (3, 6, 7, r#"[["r","x",null]]"#, last),
+        ];
+        let judged = judge(&history("rw-register", ",\"initial\":0", &transactions));
+        (judged.judgement.ruling, ruling(&judged, "serializable"))
+    };
+    let (zero, one) = (r#"[["r","x",0]]"#, r#"[["r","x",1]]"#);
+    assert_eq!(judged(one, zero), (Ruling::Valid, Ruling::Valid));
+    assert_eq!(judged(one, one), (Ruling::Invalid, Ruling::Valid));
+    assert_eq!(judged(zero, zero), (Ruling::Unknown, Ruling::Valid));
+}

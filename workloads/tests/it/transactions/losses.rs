@@ -1,0 +1,211 @@
+//! Tests when an acknowledged write is called lost, and that a write which is only late is not.
+
+use super::{Txn, history, verdict};
+use checker::Ruling;
+use checker::transactions::Level;
+use history::{History, Nanos, NodeId};
+use workloads::by_name;
+
+const MS: u64 = 1_000_000;
+
+/// Builds a history of transactions that begin at the given milliseconds, each in a process of its own.
+fn timed(workload: &str, level: &str, steps: &[(u64, &'static str, &'static str)]) -> History {
+    let txn = |(process, &(at, asked, answered)): (u64, &(u64, _, &'static str))| -> Txn {
+        (process, at * MS, at * MS + 1, asked, if answered.is_empty() { asked } else { answered })
+    };
+    let transactions: Vec<Txn> = (0..).zip(steps).map(txn).collect();
+    history(workload, &format!(",\"consistency\":\"{level}\""), &transactions)
+}
+
+fn told(history: &History) -> (Ruling, String) {
+    let verdict = verdict(history);
+    let judgement = verdict.isolation.judgement;
+    assert_eq!(verdict.warnings.len(), usize::from(judgement.message.contains(" seem")));
+    (judgement.ruling, [judgement.message, verdict.warnings.concat()].join(" | "))
+}
+
+const READ: &str = r#"[["r","x",null]]"#;
+const FINAL: &str = r#"[["r","x","final"]]"#;
+const APPEND: [&str; 3] =
+    [r#"[["append","x",1]]"#, r#"[["append","x",2]]"#, r#"[["append","x",3]]"#];
+
+fn list(level: &str, rest: &[(u64, &'static str, &'static str)]) -> History {
+    timed("append", level, &[&[(0, APPEND[0], ""), (100, APPEND[1], "")], rest].concat())
+}
+
+#[test]
+fn an_append_that_the_list_went_on_without_seems_lost_at_every_level() {
+    for level in Level::ALL {
+        let history =
+            list(level.name(), &[(110, APPEND[2], ""), (120, READ, r#"[["r","x",[1,3]]]"#)]);
+        let (ruling, text) = told(&history);
+        assert_eq!(
+            ruling == Ruling::Valid,
+            !level.implies(Level::StrongReadUncommitted),
+            "{level}"
+        );
+        assert!(text.contains("append of 2 to key x seems lost: the later append of 3"), "{text}");
+    }
+}
+
+#[test]
+fn a_short_lag_is_no_loss_and_a_long_absence_seems_one() {
+    let (old, new) = (r#"[["r","x",[1]]]"#, r#"[["r","x",[1,2]]]"#);
+    for (reads, seems_lost) in [
+        (vec![(110, READ, old), (200, READ, old), (300, READ, old)], false),
+        (vec![(110, READ, old), (30_000, READ, old)], true),
+        (vec![(30_000, READ, old), (40_000, READ, new)], false),
+        (vec![(30_000, READ, new), (30_100, READ, old)], false),
+        (vec![(110, READ, new), (30_000, READ, old)], true),
+    ] {
+        let (ruling, text) = told(&list("serializable", &reads));
+        assert_eq!(
+            (ruling, text.contains("lost")),
+            (Ruling::Valid, seems_lost),
+            "{reads:?}: {text}"
+        );
+    }
+}
+
+#[test]
+fn without_times_several_reads_must_lack_the_append() {
+    let stale = |at| (at, at, at + 1, READ, r#"[["r","x",[]]]"#);
+    let transactions = [(0, 0, 1, APPEND[0], APPEND[0]), stale(2), stale(4)];
+    for (count, seems_lost) in [(2, false), (3, true)] {
+        let history = history("append", r#","consistency":"serializable""#, &transactions[..count]);
+        assert_eq!(told(&history).1.contains("the last 2 reads"), seems_lost);
+    }
+}
+
+#[test]
+fn what_no_final_read_shows_is_lost_at_every_level_and_in_the_counterexample() {
+    let shown = (105, READ, r#"[["r","x",[1,2]]]"#);
+    let lists = [
+        vec![(110, FINAL, r#"[["r","x",[1]]]"#)],
+        vec![shown, (110, FINAL, r#"[["r","x",[1]]]"#), (111, FINAL, r#"[["r","x",[1]]]"#)],
+        vec![shown, (110, APPEND[2], ""), (120, FINAL, r#"[["r","x",[1,3]]]"#)],
+    ];
+    for level in Level::ALL {
+        let register = [(0, r#"[["w","x",2]]"#, ""), (10, FINAL, READ)];
+        let histories = lists.iter().map(|rest| list(level.name(), rest));
+        for history in histories.chain([timed("rw-register", level.name(), &register)]) {
+            let found = verdict(&history);
+            let violation = &found.isolation.judgement.violations[0];
+            assert!(violation.sentences[0].ends_with(" of 2 to key x is lost."), "{violation:?}");
+            assert_eq!(found.lost_writes, 1);
+            let operations = violation.operations.iter().copied().collect();
+            let part = by_name(&history.header.workload).unwrap().excerpt(&history, &operations);
+            assert_eq!(verdict(&part.unwrap()).isolation.judgement.violations[0], *violation);
+        }
+    }
+}
+
+#[test]
+fn final_reads_accuse_neither_a_lagging_node_nor_an_eventual_system() {
+    let (old, new) = (r#"[["r","x",[1]]]"#, r#"[["r","x",[1,2]]]"#);
+    for history in [
+        list("serializable", &[(9_000, FINAL, new), (19_000, FINAL, old)]),
+        list("serializable", &[(9_000, FINAL, old), (19_000, FINAL, new)]),
+        list("serializable", &[(100, FINAL, old)]),
+        list("eventual", &[(110, FINAL, old)]),
+    ] {
+        let (ruling, text) = told(&history);
+        assert!(ruling == Ruling::Valid && !text.contains("lost"), "{text}");
+    }
+}
+
+const WRITE: [&str; 2] = [r#"[["w","x",1]]"#, r#"[["w","x",2]]"#];
+const UPDATE: [(&str, &str); 3] = [
+    (r#"[["r","x",null],["w","x",2]]"#, r#"[["r","x",1],["w","x",2]]"#),
+    (r#"[["r","x",null],["w","x",3]]"#, r#"[["r","x",2],["w","x",3]]"#),
+    (r#"[["r","x",null],["w","x",3]]"#, r#"[["r","x",1],["w","x",3]]"#),
+];
+
+#[test]
+fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
+    let update = |at, which: usize| (at, UPDATE[which].0, UPDATE[which].1);
+    let last = |answer| (9_000, FINAL, answer);
+    let (one, two, three) = (r#"[["r","x",1]]"#, r#"[["r","x",2]]"#, r#"[["r","x",3]]"#);
+    for (level, rest, ruling, words) in [
+        (
+            "read-committed",
+            vec![update(10, 0), update(20, 1), last(one)],
+            Ruling::Invalid,
+            "2 acknowledged writes are lost",
+        ),
+        ("read-committed", vec![update(10, 0), update(20, 1), last(three)], Ruling::Valid, ""),
+        ("read-committed", vec![update(10, 0), last(one), last(two)], Ruling::Valid, ""),
+        ("read-committed", vec![update(10, 0), update(10, 2), last(three)], Ruling::Valid, ""),
+        (
+            "read-committed",
+            vec![update(10, 0), update(20, 2), last(three)],
+            Ruling::Valid,
+            "write of 2 to key x seems lost",
+        ),
+        ("read-uncommitted", vec![update(10, 0), last(one)], Ruling::Invalid, "lost"),
+        ("serializable", vec![(10, WRITE[1], ""), last(one)], Ruling::Valid, "seems lost"),
+        ("serializable", vec![(10, WRITE[1], ""), last(two)], Ruling::Valid, ""),
+        ("serializable", vec![(0, WRITE[1], ""), last(one)], Ruling::Valid, ""),
+    ] {
+        let (found, text) =
+            told(&timed("rw-register", level, &[&[(0, WRITE[0], "")], &rest[..]].concat()));
+        assert_eq!(found, ruling, "{rest:?}: {text}");
+        assert!(
+            text.contains(words) && text.contains("lost") != words.is_empty(),
+            "{rest:?}: {text}"
+        );
+    }
+}
+
+#[test]
+fn reads_are_final_only_if_every_node_answered_and_one_is_up_to_date() {
+    let (asked, stale) = (r#"[["r",10,null]]"#, r#"[["r",10,[]]]"#);
+    for (recovered, nodes, ruling) in [
+        (r#"[["r",1,[1]]]"#, 2, Ruling::Invalid),
+        (r#"[["r",1,[1]]]"#, 3, Ruling::Valid),
+        (r#"[["r",1,[]]]"#, 2, Ruling::Valid),
+    ] {
+        let steps = [
+            (0, r#"[["append",10,1]]"#, ""),
+            (10, r#"[["append",1,1]]"#, ""),
+            (20, r#"[["r",1,null]]"#, recovered),
+            (30, asked, stale),
+            (40, asked, stale),
+        ];
+        let mut history = timed("append", "read-committed", &steps);
+        for (operation, node) in history.operations.iter_mut().zip([1, 1, 1, 1, 2]) {
+            operation.node = Some(NodeId(node));
+        }
+        by_name("append").unwrap().mark_final_reads(&mut history, Nanos(30 * MS), nodes);
+        assert_eq!(told(&history).0, ruling, "{recovered}, {nodes} nodes");
+    }
+}
+
+#[test]
+fn replicas_need_only_be_read_atomic_and_the_primary_keeps_its_level() {
+    let both = r#"[["r","x",null],["r","y",null]]"#;
+    let (only_x, only_y) = (r#"[["r","x",[1]],["r","y",[]]]"#, r#"[["r","x",[]],["r","y",[1]]]"#);
+    let long_fork = vec![
+        (0, APPEND[0], ""),
+        (0, r#"[["append","y",1]]"#, ""),
+        (1, both, only_x),
+        (1, both, only_y),
+    ];
+    let torn = vec![(0, r#"[["append","x",1],["append","y",1]]"#, ""), (1, both, only_x)];
+    let write_skew = [
+        (0, r#"[["r","x",null],["append","y",1]]"#, r#"[["r","x",[]],["append","y",1]]"#),
+        (0, r#"[["r","y",null],["append","x",1]]"#, r#"[["r","y",[]],["append","x",1]]"#),
+    ];
+    for (steps, node, words) in [
+        (&long_fork, 2, "the transactions are serializable, and reads on replicas are read-atomic"),
+        (&long_fork, 1, "not serializable"),
+        (&torn, 2, "not read-atomic"),
+        (&[&write_skew[..], &[(1, both, only_x)]].concat(), 2, "not serializable: G2-item"),
+    ] {
+        let mut history = timed("append", "serializable", steps);
+        history.operations.iter_mut().for_each(|operation| operation.node = Some(NodeId(node)));
+        by_name("append").unwrap().mark_replica_reads(&mut history, Some(NodeId(1)));
+        let (_, text) = told(&history);
+        assert!(text.starts_with(words), "{steps:?}: {text}");
+    }
+}
