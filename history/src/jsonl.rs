@@ -11,7 +11,9 @@ mod read;
 mod scan;
 mod write;
 
+pub use blocks::LineBlocks;
 pub use read::{read_jsonl, read_jsonl_parallel};
+pub use scan::scan_event;
 pub use write::{Writer, write_counterexample};
 
 /// The maximum length of a line, in bytes. Events are much shorter, but a file in another format

@@ -85,8 +85,10 @@ pub use foreign::{
 pub use header::{CONSISTENCY_MODELS, Header, VERSION};
 pub use history::{History, Order};
 pub use jsonl::{
-    LONGEST_LINE_BYTES, Writer, read_jsonl, read_jsonl_parallel, write_counterexample,
+    LONGEST_LINE_BYTES, LineBlocks, Writer, read_jsonl, read_jsonl_parallel, scan_event,
+    write_counterexample,
 };
 pub use name::{Name, key_text};
 pub use operation::{Operation, Outcome, Unusual};
+pub use pairing::BorrowedEvent;
 pub use shell::shell_word;

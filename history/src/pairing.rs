@@ -13,16 +13,24 @@ use crate::{Event, Kind, Nanos, NodeId, Operation, Order, Outcome, Process};
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// An event that borrows its strings.
+/// An event that borrows its strings. `V` is the form in which its value was read.
 #[derive(Debug)]
-pub(crate) struct BorrowedEvent<'a> {
-    pub(crate) index: u64,
-    pub(crate) time: Nanos,
-    pub(crate) process: Process,
-    pub(crate) kind: Kind,
-    pub(crate) f: &'a str,
-    pub(crate) key: Option<&'a str>,
-    pub(crate) value: Value,
+#[non_exhaustive]
+pub struct BorrowedEvent<'a, V = Value> {
+    /// See [`Event::index`].
+    pub index: u64,
+    /// See [`Event::time`].
+    pub time: Nanos,
+    /// See [`Event::process`].
+    pub process: Process,
+    /// See [`Event::kind`].
+    pub kind: Kind,
+    /// See [`Event::f`].
+    pub f: &'a str,
+    /// See [`Event::key`].
+    pub key: Option<&'a str>,
+    /// See [`Event::value`].
+    pub value: V,
     pub(crate) node: Option<NodeId>,
     pub(crate) error: Option<&'a str>,
 }

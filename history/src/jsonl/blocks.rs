@@ -36,8 +36,8 @@ impl Block {
     }
 }
 
-/// The remaining input, to be split into blocks.
-pub(super) struct Blocks<R> {
+/// An input that is split into blocks of whole lines.
+pub struct LineBlocks<R> {
     input: R,
     size: usize,
     /// The incomplete line carried over from the previous block.
@@ -46,10 +46,31 @@ pub(super) struct Blocks<R> {
     ended: bool,
 }
 
-impl<R: Read> Blocks<R> {
+impl<R: Read> LineBlocks<R> {
     /// Splits `input` into blocks of about `size` bytes.
-    pub(super) fn new(input: R, size: usize) -> Self {
+    pub fn new(input: R, size: usize) -> Self {
         Self { input, size, incomplete_line: Vec::new(), returned: None, ended: false }
+    }
+
+    /// Returns the next lines, and whether they are the last ones. The very last line may lack its newline. The text
+    /// reuses `buffer`. Returns `None` if reading fails, a line is too long, or the input is not UTF-8.
+    pub fn next_text(&mut self, buffer: String) -> Option<(String, bool)> {
+        let Some(Block { mut bytes, whole, end, .. }) = self.next(buffer.into_bytes()) else {
+            return Some((String::new(), true));
+        };
+        bytes.truncate(whole);
+        match &end {
+            None => {}
+            Some(InputEnd::Input(_)) => bytes.append(&mut self.incomplete_line),
+            Some(InputEnd::Failed(_) | InputEnd::LongLine) => return None,
+        }
+        Some((String::from_utf8(bytes).ok()?, end.is_some()))
+    }
+
+    /// Puts back the end of the latest text. The next text begins with it. It counts towards the length of a line.
+    pub fn unread(&mut self, text: &str) {
+        self.incomplete_line.splice(0..0, text.bytes());
+        self.ended = false;
     }
 
     /// Puts back a block that was only partly used. [`Self::next`] returns it again.
@@ -73,14 +94,13 @@ impl<R: Read> Blocks<R> {
         }
         let longest = LONGEST_LINE_BYTES as usize;
         let mut length = self.incomplete_line.len();
-        bytes.resize(bytes.len().max(length), 0);
+        grow(&mut bytes, length);
         bytes[..length].copy_from_slice(&self.incomplete_line);
         self.incomplete_line.clear();
         loop {
-            let target = (length + self.size).min(longest);
-            if bytes.len() < target {
-                bytes.resize(target, 0);
-            }
+            // A caller may put back a whole block and parse it again. Growing the reads keeps this rare.
+            let target = (length + self.size.max(length)).min(longest);
+            grow(&mut bytes, target);
             let (read, failure) = fill(&mut self.input, &mut bytes[length..target]);
             let newline = bytes[length..length + read].iter().rposition(|byte| *byte == b'\n');
             let whole = newline.map(|at| length + at + 1);
@@ -98,6 +118,19 @@ impl<R: Read> Blocks<R> {
             self.incomplete_line.extend_from_slice(&bytes[rest]);
             return Some(Block { bytes, start: 0, whole: whole.unwrap_or(0), end });
         }
+    }
+}
+
+/// Makes `bytes` at least `length` long. A new buffer is allocated as zeros, so a small input touches few of its pages.
+fn grow(bytes: &mut Vec<u8>, length: usize) {
+    if bytes.capacity() < length {
+        // Later blocks are a little longer, because they begin with the rest of the previous one.
+        let mut larger = vec![0; length + length / 8];
+        larger[..bytes.len()].copy_from_slice(bytes);
+        larger.truncate(length);
+        *bytes = larger;
+    } else if bytes.len() < length {
+        bytes.resize(length, 0);
     }
 }
 

@@ -8,7 +8,7 @@
 //!
 //! Single-threaded reading uses the same code path.
 
-use super::blocks::{Block, Blocks, InputEnd};
+use super::blocks::{Block, InputEnd, LineBlocks};
 use super::{LONGEST_LINE_BYTES, parse, scan};
 use crate::header::EXAMPLE;
 use crate::pairing::{BorrowedEvent, Pairing};
@@ -63,7 +63,7 @@ pub(super) fn read_in_blocks(
 /// The state shared by all threads: the unread input, and the channel that will deliver the pairing
 /// state after the most recently claimed block.
 struct SharedInput<R> {
-    blocks: Blocks<R>,
+    blocks: LineBlocks<R>,
     previous: Receiver<Box<PairingState>>,
 }
 
@@ -86,7 +86,7 @@ fn read_header<R: Read>(
     input: R,
     size: usize,
 ) -> Result<(Mutex<SharedInput<R>>, HeaderAndFlag), HistoryError> {
-    let mut blocks = Blocks::new(input, size);
+    let mut blocks = LineBlocks::new(input, size);
     let (mut first, blank_lines) = first_text(&mut blocks)?;
     let mut warnings = Vec::new();
     let header = match first.lines().iter().position(|byte| *byte == b'\n') {
@@ -120,7 +120,7 @@ fn read_header<R: Read>(
 }
 
 /// Returns the first block that contains text, and the number of blank lines before the text.
-fn first_text<R: Read>(blocks: &mut Blocks<R>) -> Result<(Block, u64), HistoryError> {
+fn first_text<R: Read>(blocks: &mut LineBlocks<R>) -> Result<(Block, u64), HistoryError> {
     let mut blank_lines = 0;
     let mut is_start = true;
     while let Some(mut block) = blocks.next(Vec::new()) {

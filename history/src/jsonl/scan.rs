@@ -20,12 +20,39 @@ const DEPTH_LIMIT: u32 = 4;
 /// Parses the event on the first line of `text`. Returns it, and the length of the line with its
 /// newline.
 pub(super) fn line(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
-    parse_usual(text).or_else(|| parse_any(text))
+    let value = |cursor: &mut Cursor<'_>| cursor.value(0);
+    parse_usual(text, value).or_else(|| parse_any(text, value))
+}
+
+/// Parses the event on a line that ends with a newline, but leaves its value as text. `value` gets the rest of the
+/// line, and returns the value at its start. The value of the event is `None` if the line has no such field.
+///
+/// Returns `None` for a line in an unusual form, which [`read_jsonl`](crate::read_jsonl) may still accept.
+#[inline]
+pub fn scan_event<'a>(
+    line: &'a str,
+    value: impl Fn(&'a str) -> Option<&'a str>,
+) -> Option<BorrowedEvent<'a, Option<&'a str>>> {
+    let value = |cursor: &mut Cursor<'a>| {
+        let text = value(cursor.text.get(cursor.at..)?)?;
+        cursor.at += text.len();
+        Some(Some(text))
+    };
+    parse_usual(line, value).or_else(|| parse_any(line, value)).map(|(event, _)| event)
+}
+
+/// Returns whether the fastest parser accepts the first line of `text`.
+#[cfg(test)]
+pub(super) fn is_usual(text: &str) -> bool {
+    parse_usual(text, |cursor| cursor.value(0)).is_some()
 }
 
 /// Parses a line exactly as this project writes it: with the usual field order and no whitespace.
 /// This takes one comparison per field.
-pub(super) fn parse_usual(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
+fn parse_usual<'a, V>(
+    text: &'a str,
+    value: impl Fn(&mut Cursor<'a>) -> Option<V>,
+) -> Option<(BorrowedEvent<'a, V>, usize)> {
     let mut cursor = Cursor { text, at: 0 };
     cursor.expect_bytes(b"{\"index\":")?;
     let index = cursor.natural()?;
@@ -39,7 +66,7 @@ pub(super) fn parse_usual(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
     let f = cursor.text()?;
     let key = if cursor.skip_if(b",\"key\":") { cursor.text_or_null()? } else { None };
     cursor.expect_bytes(b",\"value\":")?;
-    let value = cursor.value(0)?;
+    let value = value(&mut cursor)?;
     let node = if cursor.skip_if(b",\"node\":") { cursor.node()? } else { None };
     let error = if cursor.skip_if(b",\"error\":") { cursor.text_or_null()? } else { None };
     cursor.expect_bytes(b"}\n")?;
@@ -47,13 +74,16 @@ pub(super) fn parse_usual(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
 }
 
 /// Parses a line with the fields in any order.
-fn parse_any(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
+fn parse_any<'a, V: Default>(
+    text: &'a str,
+    value: impl Fn(&mut Cursor<'a>) -> Option<V>,
+) -> Option<(BorrowedEvent<'a, V>, usize)> {
     let mut cursor = Cursor { text, at: 0 };
     let mut fields = Fields::new();
     cursor.token(b'{')?;
     loop {
         cursor.skip_blank();
-        fields.read(&mut cursor)?;
+        fields.read(&mut cursor, &value)?;
         cursor.skip_blank();
         match cursor.next()? {
             b',' => {}
@@ -66,9 +96,9 @@ fn parse_any(text: &str) -> Option<(BorrowedEvent<'_>, usize)> {
 }
 
 /// The fields that were read so far. If a field is repeated, the line is left to serde.
-struct Fields<'a> {
+struct Fields<'a, V> {
     seen: u16,
-    line: BorrowedEvent<'a>,
+    line: BorrowedEvent<'a, V>,
 }
 
 /// Bits of [`Fields::seen`].
@@ -84,7 +114,7 @@ const ERROR: u16 = 1 << 8;
 /// The fields that every line must have.
 const REQUIRED: u16 = INDEX | TIME | PROCESS | TYPE | F;
 
-impl<'a> Fields<'a> {
+impl<'a, V: Default> Fields<'a, V> {
     fn new() -> Self {
         let line = BorrowedEvent {
             index: 0,
@@ -93,7 +123,7 @@ impl<'a> Fields<'a> {
             kind: Kind::Invoke,
             f: "",
             key: None,
-            value: Value::Null,
+            value: V::default(),
             node: None,
             error: None,
         };
@@ -101,7 +131,11 @@ impl<'a> Fields<'a> {
     }
 
     /// Reads one field, dispatching on the first bytes of its name.
-    fn read(&mut self, cursor: &mut Cursor<'a>) -> Option<()> {
+    fn read(
+        &mut self,
+        cursor: &mut Cursor<'a>,
+        value: impl Fn(&mut Cursor<'a>) -> Option<V>,
+    ) -> Option<()> {
         let bit = match cursor.text.as_bytes().get(cursor.at + 1..cursor.at + 3)? {
             b"in" => {
                 cursor.name(b"\"index\"")?;
@@ -135,7 +169,7 @@ impl<'a> Fields<'a> {
             }
             b"va" => {
                 cursor.name(b"\"value\"")?;
-                self.line.value = cursor.value(0)?;
+                self.line.value = value(cursor)?;
                 VALUE
             }
             b"no" => {
@@ -156,7 +190,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns the line if it has all required fields.
-    fn line(self) -> Option<BorrowedEvent<'a>> {
+    fn line(self) -> Option<BorrowedEvent<'a, V>> {
         // An ok read needs a value. If it is missing, serde produces the error.
         let answer = if self.line.kind == Kind::Ok && self.line.f == "read" { VALUE } else { 0 };
         let needed = REQUIRED | answer;

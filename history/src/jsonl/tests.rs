@@ -1,7 +1,7 @@
 //! Differential tests of the fast reader: `scan` must agree with serde, and reading blocks in
 //! parallel must agree with reading line by line.
 
-use super::blocks::{Blocks, InputEnd};
+use super::blocks::{InputEnd, LineBlocks};
 use super::read::{read_in_blocks, utf8};
 use super::{LONGEST_LINE_BYTES, parse, scan};
 use crate::{Event, History, HistoryError, Order, read_jsonl};
@@ -193,7 +193,7 @@ fn what_the_scan_accepts_is_what_serde_reads() {
         let fast = fast.into_event();
         assert_eq!(fast, slow, "{text}");
         assert_eq!(format!("{fast:?}"), format!("{slow:?}"), "{text}");
-        usual += usize::from(scan::parse_usual(utf8(&line)).is_some());
+        usual += usize::from(scan::is_usual(utf8(&line)));
     }
     assert!(
         accepted > 100_000 && damaged > 5_000,
@@ -371,7 +371,7 @@ fn a_line_without_end_is_refused_before_it_is_in_memory() {
     let refused = read_in_blocks(endless, 2, (10 << 20) + 1).map(|_| ()).map_err(|e| e.to_string());
     let expected = "line 2, column 67108864: the line is longer than 67108864 bytes";
     assert_eq!(refused, Err(expected.to_owned()));
-    let mut blocks = Blocks::new(io::repeat(b'x'), (30 << 20) + 1);
+    let mut blocks = LineBlocks::new(io::repeat(b'x'), (30 << 20) + 1);
     let block = blocks.next(Vec::new()).expect("a block");
     assert!(matches!(block.end, Some(InputEnd::LongLine)));
     assert_eq!(block.bytes.len() as u64, LONGEST_LINE_BYTES);

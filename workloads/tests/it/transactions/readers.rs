@@ -116,3 +116,20 @@ fn files_of_other_recorders_are_streamed() {
         assert_eq!(shown(&judged, &part), shown(&verdict(&history), &history), "{text}");
     }
 }
+
+/// Blanks make the file longer than two blocks. If all times are equal, one group of events spans all blocks.
+#[test]
+fn files_of_several_blocks_are_streamed() {
+    let jsonl = Recorded::random(2, "append", Store::Faulty, 60).jsonl();
+    let without_time = |line: &str| match (line.find("\"time\":"), line.find(",\"process")) {
+        (Some(start), Some(end)) => format!("{}\"time\":0{}\n", &line[..start], &line[end..]),
+        _ => format!("{line}\n"),
+    };
+    for text in [jsonl.lines().map(without_time).collect(), jsonl] {
+        let blanks = " ".repeat((9 << 20) / text.lines().count());
+        let long = text.replace('\n', &format!("{blanks}\n"));
+        let (judged, part) = streamed(&long, Format::Jsonl).expect("it is streamed");
+        let history = read_jsonl(text.as_bytes()).expect("a history");
+        assert_eq!(shown(&judged, &part), shown(&verdict(&history), &history));
+    }
+}

@@ -2,8 +2,8 @@
 
 use super::events::{self, EventLine};
 use super::text::find;
-use history::Format;
-use std::io::{ErrorKind, Read};
+use history::{Format, LineBlocks};
+use std::io::Read;
 use std::ops::Range;
 use std::thread;
 
@@ -11,16 +11,11 @@ use std::thread;
 const BLOCK_BYTES: usize = 4 << 20;
 /// How many leading bytes to inspect when detecting the workload.
 const BEGINNING_BYTES: usize = 1 << 16;
-/// The maximum size of a group of concurrent events. Files with larger groups are left to the
-/// general reader.
-const LONGEST_BYTES: usize = 64 << 20;
 
 /// The blocks of an input.
 pub(super) struct Blocks<R> {
-    input: R,
+    input: LineBlocks<R>,
     format: Format,
-    /// Input that was read but belongs to the next block.
-    rest: Vec<u8>,
 }
 
 /// Some whole lines with their events.
@@ -40,27 +35,23 @@ struct Parsed {
 
 impl<R: Read + Send> Blocks<R> {
     pub(super) fn new(input: R, format: Format) -> Self {
-        Self { input, format, rest: Vec::new() }
+        Self { input: LineBlocks::new(input, BLOCK_BYTES), format }
     }
 
     /// Returns the first line with its newline.
-    pub(super) fn first_line(&mut self) -> Option<Vec<u8>> {
-        let mut text = std::mem::take(&mut self.rest);
-        loop {
-            if let Some(newline) = text.iter().position(|byte| *byte == b'\n') {
-                self.rest = text.split_off(newline + 1);
-                return Some(text);
-            }
-            if fill(&mut self.input, &mut text)? == 0 {
-                return None;
-            }
-        }
+    pub(super) fn first_line(&mut self) -> Option<String> {
+        let (mut text, _) = self.input.next_text(String::new())?;
+        let end = text.find('\n')? + 1;
+        self.input.unread(&text[end..]);
+        text.truncate(end);
+        Some(text)
     }
 
     /// Returns whether the first write of the input is a write of a register, such as `[:w x 1]`.
     pub(super) fn begins_with_registers(&mut self) -> Option<bool> {
-        fill(&mut self.input, &mut self.rest)?;
-        let text = &self.rest[..self.rest.len().min(BEGINNING_BYTES)];
+        let (text, _) = self.input.next_text(String::new())?;
+        self.input.unread(&text);
+        let text = &text.as_bytes()[..text.len().min(BEGINNING_BYTES)];
         let find = |name: &[u8]| text.windows(name.len()).position(|part| part == name);
         let append = find(b":append ").unwrap_or(text.len());
         Some(find(b":w ").is_some_and(|write| write < append))
@@ -85,50 +76,23 @@ impl<R: Read + Send> Blocks<R> {
         Some(())
     }
 
-    /// Fills a block with the next lines. The block stays empty at the end of the input.
+    /// Fills a block with the next lines. The block stays empty at the end of the input. Fails if a group of concurrent
+    /// events is longer than [`history::LONGEST_LINE_BYTES`].
     fn read(&mut self, block: &mut Block) -> Option<()> {
-        let mut text = std::mem::take(&mut block.text).into_bytes();
-        text.clear();
-        text.append(&mut self.rest);
         loop {
-            let is_end = fill(&mut self.input, &mut text)? == 0;
+            let is_end;
+            (block.text, is_end) = self.input.next_text(std::mem::take(&mut block.text))?;
             // A last line without a newline is complete if it can be parsed.
             if is_end {
-                text.push(b'\n');
+                block.text.push('\n');
             }
-            let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-            let mut rest = text.split_off(whole);
-            block.text = String::from_utf8(text).ok()?;
             block.parse(self.format)?;
             if !is_end {
-                let mut last = block.remove_last_group(self.format);
-                last.append(&mut rest);
-                rest = last;
+                self.input.unread(block.remove_last_group(self.format));
             }
             if is_end || !block.events.is_empty() {
-                self.rest = rest;
                 return Some(());
             }
-            text = rest;
-        }
-    }
-}
-
-/// Appends more input to `text`. Returns the number of new bytes, which is 0 at the end of the input.
-fn fill(input: &mut impl Read, text: &mut Vec<u8>) -> Option<usize> {
-    let before = text.len();
-    if before > LONGEST_BYTES {
-        return None;
-    }
-    // A group that is larger than a block is reparsed with more text. Growing the reads keeps this
-    // rare.
-    let block = BLOCK_BYTES.max(before);
-    text.reserve(block);
-    let mut input = input.take(block as u64);
-    loop {
-        match input.read_to_end(text) {
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            read => return read.ok().map(|_| text.len() - before),
         }
     }
 }
@@ -151,7 +115,7 @@ impl Block {
                 start += line.len();
                 continue;
             }
-            let event = parse(content)?;
+            let event = parse(line)?;
             let value = event.value.as_ptr() as usize - self.text.as_ptr() as usize;
             self.events.push(Parsed {
                 value: value..value + event.value.len(),
@@ -164,12 +128,12 @@ impl Block {
     }
 
     /// Removes the last group, which may continue in the next block, and returns its text.
-    fn remove_last_group(&mut self, format: Format) -> Vec<u8> {
+    fn remove_last_group(&mut self, format: Format) -> &str {
         let is_start = |pair: &[Parsed]| !is_same_moment(format, &pair[0].event, &pair[1].event);
         let first = self.events.windows(2).rposition(is_start).map_or(0, |place| place + 1);
         let start = self.events.get(first).map_or(0, |parsed| parsed.line.start);
         self.events.truncate(first);
-        self.text.split_off(start).into_bytes()
+        &self.text[start..]
     }
 
     fn for_each_group(

@@ -1,7 +1,7 @@
 //! Parses the events of a history, but leaves their values as text.
 
 use super::text::Cursor;
-use history::{Event, Kind, Process};
+use history::{Event, Kind, Process, scan_event};
 
 /// One line of a history.
 #[derive(Clone, Copy, Debug)]
@@ -16,68 +16,21 @@ pub(super) struct EventLine<'a> {
     pub(super) value: &'a str,
 }
 
-/// Parses a line of this project's format.
+/// Parses a line of this project's format, with its newline.
 #[inline]
 pub(super) fn jsonl(line: &str) -> Option<EventLine<'_>> {
-    compact_json(line).or_else(|| loose_json(line)).or_else(|| json_without_answer(line))
+    client_json(line).or_else(|| json_without_answer(line))
 }
 
-/// Parses a line as the harness writes it: without whitespace, and with the fields in their usual
-/// order.
+/// Parses the event of a client's transaction in one of the usual forms.
 #[inline]
-fn compact_json(line: &str) -> Option<EventLine<'_>> {
-    let mut cursor = Cursor(line);
-    cursor.expect("{\"index\":")?;
-    let index = Some(cursor.natural()?);
-    cursor.expect(",\"time\":")?;
-    let time = cursor.natural()?;
-    cursor.expect(",\"process\":")?;
-    let process = Some(cursor.natural()?);
-    cursor.expect(",\"type\":")?;
-    let kind = kind(cursor.word()?.text)?;
-    cursor.expect(",\"f\":\"txn\",\"value\":")?;
-    let value = cursor.value()?;
-    for field in [",\"node\":", ",\"error\":"] {
-        if cursor.skip(field) {
-            cursor.word()?;
-        }
-    }
-    (cursor.0 == "}").then_some(EventLine { index, time, process, kind, value })
-}
-
-/// Parses a line with its fields in any order and a space after each separator, as Python writes
-/// it.
-fn loose_json(line: &str) -> Option<EventLine<'_>> {
-    let mut cursor = Cursor(line);
-    cursor.expect("{")?;
-    let (mut index, mut time, mut process) = (None, None, None);
-    let (mut found_kind, mut f, mut value, mut node, mut error) = (None, None, None, None, None);
-    loop {
-        cursor.skip(" ");
-        let field = cursor.word().filter(|word| word.is_name)?.text;
-        cursor.expect(":")?;
-        cursor.skip(" ");
-        let is_repeated = match field {
-            "index" => index.replace(cursor.natural()?).is_some(),
-            "time" => time.replace(cursor.natural()?).is_some(),
-            "process" => process.replace(cursor.natural()?).is_some(),
-            "type" => found_kind.replace(kind(cursor.word()?.text)?).is_some(),
-            "f" => f.replace(cursor.word()?.text).is_some(),
-            "value" => value.replace(cursor.value()?).is_some(),
-            "node" => node.replace(cursor.word()?).is_some(),
-            "error" => error.replace(cursor.word()?).is_some(),
-            _ => return None,
-        };
-        if is_repeated {
-            return None;
-        }
-        if !cursor.skip(",") {
-            break;
-        }
-    }
-    let (index, process) = (Some(index?), Some(process?));
-    let event = EventLine { index, time: time?, process, kind: found_kind?, value: value? };
-    (f == Some("txn") && cursor.0.trim_start() == "}").then_some(event)
+fn client_json(line: &str) -> Option<EventLine<'_>> {
+    let event = scan_event(line, |rest| Cursor(rest).value())?;
+    let (Process::Client(process), "txn", None) = (event.process, event.f, event.key) else {
+        return None;
+    };
+    let (index, process) = (Some(event.index), Some(process));
+    Some(EventLine { index, time: event.time.0, process, kind: event.kind, value: event.value? })
 }
 
 /// Parses a line whose value is not needed: an event of the nemesis, or a transaction that ended with an error.
@@ -97,6 +50,7 @@ fn json_without_answer(line: &str) -> Option<EventLine<'_>> {
 /// Parses a line of Jepsen's `history.edn`.
 #[inline]
 pub(super) fn edn(line: &str) -> Option<EventLine<'_>> {
+    let line = line.trim_ascii_end();
     edn_with(line, Cursor::value).or_else(|| edn_with(line, Cursor::any_value))
 }
 

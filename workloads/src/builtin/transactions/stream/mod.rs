@@ -68,7 +68,7 @@ impl StreamedTransactions {
     ) -> Option<Self> {
         let mut blocks = Blocks::new(input, format);
         let mut header = match format {
-            Format::Jsonl => read_jsonl(&blocks.first_line()?[..]).ok()?.header,
+            Format::Jsonl => read_jsonl(blocks.first_line()?.as_bytes()).ok()?.header,
             Format::Edn if blocks.begins_with_registers()? => Header::new("rw-register"),
             Format::Edn => Header::new("append"),
             _ => return None,

@@ -1,4 +1,4 @@
-//! A zero-allocation tokenizer for history lines.
+//! A zero-allocation tokenizer for micro-operations, and for the lines of EDN that hold them.
 //!
 //! JSON and EDN are similar enough for one parser: JSON writes `["append","x",1]` where EDN writes
 //! `[:append :x 1]`. Every function returns `None` for text that it does not support, such as an
