@@ -72,7 +72,7 @@ bugs! {
     RetryDoubleApply = "retry-double-apply",
         "the state machine forgets which commands of a session it has applied: a retried command takes effect \
          twice";
-    /// A compare-and-set is decided when it is proposed (in `node/driver.rs`).
+    /// A compare-and-set is decided when it is proposed (in `node/driver/mod.rs`).
     CasAtLeader = "cas-at-leader",
         "a compare-and-set is decided against the leader's state when it is proposed, not when it is applied: two \
          of them can win from one value";
@@ -231,7 +231,7 @@ bugs! {
     /// A watch reports only the newest of several changes of a key (in `kv/recent.rs`).
     WatchDropsChange = "watch-drops-change",
         "when several changes of a key are reported at once, a watch sends only the newest: clients miss changes";
-    /// A watch resumes one revision too early (in `node/watches.rs`).
+    /// A watch resumes one revision too early (in `node/driver/watches.rs`).
     WatchRepeatsChange = "watch-repeats-change",
         "a watch that is resumed starts one revision too early: clients get a change twice";
     /// After restoring a snapshot, a node claims to still have all earlier changes (in
@@ -239,7 +239,7 @@ bugs! {
     WatchSkipsGap = "watch-skips-gap",
         "a node that restores a snapshot loses the earlier changes but claims to have them: a resumed watch misses \
          changes";
-    /// Conditions of a transaction are checked when it is proposed (in `node/driver.rs`).
+    /// Conditions of a transaction are checked when it is proposed (in `node/driver/mod.rs`).
     TransactionAtLeader = "transaction-at-leader",
         "the conditions of a transaction are checked against the leader's state when it is proposed, not when it is \
          applied: two transactions can both find the same value";
@@ -262,7 +262,7 @@ bugs! {
     SnapshotDetachesLeases = "snapshot-detaches-leases",
         "a snapshot does not say which keys belong to a lease: on a node that restores it, keys and locks outlive \
          their lease";
-    /// Ranges are read from the node's own state (in `node/driver.rs`).
+    /// Ranges are read from the node's own state (in `node/driver/mod.rs`).
     RangeFromAnyNode = "range-from-any-node",
         "any node answers ranges from what it has applied: a node that lags returns stale values";
 }

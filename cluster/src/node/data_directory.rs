@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use super::founders::{self, Founders};
-use super::identity::Identities;
+use super::admission::founders::{self, Founders};
+use super::admission::identity::Identities;
 use super::{Config, NodeError};
 use crate::kv::Store;
 use crate::log::{info, warning};

@@ -11,6 +11,15 @@
 //!                                  └─ kv ─▶ answers ─▶ clients
 //! ```
 //!
+//! Reading order:
+//!
+//! 1. `driver`: the loop around the Raft core, and when a client gets which answer.
+//! 2. `reply` and `results`: the requests to the driver, and its answers as clients see them.
+//! 3. `server`: the gRPC services, which receive all calls.
+//! 4. `transport`: the connections on which this node calls the others.
+//! 5. `admission` and `notices`: how a node knows its cluster, and learns that it must stop.
+//! 6. `config`, `process`, `data_directory` and [`serve`]: how a node starts.
+//!
 //! Invariants:
 //!
 //! * Every queue is bounded, and every wait has a time limit.
@@ -19,35 +28,18 @@
 //!   the same cluster reach the Raft core (`admission`).
 //! * If writing to the log fails, the node acknowledges nothing more and stops.
 
-mod addresses;
 mod admission;
-mod clock;
 mod config;
 mod data_directory;
 mod driver;
-mod forward;
-mod founders;
-mod greeting;
-mod hard_states;
-mod identity;
-mod leases;
 mod notices;
-mod pending;
 mod process;
-mod record;
 mod reply;
-mod responder;
 mod results;
 mod server;
-mod snapshots;
-mod state;
-mod status;
 #[cfg(test)]
 mod tests;
-mod timers;
 mod transport;
-mod watches;
-mod wire;
 
 use std::future::Future;
 use std::io;
@@ -67,19 +59,20 @@ pub use crate::kv::{KEY_MAX, VALUE_MAX};
 use crate::raft::{self, Configuration, Index, Limits, NodeId, Raft};
 use crate::snapshot::{SnapshotError, SnapshotFiles};
 use crate::wal::{Disk, WalError};
-use addresses::AddressBook;
 use admission::Admission;
+use admission::founders::Founders;
 use data_directory::DataDirectory;
+use driver::hard_states::HardStates;
+use driver::leases::LeaseClock;
+use driver::responder::Responder;
+use driver::snapshots::Snapshots;
+use driver::timers::Timers;
+use driver::watches::Watches;
 use driver::{Driver, Shutdown, StatusCounters};
-use forward::Forwarder;
-use founders::Founders;
-use leases::LeaseClock;
-use responder::Responder;
 use server::DriverHandle;
-use snapshots::Snapshots;
-use timers::Timers;
+use server::forward::Forwarder;
 use transport::Transport;
-use watches::Watches;
+use transport::addresses::AddressBook;
 
 /// How long the connections stay open after the driver has stopped, so that clients receive their
 /// last answers.
@@ -185,7 +178,7 @@ pub async fn serve(
     let driver = Driver {
         role: raft.role(),
         durable: 0,
-        hard_states: hard_states::HardStates::new(raft.hard_state()),
+        hard_states: HardStates::new(raft.hard_state()),
         disk_full: false,
         raft,
         responder: Responder::new(store.unwrap_or_else(|| Store::new(config.bugs)), config.bugs),

@@ -20,7 +20,7 @@ use crate::raft::{Change, NodeId, Rejection};
 
 /// A read-only query.
 #[derive(Debug)]
-pub(super) enum Query {
+pub(crate) enum Query {
     /// The value of a key.
     Key(Bytes),
     /// The keys and values in a range.
@@ -31,7 +31,7 @@ pub(super) enum Query {
 
 /// A client's request to the driver.
 #[derive(Debug)]
-pub(super) enum RequestKind {
+pub(crate) enum RequestKind {
     /// Reads from the state machine.
     Read(Query),
     /// Reads from the state machine. The leader may answer without asking a quorum while it has a
@@ -49,7 +49,7 @@ pub(super) enum RequestKind {
 
 impl RequestKind {
     /// Creates a request to open a session.
-    pub(super) fn open_session() -> RequestKind {
+    pub(crate) fn open_session() -> RequestKind {
         let action = Action::OpenSession;
         RequestKind::Command(Command { session: 0, sequence: 0, acknowledged: 0, action })
     }
@@ -57,16 +57,16 @@ impl RequestKind {
 
 /// A client's request, with its deadline and the channel for the reply.
 #[derive(Debug)]
-pub(super) struct PendingRequest {
-    pub(super) kind: RequestKind,
+pub(crate) struct PendingRequest {
+    pub(crate) kind: RequestKind,
     /// The driver answers by this time, even if the outcome is still unknown.
-    pub(super) deadline: Instant,
-    pub(super) reply: ReplyTo,
+    pub(crate) deadline: Instant,
+    pub(crate) reply: ReplyTo,
 }
 
 /// Where to send a reply.
 #[derive(Debug)]
-pub(super) enum ReplyTo {
+pub(crate) enum ReplyTo {
     /// A unary call.
     Call(oneshot::Sender<Reply>),
     /// A call on a stream.
@@ -75,7 +75,7 @@ pub(super) enum ReplyTo {
 
 impl ReplyTo {
     /// Sends the reply. If the caller of a unary call is gone, returns the reply.
-    pub(super) fn send(self, reply: Reply) -> Result<(), Reply> {
+    pub(crate) fn send(self, reply: Reply) -> Result<(), Reply> {
         match self {
             ReplyTo::Call(sender) => sender.send(reply),
             ReplyTo::Stream(call) => {
@@ -100,15 +100,15 @@ impl From<UnansweredCall> for ReplyTo {
 
 /// The reply to a request.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Reply {
-    pub(super) term: u64,
-    pub(super) replayed: bool,
-    pub(super) outcome: Outcome,
+pub(crate) struct Reply {
+    pub(crate) term: u64,
+    pub(crate) replayed: bool,
+    pub(crate) outcome: Outcome,
 }
 
 /// The result of a request.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     /// The value of a key. For a stale read, also the applied index at the time of the read.
     Value(Option<Bytes>, ReadKind, u64),
     /// The content of a range, and the applied index at the time of the read.
@@ -124,7 +124,7 @@ pub(super) enum Outcome {
 }
 
 /// Creates the error for a request that was not executed because this node is not the leader.
-pub(super) fn not_leader(leader: Option<NodeId>) -> Error {
+pub(crate) fn not_leader(leader: Option<NodeId>) -> Error {
     let message = match leader {
         Some(leader) => format!("this node does not lead; it follows node {leader}"),
         None => "this node does not lead and knows no leader".to_owned(),
@@ -133,7 +133,7 @@ pub(super) fn not_leader(leader: Option<NodeId>) -> Error {
 }
 
 /// Converts Raft's rejection of a request into the error for the client.
-pub(super) fn rejection_error(reason: Rejection) -> Error {
+pub(crate) fn rejection_error(reason: Rejection) -> Error {
     match reason {
         Rejection::NotLeader { leader } => not_leader(leader),
         Rejection::Overloaded => not_applied(Reason::Overloaded, "too many requests are waiting"),
@@ -152,12 +152,12 @@ pub(super) fn rejection_error(reason: Rejection) -> Error {
 }
 
 /// Creates an error for a request that has had no effect and never will.
-pub(super) fn not_applied(reason: Reason, message: impl Into<String>) -> Error {
+pub(crate) fn not_applied(reason: Reason, message: impl Into<String>) -> Error {
     error(ErrorCode::DefinitelyNotApplied, reason, message.into(), None)
 }
 
 /// Creates an error for a request that may still take effect.
-pub(super) fn unknown_outcome(reason: Reason, message: impl Into<String>) -> Error {
+pub(crate) fn unknown_outcome(reason: Reason, message: impl Into<String>) -> Error {
     error(ErrorCode::UnknownOutcome, reason, message.into(), None)
 }
 
@@ -233,7 +233,7 @@ fn answer_outcome(answer: Answer) -> response::Outcome {
 
 impl Reply {
     /// Converts the reply into the answer to `Execute`.
-    pub(super) fn into_response(self, node: NodeId) -> proto::Response {
+    pub(crate) fn into_response(self, node: NodeId) -> proto::Response {
         let outcome = match self.outcome {
             Outcome::Value(value, kind, applied) => {
                 response::Outcome::Read(ReadResult { value, kind: kind.into(), applied })
@@ -253,7 +253,7 @@ impl Reply {
     }
 
     /// Converts the reply into the answer to `OpenSession`.
-    pub(super) fn into_session(self, node: NodeId) -> proto::OpenSessionResponse {
+    pub(crate) fn into_session(self, node: NodeId) -> proto::OpenSessionResponse {
         let outcome = match self.outcome {
             Outcome::Answer(Answer::Opened(session)) => {
                 open_session_response::Outcome::Session(session)
@@ -272,7 +272,7 @@ impl Reply {
     }
 
     /// Converts the reply into the answer to `Change`.
-    pub(super) fn into_change(self, node: NodeId) -> proto::ChangeResponse {
+    pub(crate) fn into_change(self, node: NodeId) -> proto::ChangeResponse {
         let error = match self.outcome {
             Outcome::Changed => None,
             Outcome::Error(error) => Some(error),
@@ -286,7 +286,7 @@ impl Reply {
     }
 
     /// Converts the reply into the answer to `Transfer`.
-    pub(super) fn into_transfer(self, node: NodeId) -> proto::TransferResponse {
+    pub(crate) fn into_transfer(self, node: NodeId) -> proto::TransferResponse {
         let (leader, error) = match self.outcome {
             Outcome::Moved(leader) => (leader.unwrap_or(0), None),
             Outcome::Error(error) => (0, Some(error)),

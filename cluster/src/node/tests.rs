@@ -13,8 +13,9 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-use super::pending::PENDING_MAX;
-use super::snapshots::transfer;
+use super::admission::greeting;
+use super::driver::pending::PENDING_MAX;
+use super::driver::snapshots::transfer;
 use super::*;
 use crate::bug::Bugs;
 use crate::kv::{Action, Command};

@@ -7,12 +7,12 @@ use tokio::sync::oneshot;
 use tonic::{Request as Call, Response as Answer, Status, Streaming};
 
 use super::DriverHandle;
+use super::forward::Forwarder;
 use super::session::{self, SessionStream};
 use super::watch::{self, WatchStream};
 use crate::node::config::DEADLINE_MAX;
-use crate::node::forward::Forwarder;
+use crate::node::driver::state::StateRequest;
 use crate::node::reply::{RequestKind, not_applied};
-use crate::node::state::StateRequest;
 use crate::proto::admin_server::Admin;
 use crate::proto::kv_server::Kv;
 use crate::proto::{

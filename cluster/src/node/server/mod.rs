@@ -3,14 +3,19 @@
 //! The services only validate and convert requests; the driver makes all decisions. They reach the
 //! driver through bounded channels. If the channel is full, a client request is answered with
 //! "overloaded" at once. A Raft message waits instead, which applies backpressure to its sender.
+//!
+//! Read `client` and `peer` first. `validate` checks a client's request, and `forward` passes it to
+//! the leader. `session`, `watch` and `snapshot` serve the streams. `routes` and `buffered` only
+//! make the server faster.
 
 mod buffered;
 mod client;
+pub(super) mod forward;
 mod peer;
 mod routes;
 pub(super) mod session;
 mod snapshot;
-pub(super) mod validate;
+mod validate;
 mod watch;
 
 use std::io;
@@ -28,17 +33,16 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
-use super::addresses::AddressBook;
-use super::admission::Admission;
-use super::config::{Config, DEADLINE_MAX, REQUEST_MAX};
-use super::driver::Inputs;
-use super::forward::Forwarder;
-use super::greeting::Greeting;
-use super::notices::Notice;
-use super::reply::{PendingRequest, Reply, RequestKind, not_applied, unknown_outcome};
-use super::snapshots::{SnapshotEvent, SnapshotRequest};
-use super::state::StateRequest;
-use super::watches::NextChanges;
+use crate::node::admission::Admission;
+use crate::node::admission::greeting::Greeting;
+use crate::node::config::{Config, DEADLINE_MAX, REQUEST_MAX};
+use crate::node::driver::Inputs;
+use crate::node::driver::snapshots::{SnapshotEvent, SnapshotRequest};
+use crate::node::driver::state::StateRequest;
+use crate::node::driver::watches::NextChanges;
+use crate::node::notices::Notice;
+use crate::node::reply::{PendingRequest, Reply, RequestKind, not_applied, unknown_outcome};
+use crate::node::transport::addresses::AddressBook;
 use crate::proto::admin_server::AdminServer;
 use crate::proto::kv_server::KvServer;
 use crate::proto::peer_server::PeerServer;
@@ -46,6 +50,7 @@ use crate::proto::{Error, Reason, Request, StatusResponse};
 use crate::raft::{Message, NodeId};
 use crate::snapshot::SnapshotFiles;
 use buffered::BufferedConnection;
+use forward::Forwarder;
 use routes::Routes;
 use validate::request_kind;
 

@@ -8,7 +8,7 @@ use super::DriverHandle;
 use crate::log::warning;
 use crate::node::notices::{Notice, NoticeKind};
 use crate::node::transport::PEER_ADDRESS;
-use crate::node::wire::{self, Received};
+use crate::node::transport::wire::{self, Received};
 use crate::proto::peer_server::Peer;
 use crate::proto::{
     Closed, Envelope, ForwardRequest, ForwardResponse, SnapshotAnswer, SnapshotChunk,

@@ -33,7 +33,7 @@ use tonic::{Status, Streaming};
 
 use super::DriverHandle;
 use super::client::other_leader;
-use crate::node::forward::Forwarder;
+use super::forward::Forwarder;
 use crate::node::reply::{PendingRequest, Reply, RequestKind, not_applied, unknown_outcome};
 use crate::proto::{
     OpenSessionRequest, OpenSessionResponse, Reason, Request, Response, SessionRequest,
@@ -222,7 +222,7 @@ async fn start_call(
 }
 
 /// A call awaiting its answer. If it is dropped unanswered, the client gets an error.
-pub(in crate::node) struct UnansweredCall {
+pub(crate) struct UnansweredCall {
     outbox: Arc<Outbox>,
     id: u64,
     /// The weight of this call in the limit on outstanding calls.
@@ -263,7 +263,7 @@ impl Drop for UnansweredCall {
 impl UnansweredCall {
     /// Answers the call. If this node is not the leader and forwarding is allowed, the leader's
     /// answer is sent instead.
-    pub(in crate::node) fn answer(mut self, reply: Reply) {
+    pub(crate) fn answer(mut self, reply: Reply) {
         self.send_reply(reply);
     }
 

@@ -15,7 +15,7 @@ use tonic::{Status, Streaming};
 
 use super::{DriverHandle, Ordering};
 use crate::log::{info, warning};
-use crate::node::snapshots::SnapshotEvent;
+use crate::node::driver::snapshots::SnapshotEvent;
 use crate::proto::{SnapshotAnswer, SnapshotChunk, SnapshotOffer, SnapshotWanted};
 use crate::raft::{NodeId, Position, Term};
 use crate::snapshot::Offer;

@@ -88,7 +88,7 @@ pub(super) fn request_kind(request: Request) -> Result<RequestKind, Error> {
 }
 
 /// Checks whether an operation is read-only, so that a failed attempt certainly had no effect.
-pub(in crate::node) fn is_read(operation: &request::Operation) -> bool {
+pub(super) fn is_read(operation: &request::Operation) -> bool {
     match operation {
         request::Operation::Read(_) | request::Operation::Range(_) => true,
         request::Operation::Transaction(transaction) => {

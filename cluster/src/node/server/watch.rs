@@ -15,9 +15,9 @@ use tonic::Status;
 use super::DriverHandle;
 use super::validate::key_range;
 use crate::kv::{ChangeBatch, KeyRange, TooOld};
+use crate::node::driver::watches::{NextChanges, PROGRESS_MAX};
 use crate::node::reply::not_applied;
 use crate::node::results;
-use crate::node::watches::{NextChanges, PROGRESS_MAX};
 use crate::proto::{Error, Reason, WatchRequest, WatchResponse};
 
 /// The maximum number of watches on a node.

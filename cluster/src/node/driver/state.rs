@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
-use super::driver::Driver;
+use super::Driver;
 use crate::kv::Store;
 use crate::proto::{ReadStateResponse, StateContent, StateEntry};
 use crate::raft::{Configuration, Index, NodeId};
@@ -19,23 +19,23 @@ use crate::raft::{Configuration, Index, NodeId};
 const CONTENT_MAX: usize = 1 << 20;
 
 /// Everything that must be equal on all nodes that have applied the same entries.
-pub(super) struct ReplicatedState {
+pub(crate) struct ReplicatedState {
     store: Store,
     /// `None` if the state after a specific entry was requested.
     configuration: Option<Arc<Configuration>>,
 }
 
 /// A request for the replicated state.
-pub(super) struct StateRequest {
+pub(crate) struct StateRequest {
     /// The index of the entry after which the state is read, or 0 for the current state.
-    pub(super) at: Index,
+    pub(crate) at: Index,
     /// Dropped without an answer if the node has skipped or already passed that index.
-    pub(super) reply: oneshot::Sender<ReplicatedState>,
+    pub(crate) reply: oneshot::Sender<ReplicatedState>,
 }
 
 /// Pending requests for the state at an index that is not applied yet.
 #[derive(Default)]
-pub(super) struct AwaitedStates(Vec<StateRequest>);
+pub(crate) struct AwaitedStates(Vec<StateRequest>);
 
 impl AwaitedStates {
     fn add(&mut self, request: StateRequest) {
@@ -45,7 +45,7 @@ impl AwaitedStates {
 
     /// Answers the requests for the current applied index. Drops requests for earlier indexes,
     /// which were skipped by restoring a snapshot.
-    pub(super) fn applied(&mut self, store: &Store) {
+    pub(crate) fn applied(&mut self, store: &Store) {
         for request in self.0.extract_if(.., |request| request.at <= store.applied()) {
             if request.at == store.applied() {
                 let state = ReplicatedState { store: store.clone(), configuration: None };
@@ -75,7 +75,7 @@ impl Driver {
 
 impl ReplicatedState {
     /// Computes the answer of `node`.
-    pub(super) fn response(&self, node: NodeId) -> ReadStateResponse {
+    pub(crate) fn response(&self, node: NodeId) -> ReadStateResponse {
         let digests = self.store.digests();
         ReadStateResponse {
             node,

@@ -15,11 +15,11 @@ use std::collections::{BinaryHeap, VecDeque};
 
 use tokio::time::Instant;
 
-use super::reply::{PendingRequest, RequestKind};
+use crate::node::reply::{PendingRequest, RequestKind};
 use crate::raft::{Index, Position, Term};
 
 /// The maximum number of waiting requests.
-pub(super) const PENDING_MAX: usize = 4096;
+pub(crate) const PENDING_MAX: usize = 4096;
 /// The number of low bits in a tag that contain the slot. The other bits make the tag unique.
 const SLOT_BITS: u32 = 16;
 /// How many deadlines of finished requests may always accumulate before a cleanup.

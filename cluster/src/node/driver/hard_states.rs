@@ -5,24 +5,24 @@ use std::collections::VecDeque;
 use crate::raft::{Batch, HardState};
 
 /// The durable hard state, and the newer ones that are still being written.
-pub(super) struct HardStates {
-    pub(super) durable: HardState,
+pub(crate) struct HardStates {
+    pub(crate) durable: HardState,
     /// The hard states being written, each with the ticket of its batch, oldest first.
     pending: VecDeque<(u64, HardState)>,
 }
 
 impl HardStates {
-    pub(super) fn new(recovered: HardState) -> HardStates {
+    pub(crate) fn new(recovered: HardState) -> HardStates {
         HardStates { durable: recovered, pending: VecDeque::new() }
     }
 
     /// Records a batch that is passed to the log.
-    pub(super) fn write(&mut self, batch: &Batch) {
+    pub(crate) fn write(&mut self, batch: &Batch) {
         self.pending.extend(batch.hard_state.map(|state| (batch.ticket, state)));
     }
 
     /// Records that all batches up to `ticket` are durable.
-    pub(super) fn confirm(&mut self, ticket: u64) {
+    pub(crate) fn confirm(&mut self, ticket: u64) {
         let count = self.pending.partition_point(|(written, _)| *written <= ticket);
         if let Some((_, state)) = self.pending.drain(..count).next_back() {
             self.durable = state;

@@ -7,32 +7,32 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::NodeError;
-use super::driver::Driver;
+use super::Driver;
 use crate::kv::{Action, Command, LeaseTimers};
+use crate::node::NodeError;
 use crate::raft::{Event, Proposal, Role};
 
 /// The tag for lease expiry proposals. No client request has this tag, so the results are ignored.
 const TAG: u64 = u64::MAX;
 
 /// The deadlines of the leases, measured by the clock of this node.
-pub(super) struct LeaseClock {
+pub(crate) struct LeaseClock {
     start: Instant,
     timers: LeaseTimers,
 }
 
 impl LeaseClock {
-    pub(super) fn new() -> LeaseClock {
+    pub(crate) fn new() -> LeaseClock {
         LeaseClock { start: Instant::now(), timers: LeaseTimers::default() }
     }
 
     /// Clears all deadlines. Called when this node loses leadership.
-    pub(super) fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.timers.stop();
     }
 
     /// Returns when the next lease expires.
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.timers.next().map(|micros| self.start + Duration::from_micros(micros))
     }
 }

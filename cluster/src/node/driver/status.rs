@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::driver::Driver;
+use super::Driver;
 use crate::kv::sessions::SESSIONS_MAX;
 use crate::proto::{self, SessionStatus, SnapshotStatus, StatusResponse, WalStatus};
 use crate::raft::Role;

@@ -7,6 +7,20 @@
 //!
 //! Older versions send no greeting. Their calls are accepted, and only the identity in each of
 //! their messages is checked.
+//!
+//! Reading order:
+//!
+//! 1. `founders`: the first voters of the cluster, which Raft takes for granted.
+//! 2. `identity`: how members notice that a node has lost its data.
+//! 3. `greeting`: the rules that compare the founders and identities of two nodes.
+//! 4. This file, which applies the rules to each call.
+//!
+//! `record` is the file format of the founders and the identities.
+
+pub(super) mod founders;
+pub(super) mod greeting;
+pub(super) mod identity;
+mod record;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -15,21 +29,21 @@ use tokio::sync::mpsc;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use super::config::Config;
-use super::founders::{self, Founders, NodeIds, list};
-use super::greeting::{Greeting, Refusal, Stage};
-use super::identity::Identities;
-use super::notices::Notice;
 use crate::log::{info, warning};
+use crate::node::config::Config;
+use crate::node::notices::Notice;
 use crate::raft::{NodeId, Role, Term};
 use crate::wal::Disk;
+use founders::{Founders, NodeIds, list};
+use greeting::{Greeting, Refusal, Stage};
+use identity::Identities;
 
 /// The maximum number of different warnings that are remembered, so that each is logged once.
 const LOGGED_MAX: usize = 64;
 
 /// Greets other nodes and checks their greetings. Clones share the same state.
 #[derive(Clone)]
-pub(super) struct Admission {
+pub(crate) struct Admission {
     inner: Arc<Inner>,
 }
 
@@ -50,7 +64,7 @@ struct Inner {
 
 impl Admission {
     /// Creates the admission of a node. The driver reports the node's role before any call arrives.
-    pub(super) fn new(
+    pub(crate) fn new(
         config: &Config,
         disk: Arc<dyn Disk>,
         identities: Identities,
@@ -66,17 +80,17 @@ impl Admission {
     }
 
     /// Returns the identities of this node and of the other members.
-    pub(super) fn identities(&self) -> &Identities {
+    pub(crate) fn identities(&self) -> &Identities {
         &self.inner.identities
     }
 
     /// Returns the founders, if this node knows them.
-    pub(super) fn founders(&self) -> Option<&NodeIds> {
+    pub(crate) fn founders(&self) -> Option<&NodeIds> {
         self.inner.founders.get()
     }
 
     /// Records the node's role and term, for later greetings.
-    pub(super) fn set_role(&self, role: Role, term: Term) {
+    pub(crate) fn set_role(&self, role: Role, term: Term) {
         *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner) = match role {
             _ if term == 0 => Stage::Blank,
             Role::Leader => Stage::Leading,
@@ -85,7 +99,7 @@ impl Admission {
     }
 
     /// Returns this node's greeting for a call to node `to`.
-    pub(super) fn greeting(&self, to: NodeId) -> Greeting {
+    pub(crate) fn greeting(&self, to: NodeId) -> Greeting {
         let Inner { id, cluster, .. } = *self.inner;
         let mut identities = self.identities().of_members();
         identities.insert(id, self.identities().own());
@@ -95,7 +109,7 @@ impl Admission {
 
     /// Checks a call from another node, and returns its greeting if it has one. The driver learns of
     /// a refusal through `notices`.
-    pub(super) async fn admit(
+    pub(crate) async fn admit(
         &self,
         metadata: &MetadataMap,
         notices: &mpsc::Sender<Notice>,
@@ -124,7 +138,7 @@ impl Admission {
     ///
     /// If the leader contradicts the assumed founders, the node stores nothing: the leader may have
     /// taken its founders from wrong flags during an upgrade.
-    pub(super) async fn hear(&self, caller: &Greeting, is_from_leader: bool) -> Result<(), Status> {
+    pub(crate) async fn hear(&self, caller: &Greeting, is_from_leader: bool) -> Result<(), Status> {
         if is_from_leader
             && self.founders().is_none()
             && let Some(theirs) = caller.founders.clone()

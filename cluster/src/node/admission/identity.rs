@@ -29,17 +29,17 @@ use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::NodeError;
 use super::record::RecordFile;
 use crate::log::warning;
+use crate::node::NodeError;
 use crate::raft::{Configuration, NodeId};
 use crate::wal::Disk;
 
-pub(super) const FILE: RecordFile = RecordFile { name: "identity", magic: b"RAFTNODE", width: 2 };
+pub(crate) const FILE: RecordFile = RecordFile { name: "identity", magic: b"RAFTNODE", width: 2 };
 
 /// The identities of this node and of the other members. Clones share the same state.
 #[derive(Clone)]
-pub(super) struct Identities {
+pub(crate) struct Identities {
     inner: Arc<Inner>,
 }
 
@@ -63,7 +63,7 @@ impl Identities {
     ///
     /// # Errors
     /// Returns an error if the disk fails or the file is damaged.
-    pub(super) fn open(disk: Arc<dyn Disk>) -> Result<Identities, NodeError> {
+    pub(crate) fn open(disk: Arc<dyn Disk>) -> Result<Identities, NodeError> {
         let (own, identities) = if let Some((own, pairs)) = FILE.read(&*disk)? {
             (own, pairs.as_chunks().0.iter().map(|[id, identity]| (*id, *identity)).collect())
         } else {
@@ -76,24 +76,24 @@ impl Identities {
     }
 
     /// Returns the identity of this node's data directory.
-    pub(super) fn own(&self) -> u64 {
+    pub(crate) fn own(&self) -> u64 {
         self.inner.own
     }
 
     /// Returns the known identities of the other members.
-    pub(super) fn of_members(&self) -> BTreeMap<NodeId, u64> {
+    pub(crate) fn of_members(&self) -> BTreeMap<NodeId, u64> {
         self.inner.known().identities.clone()
     }
 
     /// Checks whether `id` is a member with an unknown identity.
-    pub(super) fn lacks(&self, id: NodeId) -> bool {
+    pub(crate) fn lacks(&self, id: NodeId) -> bool {
         let known = self.inner.known();
         known.members.contains(&id) && !known.identities.contains_key(&id)
     }
 
     /// Takes over the identities that another node knows, in place of those that this node has
     /// seen. They are persisted, on another thread, before this returns.
-    pub(super) async fn adopt(&self, mut theirs: BTreeMap<NodeId, u64>) {
+    pub(crate) async fn adopt(&self, mut theirs: BTreeMap<NodeId, u64>) {
         {
             let known = self.inner.known();
             theirs.retain(|id, identity| {
@@ -110,7 +110,7 @@ impl Identities {
     /// Forgets the identities of nodes that are not in the new configuration, and updates the file
     /// in the background. Otherwise the old identity would be reloaded at the next restart, and a
     /// new node with the same id would be rejected forever.
-    pub(super) fn set_configuration(&self, configuration: &Configuration) {
+    pub(crate) fn set_configuration(&self, configuration: &Configuration) {
         let mut known = self.inner.known();
         known.members = configuration.members();
         let KnownMembers { members, identities } = &mut *known;
@@ -126,7 +126,7 @@ impl Identities {
 
     /// Checks whether to accept a message with this id and identity. A member's first identity is
     /// persisted, on another thread, before this returns.
-    pub(super) async fn accepts(&self, id: NodeId, identity: u64) -> bool {
+    pub(crate) async fn accepts(&self, id: NodeId, identity: u64) -> bool {
         if let Some(answer) = self.inner.known().accepts(id, identity) {
             return answer;
         }

@@ -18,7 +18,7 @@ const REPORTED_MAX: usize = 64;
 
 /// The address book of a node, shared by everything that connects to other nodes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct AddressBook {
+pub(crate) struct AddressBook {
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -31,7 +31,7 @@ struct Inner {
 
 impl AddressBook {
     /// Creates an address book with the addresses from the settings.
-    pub(super) fn new(from_settings: BTreeMap<NodeId, SocketAddr>) -> AddressBook {
+    pub(crate) fn new(from_settings: BTreeMap<NodeId, SocketAddr>) -> AddressBook {
         let inner = Inner { from_settings, ..Inner::default() };
         AddressBook { inner: Arc::new(Mutex::new(inner)) }
     }
@@ -41,7 +41,7 @@ impl AddressBook {
     }
 
     /// Returns the address of a node, if known.
-    pub(super) fn get(&self, id: NodeId) -> Option<SocketAddr> {
+    pub(crate) fn get(&self, id: NodeId) -> Option<SocketAddr> {
         let inner = self.inner();
         [&inner.from_settings, &inner.from_configuration, &inner.reported]
             .into_iter()
@@ -49,14 +49,14 @@ impl AddressBook {
     }
 
     /// Updates the addresses from a new configuration.
-    pub(super) fn set_configuration(&self, configuration: &Configuration) {
+    pub(crate) fn set_configuration(&self, configuration: &Configuration) {
         let parsed = configuration.addresses.iter();
         let parsed = parsed.filter_map(|(id, address)| Some((*id, address.parse().ok()?)));
         self.inner().from_configuration = parsed.collect();
     }
 
     /// Stores the address that a connecting node reported for itself.
-    pub(super) fn report(&self, id: NodeId, address: SocketAddr) {
+    pub(crate) fn report(&self, id: NodeId, address: SocketAddr) {
         let reported = &mut self.inner().reported;
         if reported.len() < REPORTED_MAX || reported.contains_key(&id) {
             reported.insert(id, address);

@@ -9,29 +9,29 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::driver::Driver;
+use super::Driver;
 use crate::bug::{Bug, Mark};
 use crate::kv::{ChangeBatch, KeyRange, Store, TooOld};
 use crate::raft::Index;
 
 /// The longest interval between two progress reports of a watch.
-pub(super) const PROGRESS_MAX: Duration = Duration::from_secs(5);
+pub(crate) const PROGRESS_MAX: Duration = Duration::from_secs(5);
 
 /// A request for the next changes to a key range.
-pub(super) struct NextChanges {
+pub(crate) struct NextChanges {
     /// The first revision to report. 0 asks for the index of the last applied entry.
-    pub(super) from: Index,
-    pub(super) range: KeyRange,
+    pub(crate) from: Index,
+    pub(crate) range: KeyRange,
     /// Whether this is the first request of a watch.
-    pub(super) is_first: bool,
+    pub(crate) is_first: bool,
     /// When to answer even if nothing has changed.
-    pub(super) due: Instant,
-    pub(super) reply: oneshot::Sender<Result<ChangeBatch, TooOld>>,
+    pub(crate) due: Instant,
+    pub(crate) reply: oneshot::Sender<Result<ChangeBatch, TooOld>>,
 }
 
 /// The requests that wait for changes.
 #[derive(Default)]
-pub(super) struct Watches {
+pub(crate) struct Watches {
     waiting: Vec<NextChanges>,
     /// The index of the last entry whose changes were passed on.
     seen: Index,
@@ -39,7 +39,7 @@ pub(super) struct Watches {
 
 impl Watches {
     /// Returns when the next request must be answered.
-    pub(super) fn next_due(&self) -> Option<Instant> {
+    pub(crate) fn next_due(&self) -> Option<Instant> {
         self.waiting.iter().map(|request| request.due).min()
     }
 

@@ -17,15 +17,16 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::addresses::AddressBook;
-use super::admission::Admission;
-use super::config::Config;
-use super::driver::Driver;
-use super::greeting::Greeting;
-use super::{NodeError, transport};
+use super::Driver;
 use crate::bug::{Bug, Mark};
 use crate::kv::Store;
 use crate::log::{info, warning};
+use crate::node::NodeError;
+use crate::node::admission::Admission;
+use crate::node::admission::greeting::Greeting;
+use crate::node::config::Config;
+use crate::node::transport;
+use crate::node::transport::addresses::AddressBook;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{self, SnapshotChunk, SnapshotOffer, SnapshotStatus, SnapshotWanted};
 use crate::raft::{Configuration, Entry, Event, Index, NodeId, Position, Snapshot, Term};
@@ -45,7 +46,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of writing, receiving or sending a snapshot.
-pub(super) enum SnapshotEvent {
+pub(crate) enum SnapshotEvent {
     /// This node has written a snapshot, or failed to.
     Written { snapshot: Snapshot, result: Result<u64, SnapshotError>, took: Duration },
     /// A snapshot from another node has arrived. `processed` is notified once the core has
@@ -63,10 +64,10 @@ pub(super) enum SnapshotEvent {
 
 /// A request for a snapshot. It is answered with the last index that the snapshot covers, or with
 /// an error message.
-pub(super) type SnapshotRequest = oneshot::Sender<Result<Index, String>>;
+pub(crate) type SnapshotRequest = oneshot::Sender<Result<Index, String>>;
 
 /// The snapshots of a running node, and the tasks that write and send them.
-pub(super) struct Snapshots {
+pub(crate) struct Snapshots {
     files: SnapshotFiles,
     events: mpsc::Sender<SnapshotEvent>,
     id: NodeId,
@@ -99,7 +100,7 @@ impl Drop for Snapshots {
 }
 
 impl Snapshots {
-    pub(super) fn new(
+    pub(crate) fn new(
         config: &Config,
         addresses: AddressBook,
         admission: Admission,
@@ -131,7 +132,7 @@ impl Snapshots {
     }
 
     /// Counts entries that are about to be applied.
-    pub(super) fn count(&mut self, entries: &[Entry]) {
+    pub(crate) fn count(&mut self, entries: &[Entry]) {
         self.since.0 += entries.len() as u64;
         self.since.1 += entries.iter().map(|entry| entry.payload.size() as u64).sum::<u64>();
     }
@@ -143,7 +144,7 @@ impl Snapshots {
     }
 
     /// Returns when to retry a failed snapshot write.
-    pub(super) fn next_try(&self) -> Option<tokio::time::Instant> {
+    pub(crate) fn next_try(&self) -> Option<tokio::time::Instant> {
         self.retry.map(tokio::time::Instant::from_std)
     }
 
@@ -166,7 +167,7 @@ impl Snapshots {
 
     /// Starts to send the newest snapshot, which covers the log at least up to `least`. The result
     /// arrives as [`SnapshotEvent::Sent`].
-    pub(super) fn send(&mut self, to: NodeId, term: Term, least: &Snapshot) {
+    pub(crate) fn send(&mut self, to: NodeId, term: Term, least: &Snapshot) {
         self.forget_ended();
         let index = least.last.index;
         let events = self.events.clone();
@@ -199,7 +200,7 @@ impl Snapshots {
 
     /// Frees log entries on another thread. The thread frees a few at a time, because the driver's
     /// loop needs the allocator too.
-    pub(super) fn free(&mut self, mut entries: Vec<Entry>) {
+    pub(crate) fn free(&mut self, mut entries: Vec<Entry>) {
         self.forget_ended();
         let stop = Arc::clone(&self.limiter.stop);
         self.tasks.spawn_blocking(move || {
@@ -217,7 +218,7 @@ impl Snapshots {
 
     /// Returns the snapshot statistics for `Status`. The caller adds the last index, which only the
     /// core knows.
-    pub(super) fn status(&self) -> SnapshotStatus {
+    pub(crate) fn status(&self) -> SnapshotStatus {
         self.status
     }
 }
@@ -328,7 +329,7 @@ fn discard(store: Option<impl Send + 'static>) {
 /// Sends the newest snapshot to the node at `address`, skipping the bytes that the receiver already
 /// has. Waits until the receiver has installed the snapshot, and returns the last log position that
 /// it covers.
-pub(super) async fn transfer(
+pub(crate) async fn transfer(
     address: SocketAddr,
     greeting: &Greeting,
     offer: SnapshotOffer,

@@ -14,12 +14,12 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
-use super::addresses::AddressBook;
-use super::admission::Admission;
-use super::config::{Config, REQUEST_MAX};
-use super::reply::{not_applied, unknown_outcome};
-use super::server::validate::is_read;
-use super::transport;
+use super::validate::is_read;
+use crate::node::admission::Admission;
+use crate::node::config::{Config, REQUEST_MAX};
+use crate::node::reply::{not_applied, unknown_outcome};
+use crate::node::transport;
+use crate::node::transport::addresses::AddressBook;
 use crate::proto::peer_client::PeerClient;
 use crate::proto::{
     Error, ForwardRequest, OpenSessionRequest, OpenSessionResponse, Reason, Request, Response,
@@ -29,7 +29,7 @@ use crate::raft::NodeId;
 
 /// Connections to other nodes, established on first use.
 #[derive(Clone)]
-pub(super) struct Forwarder {
+pub(crate) struct Forwarder {
     id: NodeId,
     cluster: u64,
     addresses: AddressBook,
@@ -66,7 +66,7 @@ impl ForwardError {
 
 impl Forwarder {
     /// Creates a forwarder without connections.
-    pub(super) fn new(config: &Config, addresses: AddressBook, admission: Admission) -> Forwarder {
+    pub(crate) fn new(config: &Config, addresses: AddressBook, admission: Admission) -> Forwarder {
         let links = Arc::default();
         Forwarder { id: config.id, cluster: config.cluster, addresses, admission, links }
     }

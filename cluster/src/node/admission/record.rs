@@ -9,17 +9,17 @@
 
 use std::io;
 
-use super::NodeError;
+use crate::node::NodeError;
 use crate::wal::{Disk, WalError};
 
 const FORMAT: u32 = 1;
 
 /// The name and layout of a file.
-pub(super) struct RecordFile {
-    pub(super) name: &'static str,
-    pub(super) magic: &'static [u8; 8],
+pub(crate) struct RecordFile {
+    pub(crate) name: &'static str,
+    pub(crate) magic: &'static [u8; 8],
     /// How many `u64` make up one item.
-    pub(super) width: usize,
+    pub(crate) width: usize,
 }
 
 impl RecordFile {
@@ -27,7 +27,7 @@ impl RecordFile {
     ///
     /// # Errors
     /// Returns an error if the disk fails or the file is damaged.
-    pub(super) fn read(&self, disk: &dyn Disk) -> Result<Option<(u64, Vec<u64>)>, NodeError> {
+    pub(crate) fn read(&self, disk: &dyn Disk) -> Result<Option<(u64, Vec<u64>)>, NodeError> {
         if !disk.names()?.iter().any(|name| name == self.name) {
             return Ok(None);
         }
@@ -42,7 +42,7 @@ impl RecordFile {
     }
 
     /// Durably replaces the file.
-    pub(super) fn write(
+    pub(crate) fn write(
         &self,
         disk: &dyn Disk,
         head: u64,

@@ -21,21 +21,21 @@ const KEY: &str = "peer-greeting";
 
 /// What a node knows about itself and its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Greeting {
-    pub(super) cluster: u64,
-    pub(super) from: NodeId,
-    pub(super) to: NodeId,
+pub(crate) struct Greeting {
+    pub(crate) cluster: u64,
+    pub(crate) from: NodeId,
+    pub(crate) to: NodeId,
     /// `None` if the sender does not know them.
-    pub(super) founders: Option<NodeIds>,
+    pub(crate) founders: Option<NodeIds>,
     /// The identities that the sender knows, including its own.
-    pub(super) identities: BTreeMap<NodeId, u64>,
-    pub(super) stage: Stage,
+    pub(crate) identities: BTreeMap<NodeId, u64>,
+    pub(crate) stage: Stage,
 }
 
 /// How far a node has taken part in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Stage {
+pub(crate) enum Stage {
     /// The node is in term 0, so it has neither voted nor stored an entry.
     Blank,
     /// The node has a term, and does not lead.
@@ -46,7 +46,7 @@ pub(super) enum Stage {
 
 /// Why a node refuses a call. The message is logged by both nodes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Refusal {
+pub(crate) enum Refusal {
     #[error(
         "node {from} calls node {to} of cluster {cluster}, but another node has that address: check \
          `--id` and the addresses"
@@ -80,7 +80,7 @@ pub(super) enum Refusal {
 
 impl Greeting {
     /// Creates a call that carries this greeting.
-    pub(super) fn call<T>(&self, message: T) -> Call<T> {
+    pub(crate) fn call<T>(&self, message: T) -> Call<T> {
         let mut call = Call::new(message);
         let text = serde_json::to_string(self).expect("numbers and names can be written");
         call.metadata_mut().insert(KEY, text.parse().expect("the text is ASCII"));
@@ -88,14 +88,14 @@ impl Greeting {
     }
 
     /// Returns the greeting of a call, or `None` if the caller runs an older version.
-    pub(super) fn of(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
+    pub(crate) fn of(metadata: &MetadataMap) -> Result<Option<Greeting>, Status> {
         let greeting = metadata.get(KEY).map(|value| serde_json::from_slice(value.as_bytes()));
         let invalid = |error| Status::invalid_argument(format!("the greeting is invalid: {error}"));
         greeting.transpose().map_err(invalid)
     }
 
     /// Checks whether the node that this greeting describes accepts a call from `caller`.
-    pub(super) fn check(&self, caller: &Greeting) -> Result<(), Refusal> {
+    pub(crate) fn check(&self, caller: &Greeting) -> Result<(), Refusal> {
         let (id, from) = (self.from, caller.from);
         if (caller.cluster, caller.to) != (self.cluster, id) {
             return Err(Refusal::Misdirected { cluster: caller.cluster, from, to: caller.to });
@@ -129,7 +129,7 @@ impl Greeting {
 
     /// Checks that the sender of this greeting has the same founders as node `id`, if both know
     /// theirs.
-    pub(super) fn check_founders(
+    pub(crate) fn check_founders(
         &self,
         id: NodeId,
         founders: Option<&NodeIds>,
@@ -146,7 +146,7 @@ impl Greeting {
     /// Checks whether this node takes over the identities that `caller` knows. A blank node has
     /// promised nothing, so it believes a node that has. Otherwise a founder that starts late could
     /// form a majority with one that has lost its data.
-    pub(super) fn defers_to(&self, caller: &Greeting) -> bool {
+    pub(crate) fn defers_to(&self, caller: &Greeting) -> bool {
         self.stage == Stage::Blank && caller.stage != Stage::Blank
     }
 }

@@ -26,9 +26,10 @@ mod tests;
 use std::collections::BTreeSet;
 use std::io;
 
+use super::identity;
 use super::record::RecordFile;
-use super::{Config, NodeError, identity};
 use crate::log::warning;
+use crate::node::{Config, NodeError};
 use crate::raft::{Configuration, NodeId, Payload, Recovered};
 use crate::wal::{self, Disk, WalError};
 
@@ -38,11 +39,11 @@ const FILE: RecordFile = RecordFile { name: "founders", magic: b"RAFTFNDR", widt
 const ASSUMED_MARK: &str = "founders-assumed";
 
 /// A set of nodes.
-pub(super) type NodeIds = BTreeSet<NodeId>;
+pub(crate) type NodeIds = BTreeSet<NodeId>;
 
 /// What a data directory says about its founders, before the node opens the other files.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Stored {
+pub(crate) enum Stored {
     /// The directory is new, or a version without identities wrote it.
     Nothing,
     /// The directory has the file [`ASSUMED_MARK`], and no founders.
@@ -56,7 +57,7 @@ pub(super) enum Stored {
 
 /// The founders with which a node starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Founders {
+pub(crate) enum Founders {
     /// The founders are certain, and other nodes are compared with them.
     Known(NodeIds),
     /// Nothing in the directory confirms or contradicts the founders in the settings.
@@ -67,7 +68,7 @@ pub(super) enum Founders {
 
 impl Founders {
     /// Returns the founders if they are certain.
-    pub(super) fn known(&self) -> Option<&NodeIds> {
+    pub(crate) fn known(&self) -> Option<&NodeIds> {
         match self {
             Founders::Known(ids) => Some(ids),
             Founders::Assumed(_) | Founders::Unknown => None,
@@ -75,7 +76,7 @@ impl Founders {
     }
 
     /// Returns the voters until the log contains a configuration.
-    pub(super) fn voters(&self) -> NodeIds {
+    pub(crate) fn voters(&self) -> NodeIds {
         match self {
             Founders::Known(ids) | Founders::Assumed(ids) => ids.clone(),
             Founders::Unknown => NodeIds::new(),
@@ -89,7 +90,7 @@ impl Founders {
 /// # Errors
 /// Returns an error if the disk fails, a file is damaged or missing, or the directory belongs to
 /// another cluster ID.
-pub(super) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
+pub(crate) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
     let names = disk.names()?;
     let has_identity = names.iter().any(|name| name == identity::FILE.name);
     let Some((theirs, ids)) = FILE.read(disk)? else {
@@ -117,7 +118,7 @@ pub(super) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
 }
 
 /// Durably stores the founders.
-pub(super) fn save(disk: &dyn Disk, cluster: u64, founders: &NodeIds) -> io::Result<()> {
+pub(crate) fn save(disk: &dyn Disk, cluster: u64, founders: &NodeIds) -> io::Result<()> {
     FILE.write(disk, cluster, founders.iter().copied())
 }
 
@@ -127,7 +128,7 @@ pub(super) fn save(disk: &dyn Disk, cluster: u64, founders: &NodeIds) -> io::Res
 ///
 /// # Errors
 /// Returns an error if the disk fails, or if the settings name no peers although the node had some.
-pub(super) fn mark_if_assumed(
+pub(crate) fn mark_if_assumed(
     config: &Config,
     disk: &dyn Disk,
     stored: Stored,
@@ -153,7 +154,7 @@ pub(super) fn mark_if_assumed(
 ///
 /// # Errors
 /// Returns an error if the settings contradict the directory, or if a first start cannot write.
-pub(super) fn settle(
+pub(crate) fn settle(
     config: &Config,
     disk: &dyn Disk,
     stored: &Stored,
@@ -361,7 +362,7 @@ fn configurations(recovered: &Recovered) -> impl Iterator<Item = &Configuration>
 }
 
 /// Formats a set of nodes, as in "nodes 1, 2, 3" or "node 1 alone".
-pub(super) fn list(ids: &NodeIds) -> String {
+pub(crate) fn list(ids: &NodeIds) -> String {
     let numbers: Vec<String> = ids.iter().map(NodeId::to_string).collect();
     match &numbers[..] {
         [only] => format!("node {only} alone"),

@@ -15,7 +15,7 @@ use crate::raft::Timer;
 const ALL: [Timer; 3] = [Timer::Contact, Timer::Heartbeat, Timer::Election];
 
 /// The running timers and their durations.
-pub(super) struct Timers {
+pub(crate) struct Timers {
     heartbeat: Duration,
     election: Duration,
     random: ChaCha8Rng,
@@ -24,13 +24,13 @@ pub(super) struct Timers {
 
 impl Timers {
     /// Creates the timers without starting any. The random seed comes from the operating system.
-    pub(super) fn new(heartbeat: Duration, election: Duration) -> Timers {
+    pub(crate) fn new(heartbeat: Duration, election: Duration) -> Timers {
         let seed = RandomState::new().hash_one(std::process::id());
         Timers { heartbeat, election, random: ChaCha8Rng::seed_from_u64(seed), due: [None; 3] }
     }
 
     /// Starts or restarts a timer.
-    pub(super) fn set(&mut self, timer: Timer, now: Instant) {
+    pub(crate) fn set(&mut self, timer: Timer, now: Instant) {
         let length = match timer {
             Timer::Heartbeat => self.heartbeat,
             Timer::Contact => self.election,
@@ -40,19 +40,19 @@ impl Timers {
     }
 
     /// Stops a timer.
-    pub(super) fn stop(&mut self, timer: Timer) {
+    pub(crate) fn stop(&mut self, timer: Timer) {
         self.due[place(timer)] = None;
     }
 
     /// Returns when the next timer fires.
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(crate) fn next(&self) -> Option<Instant> {
         self.due.iter().flatten().min().copied()
     }
 
     /// Returns a timer that has expired. The contact timer comes first, so that a node that was
     /// suspended does not refuse a vote because of stale leader contact. The heartbeat timer comes
     /// before the election timer, so that a leader sends heartbeats first.
-    pub(super) fn take_due(&mut self, now: Instant) -> Option<Timer> {
+    pub(crate) fn take_due(&mut self, now: Instant) -> Option<Timer> {
         let timer = ALL.into_iter().find(|t| self.due[place(*t)].is_some_and(|due| due <= now))?;
         self.stop(timer);
         Some(timer)

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::notices::NoticeKind;
+use crate::node::notices::NoticeKind;
 use crate::proto::{self, Envelope, envelope};
 use crate::raft::{Body, Configuration, Entry, Hint, Message, NodeId, Payload, Position};
 
 /// Encodes a message between two nodes of `cluster`. The caller adds the sender's identity.
-pub(super) fn encode(cluster: u64, message: Message) -> Envelope {
+pub(crate) fn encode(cluster: u64, message: Message) -> Envelope {
     let Message { from, to, term, body } = message;
     let body = match body {
         Body::PreVote { term, last } => {
@@ -52,7 +52,7 @@ pub(super) fn encode(cluster: u64, message: Message) -> Envelope {
 }
 
 /// Encodes a notice between two nodes of `cluster`.
-pub(super) fn encode_notice(cluster: u64, from: NodeId, to: NodeId, kind: NoticeKind) -> Envelope {
+pub(crate) fn encode_notice(cluster: u64, from: NodeId, to: NodeId, kind: NoticeKind) -> Envelope {
     let body = match kind {
         NoticeKind::Hello => envelope::Body::Hello(proto::Hello {}),
         NoticeKind::Stranger { identity } => envelope::Body::Stranger(proto::Stranger { identity }),
@@ -63,7 +63,7 @@ pub(super) fn encode_notice(cluster: u64, from: NodeId, to: NodeId, kind: Notice
 
 /// The content of a received envelope.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Received {
+pub(crate) enum Received {
     /// A Raft message for the core.
     Message(Message),
     /// A notice from the given node.
@@ -71,7 +71,7 @@ pub(super) enum Received {
 }
 
 /// Decodes an envelope for node `id` of `cluster`, or returns the reason why it is invalid.
-pub(super) fn decode(envelope: Envelope, cluster: u64, id: NodeId) -> Result<Received, String> {
+pub(crate) fn decode(envelope: Envelope, cluster: u64, id: NodeId) -> Result<Received, String> {
     let Envelope { cluster: theirs, from, to, term, identity, body } = envelope;
     if theirs != cluster {
         return Err(format!("a message of cluster {theirs} reached cluster {cluster}"));

@@ -7,6 +7,11 @@
 //! broken connection is re-established with exponential backoff. Keep-alive pings detect a peer
 //! that no longer responds. Without them, messages could be delayed by many seconds after a long
 //! partition, because TCP waits longer before each retransmission.
+//!
+//! `addresses` says where the other nodes are, and `wire` converts the messages.
+
+pub(super) mod addresses;
+pub(super) mod wire;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -22,15 +27,14 @@ use tonic::Code;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
-use super::addresses::AddressBook;
-use super::admission::Admission;
-use super::config::Config;
-use super::notices::NoticeKind;
-use super::wire;
 use crate::log::{info, warning};
+use crate::node::admission::Admission;
+use crate::node::config::Config;
+use crate::node::notices::NoticeKind;
 use crate::proto::Envelope;
 use crate::proto::peer_client::PeerClient;
 use crate::raft::{Body, Configuration, Message, NodeId};
+use addresses::AddressBook;
 
 /// The maximum number of messages queued for a peer.
 const QUEUE_MESSAGES: usize = 1024;
@@ -47,13 +51,13 @@ const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// How long to stay connected to a non-member after the last message to it.
 const LINGER: Duration = Duration::from_secs(5);
 /// The gRPC metadata key for the sender's peer listen address.
-pub(super) const PEER_ADDRESS: &str = "peer-address";
+pub(crate) const PEER_ADDRESS: &str = "peer-address";
 /// The HTTP/2 flow control window in bytes. Large enough that it never limits the appends in
 /// flight.
 const FLOW_CONTROL_WINDOW: u32 = 8 << 20;
 
 /// Connects to a peer, with a timeout.
-pub(super) async fn connect(address: SocketAddr) -> Result<Channel, String> {
+pub(crate) async fn connect(address: SocketAddr) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| error.to_string())?
         .connect_timeout(CONNECT_TIMEOUT)
@@ -79,7 +83,7 @@ fn innermost(error: &dyn std::error::Error) -> String {
 }
 
 /// The queues and connections to the other nodes.
-pub(super) struct Transport {
+pub(crate) struct Transport {
     id: NodeId,
     cluster: u64,
     admission: Admission,
@@ -103,7 +107,7 @@ struct Link {
 
 impl Transport {
     /// Creates the transport without connections.
-    pub(super) fn new(
+    pub(crate) fn new(
         config: &Config,
         admission: Admission,
         own: Option<SocketAddr>,
@@ -116,7 +120,7 @@ impl Transport {
 
     /// Connects to the members of a new configuration. Connections to non-members are closed after
     /// [`LINGER`].
-    pub(super) fn set_configuration(&mut self, configuration: &Configuration) {
+    pub(crate) fn set_configuration(&mut self, configuration: &Configuration) {
         self.addresses.set_configuration(configuration);
         let members = configuration.members();
         for link in self.links.values_mut() {
@@ -134,7 +138,7 @@ impl Transport {
     }
 
     /// Disconnects from non-members after [`LINGER`] without a message to them.
-    pub(super) fn disconnect_idle(&mut self, now: Instant) {
+    pub(crate) fn disconnect_idle(&mut self, now: Instant) {
         self.links.retain(|_, link| {
             let keep = link.until.is_none_or(|until| now < until);
             if !keep {
@@ -166,13 +170,13 @@ impl Transport {
     /// Sends a message, or drops it if the queue is full. A non-member gets messages too if its
     /// address is known: it may have a newer configuration than this node, or it may have to learn
     /// of its removal.
-    pub(super) fn send(&mut self, message: Message) {
+    pub(crate) fn send(&mut self, message: Message) {
         let (to, weight) = (message.to, weight(&message));
         self.enqueue(to, weight, wire::encode(self.cluster, message));
     }
 
     /// Sends a notice, or drops it if the queue is full.
-    pub(super) fn send_notice(&mut self, to: NodeId, kind: NoticeKind) {
+    pub(crate) fn send_notice(&mut self, to: NodeId, kind: NoticeKind) {
         self.enqueue(to, 0, wire::encode_notice(self.cluster, self.id, to, kind));
     }
 

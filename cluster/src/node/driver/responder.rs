@@ -12,60 +12,60 @@
 use tokio::time::Instant;
 
 use super::pending::{PENDING_MAX, PendingRequests};
-use super::reply::{
-    Outcome, PendingRequest, Query, Reply, RequestKind, not_applied, rejection_error,
-    unknown_outcome,
-};
 use super::state::AwaitedStates;
 use crate::bug::Bugs;
 use crate::kv::{Action, Answer, Applied, Store};
+use crate::node::reply::{
+    Outcome, PendingRequest, Query, Reply, RequestKind, not_applied, rejection_error,
+    unknown_outcome,
+};
 use crate::proto::{Error, ReadKind, Reason};
 use crate::raft::{Effect, Entry, NodeId, Payload, Position, Term};
 
 /// The state machine and the pending client requests.
-pub(super) struct Responder {
-    pub(super) store: Store,
-    pub(super) bugs: Bugs,
-    pub(super) awaited_states: AwaitedStates,
+pub(crate) struct Responder {
+    pub(crate) store: Store,
+    pub(crate) bugs: Bugs,
+    pub(crate) awaited_states: AwaitedStates,
     pending: PendingRequests,
 }
 
 impl Reply {
     /// Creates a reply that contains an error.
-    pub(super) fn error(term: Term, error: Error) -> Reply {
+    pub(crate) fn error(term: Term, error: Error) -> Reply {
         Reply { term, replayed: false, outcome: Outcome::Error(error) }
     }
 }
 
 impl Responder {
     /// Creates a responder without waiting requests.
-    pub(super) fn new(store: Store, bugs: Bugs) -> Responder {
+    pub(crate) fn new(store: Store, bugs: Bugs) -> Responder {
         let awaited_states = AwaitedStates::default();
         Responder { store, bugs, awaited_states, pending: PendingRequests::default() }
     }
 
     /// Adds a request, and returns the tag that identifies it in Raft.
-    pub(super) fn add(&mut self, request: PendingRequest) -> u64 {
+    pub(crate) fn add(&mut self, request: PendingRequest) -> u64 {
         self.pending.add(request)
     }
 
     /// Checks whether no more requests can be added.
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.pending.count() >= PENDING_MAX
     }
 
     /// Returns the number of waiting requests.
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.pending.count()
     }
 
     /// Returns when to next check for expired requests.
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.pending.next_deadline()
     }
 
     /// Carries out an effect that concerns the waiting requests or the state machine.
-    pub(super) fn carry_out(&mut self, effect: Effect, term: Term) {
+    pub(crate) fn carry_out(&mut self, effect: Effect, term: Term) {
         match effect {
             Effect::Appended { tag, term, index } => {
                 self.pending.appended(tag, Position { term, index });
@@ -117,13 +117,13 @@ impl Responder {
 
     /// Replaces the state machine and returns the old one. Waiting proposals get an unknown
     /// outcome, because the new state may or may not include them.
-    pub(super) fn restore(&mut self, store: Store, term: Term) -> Store {
+    pub(crate) fn restore(&mut self, store: Store, term: Term) -> Store {
         self.lose_leadership(term);
         std::mem::replace(&mut self.store, store)
     }
 
     /// Answers a read from the current state. `kind` tells the client how recent that state is.
-    pub(super) fn read(&self, query: &Query, kind: ReadKind, term: Term) -> Reply {
+    pub(crate) fn read(&self, query: &Query, kind: ReadKind, term: Term) -> Reply {
         let applied = self.store.applied();
         let outcome = match query {
             Query::Key(key) => {
@@ -140,7 +140,7 @@ impl Responder {
     }
 
     /// Answers a leadership transfer after `leader` has taken over.
-    pub(super) fn leadership_moved(&mut self, tag: u64, leader: Option<NodeId>, term: Term) {
+    pub(crate) fn leadership_moved(&mut self, tag: u64, leader: Option<NodeId>, term: Term) {
         let outcome = Outcome::Moved(leader);
         self.answer_tag(tag, Reply { term, replayed: false, outcome });
     }
@@ -187,7 +187,7 @@ impl Responder {
     }
 
     /// Answers the requests whose deadline has passed.
-    pub(super) fn expire(&mut self, now: Instant, term: Term) {
+    pub(crate) fn expire(&mut self, now: Instant, term: Term) {
         for request in self.pending.take_expired(now) {
             give_up(request, term, Reason::Deadline, "the deadline passed");
         }
@@ -195,14 +195,14 @@ impl Responder {
 
     /// Answers all proposals with an unknown outcome, because another leader may still commit their
     /// entries.
-    pub(super) fn lose_leadership(&mut self, term: Term) {
+    pub(crate) fn lose_leadership(&mut self, term: Term) {
         for request in self.pending.take_proposals() {
             give_up(request, term, Reason::LeadershipLost, "this node no longer leads");
         }
     }
 
     /// Answers all waiting requests.
-    pub(super) fn stop(&mut self, term: Term, storage_failed: bool) {
+    pub(crate) fn stop(&mut self, term: Term, storage_failed: bool) {
         let (reason, message) = if storage_failed {
             (Reason::StorageFailed, "writing to the log failed")
         } else {

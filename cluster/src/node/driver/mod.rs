@@ -9,6 +9,29 @@
 //! this loop rejects new requests (with an answer) and drops new entries (Raft sends them again),
 //! but elections and heartbeats continue. If the disk is full, a leader only rejects requests that
 //! have to be written.
+//!
+//! Read this file first, then `responder` (when a client gets which answer) and `pending` (the
+//! requests that wait). The other files can be read in any order:
+//!
+//! | files | what they add to the loop |
+//! |---|---|
+//! | `timers`, `clock` | the core's timers, and the clocks for its lease |
+//! | `snapshots` | writing, sending and restoring snapshots |
+//! | `leases`, `watches` | the expiry of clients' leases, and watches that wait for changes |
+//! | `notices` | telling a node that it must stop |
+//! | `status`, `hard_states`, `state` | the answers to `Status` and `ReadState` |
+
+mod clock;
+pub(super) mod hard_states;
+pub(super) mod leases;
+mod notices;
+pub(super) mod pending;
+pub(super) mod responder;
+pub(super) mod snapshots;
+pub(super) mod state;
+mod status;
+pub(super) mod timers;
+pub(super) mod watches;
 
 use std::future::Future;
 use std::pin::pin;
@@ -19,26 +42,25 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
-use super::NodeError;
-use super::admission::Admission;
-use super::clock;
-use super::hard_states::HardStates;
-use super::leases::LeaseClock;
-use super::notices::Notice;
-use super::reply::{PendingRequest, Query, Reply, RequestKind, not_applied};
-use super::responder::Responder;
-use super::snapshots::{SnapshotEvent, SnapshotRequest, Snapshots};
-use super::state::StateRequest;
-use super::timers::Timers;
-use super::transport::Transport;
-use super::watches::{NextChanges, Watches};
 use crate::bug::{Bug, Mark};
 use crate::bug_marks::Marks;
 use crate::kv::Action;
 use crate::log::{info, warning};
+use crate::node::NodeError;
+use crate::node::admission::Admission;
+use crate::node::notices::Notice;
+use crate::node::reply::{PendingRequest, Query, Reply, RequestKind, not_applied};
+use crate::node::transport::Transport;
 use crate::proto::{ReadKind, Reason, StatusResponse};
 use crate::raft::{Body, Effect, Event, Message, Proposal, Raft, Role};
 use crate::wal::{Progress, Wal};
+use hard_states::HardStates;
+use leases::LeaseClock;
+use responder::Responder;
+use snapshots::{SnapshotEvent, SnapshotRequest, Snapshots};
+use state::StateRequest;
+use timers::Timers;
+use watches::{NextChanges, Watches};
 
 /// The maximum number of messages or requests processed at once.
 const INPUTS_AT_ONCE: usize = 1024;
@@ -51,27 +73,27 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 const SHUTDOWN_TAG: u64 = 0;
 
 /// The sources of the driver's events.
-pub(super) struct Inputs {
-    pub(super) messages: mpsc::Receiver<Message>,
-    pub(super) requests: mpsc::Receiver<PendingRequest>,
-    pub(super) status: mpsc::Receiver<oneshot::Sender<StatusResponse>>,
-    pub(super) state: mpsc::Receiver<StateRequest>,
-    pub(super) snapshot_events: mpsc::Receiver<SnapshotEvent>,
-    pub(super) notices: mpsc::Receiver<Notice>,
-    pub(super) snapshot_requests: mpsc::Receiver<SnapshotRequest>,
-    pub(super) watches: mpsc::Receiver<NextChanges>,
+pub(crate) struct Inputs {
+    pub(crate) messages: mpsc::Receiver<Message>,
+    pub(crate) requests: mpsc::Receiver<PendingRequest>,
+    pub(crate) status: mpsc::Receiver<oneshot::Sender<StatusResponse>>,
+    pub(crate) state: mpsc::Receiver<StateRequest>,
+    pub(crate) snapshot_events: mpsc::Receiver<SnapshotEvent>,
+    pub(crate) notices: mpsc::Receiver<Notice>,
+    pub(crate) snapshot_requests: mpsc::Receiver<SnapshotRequest>,
+    pub(crate) watches: mpsc::Receiver<NextChanges>,
 }
 
 /// Event counters since the node started, for `Status`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct StatusCounters {
-    pub(super) truncations: u64,
-    pub(super) leaderless_elections: u64,
+pub(crate) struct StatusCounters {
+    pub(crate) truncations: u64,
+    pub(crate) leaderless_elections: u64,
 }
 
 /// The progress of a shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Shutdown {
+pub(crate) enum Shutdown {
     /// The node is not shutting down.
     NotRequested,
     /// The node is transferring its leadership, and stops at this time at the latest.
@@ -81,37 +103,37 @@ pub(super) enum Shutdown {
 }
 
 /// The state of a running node.
-pub(super) struct Driver {
-    pub(super) raft: Raft,
-    pub(super) responder: Responder,
-    pub(super) wal: Wal,
-    pub(super) timers: Timers,
-    pub(super) transport: Transport,
-    pub(super) admission: Admission,
-    pub(super) started: Instant,
-    pub(super) snapshots: Snapshots,
-    pub(super) marks: Option<Marks>,
+pub(crate) struct Driver {
+    pub(crate) raft: Raft,
+    pub(crate) responder: Responder,
+    pub(crate) wal: Wal,
+    pub(crate) timers: Timers,
+    pub(crate) transport: Transport,
+    pub(crate) admission: Admission,
+    pub(crate) started: Instant,
+    pub(crate) snapshots: Snapshots,
+    pub(crate) marks: Option<Marks>,
     /// The current term. The services read it when they answer a request without the driver.
-    pub(super) term: Arc<AtomicU64>,
-    pub(super) role: Role,
+    pub(crate) term: Arc<AtomicU64>,
+    pub(crate) role: Role,
     /// The ticket of the newest batch reported to the Raft core as durable.
-    pub(super) durable: u64,
-    pub(super) hard_states: HardStates,
+    pub(crate) durable: u64,
+    pub(crate) hard_states: HardStates,
     /// Whether the log has run out of disk space.
-    pub(super) disk_full: bool,
-    pub(super) effects: Vec<Effect>,
+    pub(crate) disk_full: bool,
+    pub(crate) effects: Vec<Effect>,
     /// The shortest election timeout. A leader that shuts down waits this long for its successor.
-    pub(super) election: Duration,
-    pub(super) shutdown: Shutdown,
-    pub(super) counters: StatusCounters,
-    pub(super) watches: Watches,
-    pub(super) leases: LeaseClock,
+    pub(crate) election: Duration,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) counters: StatusCounters,
+    pub(crate) watches: Watches,
+    pub(crate) leases: LeaseClock,
 }
 
 impl Driver {
     /// Runs until `stop` completes or the log fails. Before a leader stops, it transfers its
     /// leadership. Every accepted request gets an answer.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         mut self,
         mut inputs: Inputs,
         stop: impl Future<Output = ()>,
@@ -339,7 +361,7 @@ impl Driver {
         true
     }
 
-    pub(super) fn step(&mut self, event: Event) -> Result<(), NodeError> {
+    fn step(&mut self, event: Event) -> Result<(), NodeError> {
         if self.raft.keeps_leases() {
             // Read the clock after the event arrived: a lease must still be valid at that point.
             self.raft.set_clock(clock::now());
@@ -410,7 +432,7 @@ impl Driver {
         self.role = role;
     }
 
-    pub(super) fn mark(&mut self, bug: Bug, mark: Mark) {
+    fn mark(&mut self, bug: Bug, mark: Mark) {
         if let Some(marks) = &mut self.marks {
             marks.count(bug, mark);
         }

@@ -1,0 +1,75 @@
+//! Sends notices, and reacts to those of other nodes. `node::notices` describes the cases.
+
+use super::Driver;
+use crate::node::NodeError;
+use crate::node::notices::{Notice, NoticeKind};
+use crate::raft::NodeId;
+
+/// For how many of the shortest election timeouts a blank node ignores a leader that knows it with
+/// another directory. If a new cluster has taken the addresses of an old one, a leader that is left
+/// of the old cluster steps down within that time.
+const LEADER_PATIENCE: u32 = 4;
+
+impl Driver {
+    /// Sends a notice to another node, or reacts to a received one.
+    pub(super) fn handle_notice(&mut self, notice: Notice) -> Result<(), NodeError> {
+        let (raft, id) = (&self.raft, self.raft.id());
+        match notice {
+            Notice::IdentityMismatch { from, identity } => {
+                self.transport.send_notice(from, NoticeKind::Stranger { identity });
+                Ok(())
+            }
+            Notice::FirstContact { from } => {
+                self.transport.send_notice(from, NoticeKind::Hello);
+                Ok(())
+            }
+            Notice::Refused { from, replaced_says_leader } => {
+                self.refused(from, replaced_says_leader)
+            }
+            Notice::Received { kind: NoticeKind::Hello, .. } => Ok(()),
+            Notice::Received { from, kind: NoticeKind::Stranger { identity } } => {
+                let is_leader = raft.leader() == Some(from) && from != id;
+                if is_leader && identity == self.admission.identities().own() {
+                    return Err(NodeError::Stranger { id, leader: from });
+                }
+                Ok(())
+            }
+            Notice::Received { from, kind: NoticeKind::NotMember { index } } => {
+                let believes = raft.configuration().contains(id);
+                if believes && raft.leader().is_none() && index > raft.configured_at() {
+                    return Err(NodeError::Removed { id, by: from, index });
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Stops this node if it is blank, and the refused call shows that it was started by mistake.
+    fn refused(&self, from: NodeId, replaced_says_leader: bool) -> Result<(), NodeError> {
+        let id = self.raft.id();
+        if self.raft.term() > 0 {
+            return Ok(());
+        }
+        if self.raft.configuration().members() == [id].into() {
+            return Err(NodeError::Config(format!(
+                "node {id} would found a new cluster alone, but node {from} calls it as a member of \
+                 another cluster: start it with the data directory and the `--peer` flags of that \
+                 member, or on another address. Delete the new data directory: it holds no data"
+            )));
+        }
+        if replaced_says_leader && self.started.elapsed() > self.election * LEADER_PATIENCE {
+            return Err(NodeError::Stranger { id, leader: from });
+        }
+        Ok(())
+    }
+
+    /// Notifies the sender of a vote request if it is no longer a member.
+    pub(super) fn notify_if_removed(&mut self, from: NodeId) {
+        let applied = self.raft.snapshot_at_applied();
+        let configuration = applied.configuration;
+        // Without a configuration, this node does not know who the members are.
+        if !configuration.voters.is_empty() && !configuration.contains(from) {
+            self.transport.send_notice(from, NoticeKind::NotMember { index: applied.last.index });
+        }
+    }
+}
