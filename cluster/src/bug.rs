@@ -33,7 +33,7 @@ macro_rules! bugs {
 
         impl Bug {
             /// All bugs, in the order in which they are listed for users. Add new ones at the end,
-            /// because `bug_marks` stores the counters by position.
+            /// because `bug_counters` stores the counters by position.
             pub const ALL: [Bug; [$(Bug::$bug),+].len()] = [$(Bug::$bug),+];
 
             /// Returns the name used on the command line.

@@ -14,7 +14,7 @@
 //! | [`wal`] | the write-ahead log, with group commit and recovery | files |
 //! | [`snapshot`] | snapshot files, written locally or received from another node | files |
 //! | [`node`] | the node process around the other modules: driver, services, connections, timers | all |
-//! | [`bug_marks`] | counters of the deliberate bugs, in a file that survives a crash | a mapped page |
+//! | [`bug_counters`] | counters of the deliberate bugs, in a file that survives a crash | a mapped page |
 //! | `config` | the settings of the Raft core | none |
 //! | `members` | the encoding of a configuration on disk | none |
 //! | [`log`] | log messages on stderr | stderr |
@@ -25,7 +25,7 @@
 //! sockets.
 
 pub mod bug;
-pub mod bug_marks;
+pub mod bug_counters;
 pub mod codec;
 mod config;
 pub mod kv;
@@ -34,6 +34,10 @@ mod members;
 pub mod node;
 pub mod proto;
 pub mod raft;
+mod released;
 pub mod simulator;
 pub mod snapshot;
 pub mod wal;
+
+#[allow(deprecated)]
+pub use released::bug_marks;

@@ -12,7 +12,7 @@ mod streams;
 use std::time::Duration;
 
 use cluster::bug::{Bug, Bugs};
-use cluster::bug_marks;
+use cluster::bug_counters;
 use cluster::proto::{
     ErrorCode, OpenSessionRequest, ReadKind, Reason, Request, Role, StatusResponse,
 };
@@ -187,7 +187,7 @@ async fn with_each_bug_a_cluster_still_serves_and_counts() {
         assert_eq!(client.execute(retry).await, Answer::Done, "{bug}");
         assert_eq!(client.execute(cas("k", Some("1"), "2")).await, Answer::Swapped, "{bug}");
         assert_eq!(client.execute(read("k")).await, Answer::value("2"), "{bug}");
-        let counts = bug_marks::read(&nodes.marks(leader)).unwrap();
+        let counts = bug_counters::read(&nodes.bug_counters(leader)).unwrap();
         let reached = counts.iter().find(|count| count.bug == bug).unwrap().reached;
         let always = ALWAYS_REACHED.contains(&bug);
         assert!(reached > 0 || !always, "{bug} was not reached");

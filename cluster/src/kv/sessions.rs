@@ -36,12 +36,8 @@ pub const SESSION_BYTES_MAX: usize = 4 << 20;
 /// The maximum size of the values in the stored answers of all sessions, in bytes.
 pub const TOTAL_BYTES_MAX: usize = 64 << 20;
 
-/// The former name of [`SESSIONS_MAX`].
-#[deprecated(note = "renamed to `SESSIONS_MAX`")]
-pub const SESSIONS: usize = SESSIONS_MAX;
-/// The former name of [`ANSWERS_MAX`].
-#[deprecated(note = "renamed to `ANSWERS_MAX`")]
-pub const WINDOW: usize = ANSWERS_MAX;
+#[allow(deprecated)]
+pub use crate::released::{SESSIONS, WINDOW};
 
 /// The sessions of all clients.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

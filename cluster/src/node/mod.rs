@@ -53,7 +53,7 @@ use tokio::time::Instant;
 pub use config::{Config, DEADLINE_MAX, REQUEST_MAX};
 pub use process::{Addresses, run};
 
-use crate::bug_marks::Marks;
+use crate::bug_counters::BugCounters;
 use crate::kv::Store;
 pub use crate::kv::{KEY_MAX, VALUE_MAX};
 use crate::raft::{self, Configuration, Index, Limits, NodeId, Raft};
@@ -167,7 +167,7 @@ pub async fn serve(
     let DataDirectory { identities, founders, wal, recovered, store } =
         DataDirectory::open(&config, &disk, &files)?;
     let admission = Admission::new(&config, disk, identities, &founders);
-    let marks = config.marks.as_deref().map(Marks::open).transpose()?;
+    let bug_counters = config.marks.as_deref().map(BugCounters::open).transpose()?;
     let own = Some(listeners.peer.local_addr()?).filter(|address| !address.ip().is_unspecified());
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());
@@ -194,7 +194,7 @@ pub async fn serve(
         transport: Transport::new(&config, admission.clone(), own, addresses.clone()),
         admission: admission.clone(),
         started: Instant::now(),
-        marks,
+        bug_counters,
         term,
         effects: Vec::new(),
         election: config.election,

@@ -134,11 +134,11 @@ async fn lost_at_power_cut(ignore_syncs: bool, snapshot_entries: u64) -> usize {
         disk.ignore_syncs(true);
     }
     let mut acknowledged = Vec::new();
-    for life in 0..4 {
+    for incarnation in 0..4 {
         let node = start(&disk);
         let mut client = node.client().await;
         for number in 0..5 {
-            let key = format!("{life}-{number}");
+            let key = format!("{incarnation}-{number}");
             let response = retry_until_leader(&mut client, write(&key)).await;
             assert!(matches!(response.outcome, Some(response::Outcome::Done(_))), "{response:?}");
             acknowledged.push(key);

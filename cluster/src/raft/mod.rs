@@ -155,6 +155,5 @@ pub use message::{Body, Entry, Hint, Index, Message, NodeId, Payload, Position, 
 pub use node::Raft;
 pub use quorum::{Change, Configuration};
 
-/// The former name of [`ClockReading`].
-#[deprecated(note = "renamed to `ClockReading`")]
-pub type Now = ClockReading;
+#[allow(deprecated)]
+pub use crate::released::Now;

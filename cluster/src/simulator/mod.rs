@@ -70,15 +70,8 @@ pub use clients::{Call, ClientEvent, Kind};
 pub use oracle::{Facts, Promise, Violation};
 pub use shrink::shrink;
 
-/// The former name of [`Target`].
-#[deprecated(note = "renamed to `Target`")]
-pub type Victim = Target;
-/// The former name of [`MembershipRequest`].
-#[deprecated(note = "renamed to `MembershipRequest`")]
-pub type Want = MembershipRequest;
-/// The former name of [`Direction`].
-#[deprecated(note = "renamed to `Direction`")]
-pub type Way = Direction;
+#[allow(deprecated)]
+pub use crate::released::{Victim, Want, Way};
 
 use crate::bug::Bugs;
 use crate::raft::NodeId;

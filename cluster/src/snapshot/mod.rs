@@ -30,12 +30,8 @@ use crate::wal::Disk;
 pub(crate) use receive::Offer;
 pub use writer::RateLimiter;
 
-/// The former name of [`SnapshotFiles`].
-#[deprecated(note = "renamed to `SnapshotFiles`")]
-pub type Files = SnapshotFiles;
-/// The former name of [`RateLimiter`].
-#[deprecated(note = "renamed to `RateLimiter`")]
-pub type Pace = RateLimiter;
+#[allow(deprecated)]
+pub use crate::released::{Files, Pace};
 
 /// The name of this node's own snapshot while it is being written.
 const TEMPORARY_NAME: &str = "snapshot.tmp";

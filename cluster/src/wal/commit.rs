@@ -166,12 +166,6 @@ impl Wal {
     pub fn metrics(&self) -> &WalMetrics {
         &self.metrics
     }
-
-    /// The former name of [`Wal::metrics`].
-    #[deprecated(note = "renamed to `metrics`")]
-    pub fn figures(&self) -> &WalMetrics {
-        self.metrics()
-    }
 }
 
 impl Drop for Wal {

@@ -58,24 +58,8 @@ pub(crate) use recovery::is_segment;
 pub use replay::RecoveredLog;
 pub use segments::SEGMENT_MIN;
 
-/// The former name of [`AppendError`].
-#[deprecated(note = "renamed to `AppendError`")]
-pub type Failure = AppendError;
-/// The former name of [`WalMetrics`].
-#[deprecated(note = "renamed to `WalMetrics`")]
-pub type Figures = WalMetrics;
-/// The former name of [`RecoveredLog`].
-#[deprecated(note = "renamed to `RecoveredLog`")]
-pub type Contents = RecoveredLog;
-/// The former name of [`RecoveryReport`].
-#[deprecated(note = "renamed to `RecoveryReport`")]
-pub type Report = RecoveryReport;
-/// The former name of [`SEGMENT_HEADER_SIZE`].
-#[deprecated(note = "renamed to `SEGMENT_HEADER_SIZE`")]
-pub const HEADER: usize = SEGMENT_HEADER_SIZE;
-/// The former name of [`RECORD_HEADER_SIZE`].
-#[deprecated(note = "renamed to `RECORD_HEADER_SIZE`")]
-pub const RECORD: usize = RECORD_HEADER_SIZE;
+#[allow(deprecated)]
+pub use crate::released::{Contents, Failure, Figures, HEADER, RECORD, Report};
 
 /// Why the log cannot be opened.
 #[derive(Debug, thiserror::Error)]

@@ -32,16 +32,8 @@ pub enum DiskOperation {
     Sync,
 }
 
-impl DiskOperation {
-    /// The former name of [`DiskOperation::PrepareSegment`].
-    #[deprecated(note = "renamed to `PrepareSegment`")]
-    #[allow(non_upper_case_globals, reason = "it was the name of a variant")]
-    pub const Room: DiskOperation = DiskOperation::PrepareSegment;
-}
-
-/// The former name of [`DiskOperation`].
-#[deprecated(note = "renamed to `DiskOperation`")]
-pub type Work = DiskOperation;
+#[allow(deprecated)]
+pub use crate::released::Work;
 
 /// The reaction to a disk error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -119,13 +119,13 @@ fn what_was_durable_is_read_back() {
 fn a_log_goes_on_after_each_restart_and_through_many_segments() {
     let disk = MemoryDisk::new();
     let mut expected = Vec::new();
-    for life in 0..8 {
+    for incarnation in 0..8 {
         let (wal, contents, report) = open(&disk, 600).unwrap();
         assert_eq!(contents.entries, expected);
-        assert!(report.segments >= life, "life {life}: {report:?}");
+        assert!(report.segments >= incarnation, "incarnation {incarnation}: {report:?}");
         for ticket in 1..=10 {
-            let text = "x".repeat((life * 40 + ticket) as usize);
-            expected.push(entry(expected.len() as u64 + 1, life + 1, &text));
+            let text = "x".repeat((incarnation * 40 + ticket) as usize);
+            expected.push(entry(expected.len() as u64 + 1, incarnation + 1, &text));
             append(&wal, batch(ticket, expected.last().cloned().into_iter().collect()));
         }
         drop(wal);
@@ -168,7 +168,7 @@ fn lost_at_power_cut(ignore_syncs: bool) -> usize {
     }
     let mut lost = 0;
     let mut acknowledged = 0;
-    for life in 0..10 {
+    for incarnation in 0..10 {
         let Ok((wal, contents, _)) = open(disk, 600) else { return lost + acknowledged };
         let found = contents.entries.len();
         lost += acknowledged.max(found) - found;
@@ -177,7 +177,7 @@ fn lost_at_power_cut(ignore_syncs: bool) -> usize {
             ticket += 1;
             let index = found as u64 + ticket;
             wal.append(batch(ticket, vec![entry(index, 1, "payload")])).unwrap();
-            if ticket % 3 == life % 3 {
+            if ticket % 3 == incarnation % 3 {
                 wait(&wal, ticket);
             }
         }

@@ -118,8 +118,8 @@ impl Nodes {
         self.addresses.keys().copied().collect::<Vec<_>>().into_iter()
     }
 
-    pub(crate) fn marks(&self, id: NodeId) -> PathBuf {
-        self.directory.path().join(format!("marks-{id}"))
+    pub(crate) fn bug_counters(&self, id: NodeId) -> PathBuf {
+        self.directory.path().join(format!("bug-counters-{id}"))
     }
 
     /// Stops a node, and checks that it stopped without an error.
@@ -185,7 +185,7 @@ impl Nodes {
         config.election = Duration::from_millis(150);
         config.segment_size = 64 << 10;
         config.bugs = self.bugs;
-        config.marks = Some(self.marks(id));
+        config.marks = Some(self.bug_counters(id));
         (self.adjust)(&mut config);
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, is_ready) = mpsc::channel();

@@ -43,7 +43,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
 use crate::bug::{Bug, Mark};
-use crate::bug_marks::Marks;
+use crate::bug_counters::BugCounters;
 use crate::kv::Action;
 use crate::log::{info, warning};
 use crate::node::NodeError;
@@ -112,7 +112,7 @@ pub(crate) struct Driver {
     pub(crate) admission: Admission,
     pub(crate) started: Instant,
     pub(crate) snapshots: Snapshots,
-    pub(crate) marks: Option<Marks>,
+    pub(crate) bug_counters: Option<BugCounters>,
     /// The current term. The services read it when they answer a request without the driver.
     pub(crate) term: Arc<AtomicU64>,
     pub(crate) role: Role,
@@ -433,8 +433,8 @@ impl Driver {
     }
 
     fn mark(&mut self, bug: Bug, mark: Mark) {
-        if let Some(marks) = &mut self.marks {
-            marks.count(bug, mark);
+        if let Some(counters) = &mut self.bug_counters {
+            counters.count(bug, mark);
         }
     }
 }

@@ -33,16 +33,16 @@ pub struct Count {
 
 /// The memory-mapped counters of a running node. Only this node writes to them.
 #[derive(Debug)]
-pub struct Marks {
+pub struct BugCounters {
     page: MmapMut,
 }
 
-impl Marks {
+impl BugCounters {
     /// Opens the file with the counters, or creates it.
     ///
     /// # Errors
     /// Returns an error if the file cannot be created, resized or mapped, or has another format.
-    pub fn open(path: &Path) -> io::Result<Marks> {
+    pub fn open(path: &Path) -> io::Result<BugCounters> {
         let file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         if file.metadata()?.len() < PAGE_SIZE {
@@ -55,7 +55,7 @@ impl Marks {
             page[..8].copy_from_slice(MAGIC);
         }
         check(&page)?;
-        Ok(Marks { page })
+        Ok(BugCounters { page })
     }
 
     /// Increments a bug's reached or triggered counter.
@@ -109,15 +109,21 @@ mod tests {
     fn counts_go_on_after_a_restart_and_can_be_read_while_the_node_runs() {
         let place = tempfile::tempdir().unwrap();
         let path = place.path().join("marks");
-        for life in 1..=3 {
-            let mut marks = Marks::open(&path).unwrap();
-            marks.count(Bug::CasAtLeader, Mark::Reached);
-            marks.count(Bug::CasAtLeader, Mark::Triggered);
-            marks.count(Bug::LocalRead, Mark::Reached);
+        for incarnation in 1..=3 {
+            let mut counters = BugCounters::open(&path).unwrap();
+            counters.count(Bug::CasAtLeader, Mark::Reached);
+            counters.count(Bug::CasAtLeader, Mark::Triggered);
+            counters.count(Bug::LocalRead, Mark::Reached);
             let counts = read(&path).unwrap();
             assert_eq!(counts.len(), Bug::ALL.len());
-            assert_eq!(counts[0], Count { bug: Bug::LocalRead, reached: life, triggered: 0 });
-            assert_eq!(counts[6], Count { bug: Bug::CasAtLeader, reached: life, triggered: life });
+            assert_eq!(
+                counts[0],
+                Count { bug: Bug::LocalRead, reached: incarnation, triggered: 0 }
+            );
+            assert_eq!(
+                counts[6],
+                Count { bug: Bug::CasAtLeader, reached: incarnation, triggered: incarnation }
+            );
         }
     }
 
@@ -127,6 +133,6 @@ mod tests {
         let path = place.path().join("marks");
         fs::write(&path, "not marks").unwrap();
         assert!(read(&path).is_err());
-        assert!(Marks::open(&path).is_err());
+        assert!(BugCounters::open(&path).is_err());
     }
 }
