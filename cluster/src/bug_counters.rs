@@ -15,6 +15,7 @@ use std::path::Path;
 use memmap2::MmapMut;
 
 use crate::bug::{Bug, Mark};
+use crate::encoding::u64_at;
 
 const MAGIC: &[u8; 8] = b"MARKS\0\0\x01";
 const PAGE_SIZE: u64 = 4096;
@@ -61,7 +62,7 @@ impl BugCounters {
     /// Increments a bug's reached or triggered counter.
     pub fn count(&mut self, bug: Bug, mark: Mark) {
         let at = place(bug) + if mark == Mark::Reached { 0 } else { 8 };
-        let count = number(&self.page, at).wrapping_add(1);
+        let count = u64_at(&self.page, at).wrapping_add(1);
         self.page[at..at + 8].copy_from_slice(&count.to_le_bytes());
     }
 }
@@ -75,8 +76,8 @@ pub fn read(path: &Path) -> io::Result<Vec<Count>> {
     check(&page)?;
     let count = |bug| Count {
         bug,
-        reached: number(&page, place(bug)),
-        triggered: number(&page, place(bug) + 8),
+        reached: u64_at(&page, place(bug)),
+        triggered: u64_at(&page, place(bug) + 8),
     };
     Ok(Bug::ALL.into_iter().map(count).collect())
 }
@@ -93,12 +94,6 @@ fn check(page: &[u8]) -> io::Result<()> {
 
 fn place(bug: Bug) -> usize {
     COUNTERS_START + 16 * bug as usize
-}
-
-fn number(page: &[u8], at: usize) -> u64 {
-    let mut field = [0; 8];
-    field.copy_from_slice(&page[at..at + 8]);
-    u64::from_le_bytes(field)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@
 //! | [`node`] | the node process around the other modules: driver, services, connections, timers | all |
 //! | [`bug_counters`] | counters of the deliberate bugs, in a file that survives a crash | a mapped page |
 //! | `config` | the settings of the Raft core | none |
-//! | `members` | the encoding of a configuration on disk | none |
+//! | `encoding`, `members` | the encoding of numbers, and of a configuration, on disk | none |
 //! | [`log`] | log messages on stderr | stderr |
 //! | [`proto`] | the gRPC messages and services | – |
 //! | [`codec`] | the encoding of the gRPC messages | none |
@@ -28,6 +28,7 @@ pub mod bug;
 pub mod bug_counters;
 pub mod codec;
 mod config;
+mod encoding;
 pub mod kv;
 pub mod log;
 mod members;

@@ -5,58 +5,34 @@
 //! set           = count:u32 id:u64*
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-
-use crate::raft::{Configuration, NodeId};
+use crate::encoding::{put_field, put_length, put_number, take_list, take_number, take_slice};
+use crate::raft::Configuration;
 
 /// Encodes a configuration.
 pub(crate) fn encode(configuration: &Configuration) -> Vec<u8> {
     let Configuration { voters, outgoing, learners, addresses } = configuration;
     let mut bytes = Vec::new();
     for set in [voters, outgoing, learners] {
-        bytes.extend_from_slice(&(set.len() as u32).to_le_bytes());
-        set.iter().for_each(|id| bytes.extend_from_slice(&id.to_le_bytes()));
+        put_length(&mut bytes, set.len());
+        set.iter().for_each(|id| put_number(&mut bytes, *id));
     }
-    bytes.extend_from_slice(&(addresses.len() as u32).to_le_bytes());
+    put_length(&mut bytes, addresses.len());
     for (id, address) in addresses {
-        bytes.extend_from_slice(&id.to_le_bytes());
-        bytes.extend_from_slice(&(address.len() as u32).to_le_bytes());
-        bytes.extend_from_slice(address.as_bytes());
+        put_number(&mut bytes, *id);
+        put_field(&mut bytes, address.as_bytes());
     }
     bytes
 }
 
 /// Decodes a configuration. Returns `None` if `bytes` contains anything else.
 pub(crate) fn decode(mut bytes: &[u8]) -> Option<Configuration> {
-    let [voters, outgoing, learners] =
-        [take_set(&mut bytes)?, take_set(&mut bytes)?, take_set(&mut bytes)?];
-    let mut addresses: BTreeMap<NodeId, Arc<str>> = BTreeMap::new();
-    for _ in 0..take_u32(&mut bytes)? {
-        let id = take_u64(&mut bytes)?;
-        let length = take_u32(&mut bytes)? as usize;
-        let address = std::str::from_utf8(bytes.get(..length)?).ok()?;
-        addresses.insert(id, address.into());
-        bytes = &bytes[length..];
-    }
+    let mut set = || Some(take_list(&mut bytes, take_number)?.into_iter().collect());
+    let [voters, outgoing, learners] = [set()?, set()?, set()?];
+    let address = |input: &mut &[u8]| {
+        Some((take_number(input)?, str::from_utf8(take_slice(input)?).ok()?.into()))
+    };
+    let addresses = take_list(&mut bytes, address)?.into_iter().collect();
     bytes.is_empty().then_some(Configuration { voters, outgoing, learners, addresses })
-}
-
-fn take_set(bytes: &mut &[u8]) -> Option<BTreeSet<NodeId>> {
-    // Stops at the end of the input, so a corrupt count cannot cause a huge allocation.
-    (0..take_u32(bytes)?).map(|_| take_u64(bytes)).collect()
-}
-
-fn take_u32(bytes: &mut &[u8]) -> Option<u32> {
-    let (first, rest) = bytes.split_first_chunk()?;
-    *bytes = rest;
-    Some(u32::from_le_bytes(*first))
-}
-
-fn take_u64(bytes: &mut &[u8]) -> Option<u64> {
-    let (first, rest) = bytes.split_first_chunk()?;
-    *bytes = rest;
-    Some(u64::from_le_bytes(*first))
 }
 
 #[cfg(test)]

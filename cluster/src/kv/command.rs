@@ -24,10 +24,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::encoding::{
-    put_field, put_length, put_number, take, take_field, take_length, take_number,
-};
 use super::transaction::Transaction;
+use crate::encoding::{
+    put_field, put_length, put_number, put_numbers, take, take_field, take_length, take_number,
+};
 use crate::raft::Index;
 
 /// The lowest command kind that assigns revisions to keys.
@@ -159,9 +159,7 @@ impl Command {
         let size = fields.iter().flatten().map(|field| 4 + field.len()).sum::<usize>();
         let mut bytes = Vec::with_capacity(25 + size);
         bytes.push(kind);
-        for number in [self.session, self.sequence, self.acknowledged] {
-            put_number(&mut bytes, number);
-        }
+        put_numbers(&mut bytes, &[self.session, self.sequence, self.acknowledged]);
         for field in fields.into_iter().flatten() {
             put_field(&mut bytes, field);
         }
@@ -217,10 +215,7 @@ impl Action {
                 bytes.push(decided.map_or(0, |holds| 1 + u8::from(holds)));
             }
             Action::GrantLease { ttl_ms } => put_length(bytes, *ttl_ms as usize),
-            Action::EndLease { lease, renewed } => {
-                put_number(bytes, *lease);
-                put_number(bytes, *renewed);
-            }
+            Action::EndLease { lease, renewed } => put_numbers(bytes, &[*lease, *renewed]),
             Action::WriteWithLease { lease: number, .. }
             | Action::RenewLease { lease: number }
             | Action::RevokeLease { lease: number }

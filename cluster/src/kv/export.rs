@@ -27,10 +27,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::encoding::{
-    put_field, put_length, put_number, take, take_bool, take_field, take_length, take_list,
-    take_number,
-};
 use super::keys::{Keys, StoredValue};
 use super::leases::Lease;
 use super::range::RangeResult;
@@ -39,6 +35,10 @@ use super::sessions::{Session, Sessions, value_bytes};
 use super::transaction::{OperationResult, TransactionResult};
 use super::{Answer, Store};
 use crate::bug::{Bug, Bugs};
+use crate::encoding::{
+    put_field, put_length, put_number, put_numbers, take, take_bool, take_field, take_length,
+    take_list, take_number,
+};
 
 /// The target size of a block in bytes. A block ends with the record that reaches this size.
 pub(super) const BLOCK: usize = 64 << 10;
@@ -139,9 +139,7 @@ fn encode_change((revision, encoded): (u64, &[u8])) -> Vec<u8> {
 /// Encodes a session with its answers.
 pub(super) fn encode_session(id: u64, session: &Session) -> Vec<u8> {
     let mut bytes = vec![3];
-    for number in [id, session.used, session.floor] {
-        put_number(&mut bytes, number);
-    }
+    put_numbers(&mut bytes, &[id, session.used, session.floor]);
     put_length(&mut bytes, session.answers.len());
     for (sequence, answer) in &session.answers {
         put_number(&mut bytes, *sequence);

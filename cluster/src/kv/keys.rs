@@ -9,9 +9,9 @@
 use bytes::Bytes;
 use imbl::OrdMap;
 
-use super::encoding::{put_field, put_number, take_field, take_number};
 use super::leases::Leases;
 use super::recent::RecentChanges;
+use crate::encoding::{put_field, put_numbers, take_field, take_number};
 use crate::raft::Index;
 
 /// The value of a key, with its revisions and its lease.
@@ -30,9 +30,7 @@ pub struct StoredValue {
 impl StoredValue {
     pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
         put_field(bytes, &self.value);
-        for number in [self.created, self.revision, self.lease] {
-            put_number(bytes, number);
-        }
+        put_numbers(bytes, &[self.created, self.revision, self.lease]);
     }
 
     pub(super) fn decode(input: &mut &[u8]) -> Option<StoredValue> {

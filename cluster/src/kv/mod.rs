@@ -23,7 +23,6 @@
 
 mod command;
 mod digest;
-mod encoding;
 mod execution;
 mod export;
 mod keys;

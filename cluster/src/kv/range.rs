@@ -4,8 +4,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::encoding::{put_field, put_length, take_field, take_length};
 use super::keys::{Keys, StoredValue};
+use crate::encoding::{put_field, put_length, take_field, take_length};
 
 /// The maximum number of keys in the result of a range.
 pub const RANGE_KEYS_MAX: usize = 4096;

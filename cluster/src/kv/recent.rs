@@ -16,10 +16,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::Store;
-use super::encoding::{put_field, take_bool, take_slice};
 use super::keys::StoredValue;
 use super::range::KeyRange;
 use crate::bug::Bug;
+use crate::encoding::{put_field, take_bool, take_slice};
 use crate::raft::Index;
 
 /// The maximum total size of the blocks in bytes, unless the last block alone is larger. The blocks

@@ -10,11 +10,11 @@
 
 use bytes::Bytes;
 
-use super::encoding::{
-    put_field, put_length, put_number, take, take_bool, take_field, take_list, take_number,
-};
 use super::keys::StoredValue;
 use super::range::{RangeRead, RangeResult};
+use crate::encoding::{
+    put_field, put_length, put_number, take, take_bool, take_field, take_list, take_number,
+};
 use crate::raft::Index;
 
 /// Operations on several keys that take effect atomically.

@@ -17,6 +17,7 @@ use std::io::{self, Read};
 use std::sync::Arc;
 
 use super::Offer;
+use crate::encoding::{put_field, put_length, put_numbers, take_number, u32_at};
 use crate::kv::BLOCK_MAX;
 use crate::members;
 use crate::raft::{Position, Snapshot};
@@ -53,14 +54,11 @@ impl SnapshotHeader {
     pub(super) fn encode(&self) -> Vec<u8> {
         let Snapshot { last, configuration } = &self.snapshot;
         let mut body = Vec::new();
-        for number in [self.cluster, last.index, last.term] {
-            body.extend_from_slice(&number.to_le_bytes());
-        }
+        put_numbers(&mut body, &[self.cluster, last.index, last.term]);
         body.extend_from_slice(&members::encode(configuration));
         let mut bytes = MAGIC.to_vec();
         bytes.extend_from_slice(&FORMAT.to_le_bytes());
-        bytes.extend_from_slice(&(body.len() as u32).to_le_bytes());
-        bytes.extend_from_slice(&body);
+        put_field(&mut bytes, &body);
         let crc = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&crc.to_le_bytes());
         bytes
@@ -92,7 +90,7 @@ impl SnapshotHeader {
     fn decode(mut body: &[u8]) -> Option<SnapshotHeader> {
         let input = &mut body;
         let [cluster, index, term] =
-            [take(input)?, take(input)?, take(input)?].map(u64::from_le_bytes);
+            [take_number(input)?, take_number(input)?, take_number(input)?];
         let configuration = Arc::new(members::decode(input)?);
         let snapshot = Snapshot { last: Position { index, term }, configuration };
         Some(SnapshotHeader { cluster, snapshot })
@@ -130,7 +128,7 @@ impl Checksum {
     pub(super) fn block(&mut self, block: &[u8]) -> Vec<u8> {
         self.add(block);
         let mut bytes = Vec::with_capacity(8 + block.len());
-        bytes.extend_from_slice(&(block.len() as u32).to_le_bytes());
+        put_length(&mut bytes, block.len());
         bytes.extend_from_slice(&self.crc.to_le_bytes());
         bytes.extend_from_slice(block);
         bytes
@@ -207,16 +205,4 @@ impl Iterator for BlockReader {
 
 fn damage(message: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message.into())
-}
-
-fn take<const N: usize>(input: &mut &[u8]) -> Option<[u8; N]> {
-    let (first, rest) = input.split_first_chunk()?;
-    *input = rest;
-    Some(*first)
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    let mut field = [0; 4];
-    field.copy_from_slice(&bytes[at..at + 4]);
-    u32::from_le_bytes(field)
 }

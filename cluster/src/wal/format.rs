@@ -25,9 +25,11 @@
 //! A seal is the last item in a segment that has a successor. A compaction repeats the hard state,
 //! because the segments that contained it may be deleted.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
+use crate::encoding::{
+    put_field, put_length, put_number, put_numbers, take, take_number, take_slice, u32_at, u64_at,
+};
 use crate::members;
 use crate::raft::{Batch, Entry, HardState, Payload, Position};
 
@@ -102,9 +104,9 @@ impl Header {
 /// Encodes a record with this payload.
 pub(super) fn encode_record(salt: u64, sequence: u64, payload: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(RECORD_HEADER_SIZE + payload.len());
-    bytes.extend_from_slice(&(payload.len() as u32).to_le_bytes());
+    put_length(&mut bytes, payload.len());
     bytes.extend_from_slice(&checksum(salt, sequence, payload).to_le_bytes());
-    bytes.extend_from_slice(&sequence.to_le_bytes());
+    put_number(&mut bytes, sequence);
     bytes.extend_from_slice(payload);
     bytes
 }
@@ -180,84 +182,56 @@ impl Item {
     }
 
     pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
+        let mut put = |kind: u8, numbers: &[u64]| {
+            bytes.push(kind);
+            put_numbers(bytes, numbers);
+        };
         match self {
-            Item::HardState(state) => {
-                bytes.push(1);
-                bytes.extend_from_slice(&state.term.to_le_bytes());
-                bytes.extend_from_slice(&state.vote.unwrap_or(0).to_le_bytes());
-            }
-            Item::TruncateFrom(index) => {
-                bytes.push(2);
-                bytes.extend_from_slice(&index.to_le_bytes());
-            }
-            Item::Entry(entry) => {
-                bytes.push(match &entry.payload {
-                    Payload::Command(_) => 3,
-                    Payload::Noop => 4,
-                    Payload::Configuration(_) => 8,
-                });
-                bytes.extend_from_slice(&entry.index.to_le_bytes());
-                bytes.extend_from_slice(&entry.term.to_le_bytes());
-                let content = match &entry.payload {
-                    Payload::Noop => return,
-                    Payload::Command(command) => Cow::Borrowed(&**command),
-                    Payload::Configuration(configuration) => {
-                        Cow::Owned(members::encode(configuration))
-                    }
-                };
-                bytes.extend_from_slice(&(content.len() as u32).to_le_bytes());
-                bytes.extend_from_slice(&content);
-            }
-            Item::Seal => bytes.push(5),
-            Item::Reset(position) => {
-                bytes.push(6);
-                bytes.extend_from_slice(&position.index.to_le_bytes());
-                bytes.extend_from_slice(&position.term.to_le_bytes());
-            }
-            Item::Compaction(Compaction { base, first_segment, hard_state }) => {
-                bytes.push(7);
-                let vote = hard_state.vote.unwrap_or(0);
-                for number in [base.index, base.term, *first_segment, hard_state.term, vote] {
-                    bytes.extend_from_slice(&number.to_le_bytes());
+            Item::HardState(state) => put(1, &[state.term, state.vote.unwrap_or(0)]),
+            Item::TruncateFrom(index) => put(2, &[*index]),
+            Item::Entry(Entry { index, term, payload }) => match payload {
+                Payload::Command(command) => {
+                    put(3, &[*index, *term]);
+                    put_field(bytes, command);
                 }
+                Payload::Noop => put(4, &[*index, *term]),
+                Payload::Configuration(configuration) => {
+                    put(8, &[*index, *term]);
+                    put_field(bytes, &members::encode(configuration));
+                }
+            },
+            Item::Seal => put(5, &[]),
+            Item::Reset(position) => put(6, &[position.index, position.term]),
+            Item::Compaction(Compaction { base, first_segment, hard_state }) => {
+                let vote = hard_state.vote.unwrap_or(0);
+                put(7, &[base.index, base.term, *first_segment, hard_state.term, vote]);
             }
         }
     }
 
-    /// Decodes one item from the front of `bytes`.
-    fn decode(bytes: &mut &[u8]) -> Option<Item> {
-        let (kind, mut rest) = bytes.split_first()?;
-        let item = match kind {
-            1 => Item::HardState(take_hard_state(&mut rest)?),
-            2 => Item::TruncateFrom(take_u64(&mut rest)?),
-            3 | 8 => {
-                let index = take_u64(&mut rest)?;
-                let term = take_u64(&mut rest)?;
-                let length = u32::from_le_bytes(*rest.split_first_chunk()?.0) as usize;
-                let content = rest.get(4..4 + length)?;
+    /// Decodes one item from the front of `input`.
+    fn decode(input: &mut &[u8]) -> Option<Item> {
+        Some(match take(input)? {
+            [1] => Item::HardState(take_hard_state(input)?),
+            [2] => Item::TruncateFrom(take_number(input)?),
+            [kind @ (3 | 4 | 8)] => {
+                let Position { index, term } = take_position(input)?;
                 let payload = match kind {
-                    3 => Payload::Command(Arc::from(content)),
-                    _ => Payload::Configuration(Arc::new(members::decode(content)?)),
+                    3 => Payload::Command(Arc::from(take_slice(input)?)),
+                    4 => Payload::Noop,
+                    _ => Payload::Configuration(Arc::new(members::decode(take_slice(input)?)?)),
                 };
-                rest = &rest[4 + length..];
                 Item::Entry(Entry { index, term, payload })
             }
-            4 => {
-                let index = take_u64(&mut rest)?;
-                let term = take_u64(&mut rest)?;
-                Item::Entry(Entry { index, term, payload: Payload::Noop })
-            }
-            5 => Item::Seal,
-            6 => Item::Reset(take_position(&mut rest)?),
-            7 => Item::Compaction(Compaction {
-                base: take_position(&mut rest)?,
-                first_segment: take_u64(&mut rest)?,
-                hard_state: take_hard_state(&mut rest)?,
+            [5] => Item::Seal,
+            [6] => Item::Reset(take_position(input)?),
+            [7] => Item::Compaction(Compaction {
+                base: take_position(input)?,
+                first_segment: take_number(input)?,
+                hard_state: take_hard_state(input)?,
             }),
             _ => return None,
-        };
-        *bytes = rest;
-        Some(item)
+        })
     }
 
     /// Decodes all items of a payload. Returns `None` if the payload is invalid.
@@ -283,31 +257,12 @@ pub(super) fn items(batch: Batch) -> impl Iterator<Item = Item> {
 }
 
 fn take_position(bytes: &mut &[u8]) -> Option<Position> {
-    let index = take_u64(bytes)?;
-    Some(Position { index, term: take_u64(bytes)? })
+    let index = take_number(bytes)?;
+    Some(Position { index, term: take_number(bytes)? })
 }
 
 fn take_hard_state(bytes: &mut &[u8]) -> Option<HardState> {
-    let term = take_u64(bytes)?;
-    let vote = take_u64(bytes)?;
+    let term = take_number(bytes)?;
+    let vote = take_number(bytes)?;
     Some(HardState { term, vote: (vote != 0).then_some(vote) })
-}
-
-fn take_u64(bytes: &mut &[u8]) -> Option<u64> {
-    let (first, rest) = bytes.split_first_chunk()?;
-    *bytes = rest;
-    Some(u64::from_le_bytes(*first))
-}
-
-/// Reads the number at offset `at`. The caller must ensure that it is within bounds.
-fn u64_at(bytes: &[u8], at: usize) -> u64 {
-    let mut field = [0; 8];
-    field.copy_from_slice(&bytes[at..at + 8]);
-    u64::from_le_bytes(field)
-}
-
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
-    let mut field = [0; 4];
-    field.copy_from_slice(&bytes[at..at + 4]);
-    u32::from_le_bytes(field)
 }
