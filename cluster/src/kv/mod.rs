@@ -41,7 +41,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::bug::{Bug, Bugs, Mark};
-use crate::raft::Index;
+use crate::raft::{Entry, Index, Payload};
 pub use command::{Action, Command};
 pub use digest::Digests;
 pub use execution::RESULT_BYTES_MAX;
@@ -198,6 +198,15 @@ impl Store {
     /// Advances the applied index past an entry that has no command.
     pub fn skip(&mut self, index: Index) {
         self.applied = index;
+    }
+
+    /// Applies a committed entry. Returns `None` if the entry has no command.
+    pub(crate) fn apply_entry(&mut self, entry: &Entry) -> Option<Applied> {
+        let Payload::Command(command) = &entry.payload else {
+            self.skip(entry.index);
+            return None;
+        };
+        Some(self.apply(entry.index, command))
     }
 
     /// Applies a committed command.

@@ -18,6 +18,9 @@ use crate::proto::{
 };
 use crate::raft::{Change, NodeId, Rejection};
 
+/// The message of every error that a shutdown causes.
+pub(crate) const STOPPING: &str = "the node is shutting down";
+
 /// A read-only query.
 #[derive(Debug)]
 pub(crate) enum Query {
@@ -74,27 +77,12 @@ pub(crate) enum ReplyTo {
 }
 
 impl ReplyTo {
-    /// Sends the reply. If the caller of a unary call is gone, returns the reply.
-    pub(crate) fn send(self, reply: Reply) -> Result<(), Reply> {
+    /// Sends the reply, unless the caller is gone.
+    pub(crate) fn send(self, reply: Reply) {
         match self {
-            ReplyTo::Call(sender) => sender.send(reply),
-            ReplyTo::Stream(call) => {
-                call.answer(reply);
-                Ok(())
-            }
+            ReplyTo::Call(sender) => drop(sender.send(reply)),
+            ReplyTo::Stream(call) => call.answer(reply),
         }
-    }
-}
-
-impl From<oneshot::Sender<Reply>> for ReplyTo {
-    fn from(sender: oneshot::Sender<Reply>) -> ReplyTo {
-        ReplyTo::Call(sender)
-    }
-}
-
-impl From<UnansweredCall> for ReplyTo {
-    fn from(call: UnansweredCall) -> ReplyTo {
-        ReplyTo::Stream(call)
     }
 }
 
@@ -232,6 +220,22 @@ fn answer_outcome(answer: Answer) -> response::Outcome {
 }
 
 impl Reply {
+    /// Creates a reply that does not come from the session table.
+    pub(crate) fn new(term: u64, outcome: Outcome) -> Reply {
+        Reply { term, replayed: false, outcome }
+    }
+
+    /// Creates a reply that contains an error.
+    pub(crate) fn error(term: u64, error: Error) -> Reply {
+        Reply::new(term, Outcome::Error(error))
+    }
+
+    /// Returns the leader named in a "not leader" error, to which the request can be forwarded.
+    pub(crate) fn other_leader(&self) -> Option<NodeId> {
+        let Outcome::Error(error) = &self.outcome else { return None };
+        (error.code() == ErrorCode::NotLeader && error.leader != 0).then_some(error.leader)
+    }
+
     /// Converts the reply into the answer to `Execute`.
     pub(crate) fn into_response(self, node: NodeId) -> proto::Response {
         let outcome = match self.outcome {

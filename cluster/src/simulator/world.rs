@@ -15,8 +15,7 @@ use super::random_settings::RandomSettings;
 use super::{MS, Outcome, Plan, SECOND, Time, place, server};
 use crate::bug::{Bug, Mark};
 use crate::raft::{
-    Effect, Entry, Event, Message, NodeId, Payload, Position, Proposal, Raft, Rejection, Role,
-    Timer,
+    Effect, Entry, Event, Message, NodeId, Position, Proposal, Raft, Rejection, Role, Timer,
 };
 use std::collections::VecDeque;
 
@@ -403,13 +402,7 @@ impl World {
 
     fn apply(&mut self, id: NodeId, entry: &Entry) {
         let node = &mut self.nodes[place(id)];
-        let applied = match &entry.payload {
-            Payload::Noop | Payload::Configuration(_) => {
-                node.store.skip(entry.index);
-                None
-            }
-            Payload::Command(command) => Some(node.store.apply(entry.index, command)),
-        };
+        let applied = node.store.apply_entry(entry);
         if !self.plan.bugs.is_empty() {
             for (_, mark) in node.store.take_marks() {
                 *(if mark == Mark::Reached { &mut self.reached } else { &mut self.triggered }) += 1;

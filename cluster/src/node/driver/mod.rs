@@ -49,9 +49,9 @@ use crate::log::{info, warning};
 use crate::node::NodeError;
 use crate::node::admission::Admission;
 use crate::node::notices::Notice;
-use crate::node::reply::{PendingRequest, Query, Reply, RequestKind, not_applied};
+use crate::node::reply::{PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied};
 use crate::node::transport::Transport;
-use crate::proto::{ReadKind, Reason, StatusResponse};
+use crate::proto::{Error, ReadKind, Reason, StatusResponse};
 use crate::raft::{Body, Effect, Event, Message, Proposal, Raft, Role};
 use crate::wal::{Progress, Wal};
 use hard_states::HardStates;
@@ -259,11 +259,19 @@ impl Driver {
         self.disk_full = full;
     }
 
-    /// Checks whether the request must be rejected because the disk is full. A leader rejects
-    /// requests that append a log entry, because it might never be able to write the entry.
-    fn has_no_space_for(&self, kind: &RequestKind) -> bool {
+    /// Returns the error for a request that this node cannot take now. On a full disk, a leader
+    /// rejects requests that append a log entry, because it might never be able to write the entry.
+    fn refusal(&self, kind: &RequestKind) -> Option<Error> {
         let is_written = matches!(kind, RequestKind::Command(_) | RequestKind::Change(_));
-        self.disk_full && is_written && self.role == Role::Leader
+        if self.responder.is_full() || self.wal.waiting() > WAL_BACKLOG_MAX {
+            Some(not_applied(Reason::Overloaded, "too many requests are waiting"))
+        } else if self.shutdown != Shutdown::NotRequested {
+            Some(not_applied(Reason::Stopping, STOPPING))
+        } else if self.disk_full && is_written && self.role == Role::Leader {
+            Some(not_applied(Reason::DiskFull, "the disk of this node is full"))
+        } else {
+            None
+        }
     }
 
     /// Passes client requests to the Raft core: all reads in one step, and all proposals in
@@ -272,30 +280,17 @@ impl Driver {
         let (mut reads, mut by_lease, mut proposals) = (Vec::new(), Vec::new(), Vec::new());
         for mut request in requests.drain(..) {
             let term = self.raft.term();
-            if self.responder.is_full() || self.wal.waiting() > WAL_BACKLOG_MAX {
-                let error = not_applied(Reason::Overloaded, "too many requests are waiting");
-                drop(request.reply.send(Reply::error(term, error)));
-                continue;
-            }
-            if self.shutdown != Shutdown::NotRequested {
-                let error = not_applied(Reason::Stopping, "the node is shutting down");
-                drop(request.reply.send(Reply::error(term, error)));
-                continue;
-            }
-            if self.has_no_space_for(&request.kind) {
-                let error = not_applied(Reason::DiskFull, "the disk of this node is full");
-                drop(request.reply.send(Reply::error(term, error)));
+            if let Some(error) = self.refusal(&request.kind) {
+                request.reply.send(Reply::error(term, error));
                 continue;
             }
             self.decide_early(&mut request.kind);
             match &request.kind {
                 RequestKind::StaleRead(query) => {
-                    let reply = self.responder.read(query, ReadKind::Stale, term);
-                    drop(request.reply.send(reply));
+                    request.reply.send(self.responder.read(query, ReadKind::Stale, term));
                 }
                 RequestKind::Read(query @ Query::Range(_)) if self.reads_range_locally() => {
-                    let reply = self.responder.read(query, ReadKind::Index, term);
-                    drop(request.reply.send(reply));
+                    request.reply.send(self.responder.read(query, ReadKind::Index, term));
                 }
                 RequestKind::Change(change) => {
                     let change = change.clone();
@@ -338,7 +333,7 @@ impl Driver {
         match &mut command.action {
             Action::Cas { key, from, decided, .. } if bugs.has(Bug::CasAtLeader) => {
                 *decided = self.responder.store.matches(key, from.as_ref());
-                self.mark(Bug::CasAtLeader, Mark::Reached);
+                self.reach(Bug::CasAtLeader, false);
             }
             Action::Transaction { transaction, decided }
                 if bugs.has(Bug::TransactionAtLeader) && !transaction.conditions.is_empty() =>
@@ -354,10 +349,7 @@ impl Driver {
         if !self.responder.bugs.has(Bug::RangeFromAnyNode) {
             return false;
         }
-        self.mark(Bug::RangeFromAnyNode, Mark::Reached);
-        if self.role != Role::Leader {
-            self.mark(Bug::RangeFromAnyNode, Mark::Triggered);
-        }
+        self.reach(Bug::RangeFromAnyNode, self.role != Role::Leader);
         true
     }
 
@@ -430,6 +422,14 @@ impl Driver {
             self.leases.stop();
         }
         self.role = role;
+    }
+
+    /// Counts that the code of a bug ran, and whether a correct node would have decided otherwise.
+    fn reach(&mut self, bug: Bug, is_triggered: bool) {
+        self.mark(bug, Mark::Reached);
+        if is_triggered {
+            self.mark(bug, Mark::Triggered);
+        }
     }
 
     fn mark(&mut self, bug: Bug, mark: Mark) {

@@ -169,10 +169,10 @@ mod tests {
 
     use super::*;
     use crate::kv::{Action, Command};
-    use crate::node::reply::Query;
+    use crate::node::reply::{Query, ReplyTo};
 
     fn request(kind: RequestKind, deadline: Instant) -> PendingRequest {
-        PendingRequest { kind, deadline, reply: oneshot::channel().0.into() }
+        PendingRequest { kind, deadline, reply: ReplyTo::Call(oneshot::channel().0) }
     }
 
     fn command() -> RequestKind {

@@ -16,11 +16,11 @@ use super::state::AwaitedStates;
 use crate::bug::Bugs;
 use crate::kv::{Action, Answer, Applied, Store};
 use crate::node::reply::{
-    Outcome, PendingRequest, Query, Reply, RequestKind, not_applied, rejection_error,
+    Outcome, PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied, rejection_error,
     unknown_outcome,
 };
-use crate::proto::{Error, ReadKind, Reason};
-use crate::raft::{Effect, Entry, NodeId, Payload, Position, Term};
+use crate::proto::{ReadKind, Reason};
+use crate::raft::{Effect, Entry, NodeId, Position, Term};
 
 /// The state machine and the pending client requests.
 pub(crate) struct Responder {
@@ -28,13 +28,6 @@ pub(crate) struct Responder {
     pub(crate) bugs: Bugs,
     pub(crate) awaited_states: AwaitedStates,
     pending: PendingRequests,
-}
-
-impl Reply {
-    /// Creates a reply that contains an error.
-    pub(crate) fn error(term: Term, error: Error) -> Reply {
-        Reply { term, replayed: false, outcome: Outcome::Error(error) }
-    }
 }
 
 impl Responder {
@@ -89,10 +82,7 @@ impl Responder {
                     self.answer_tag(tag, reply);
                 }
             }
-            Effect::ChangeDone { tag } => {
-                let reply = Reply { term, replayed: false, outcome: Outcome::Changed };
-                self.answer_tag(tag, reply);
-            }
+            Effect::ChangeDone { tag } => self.answer_tag(tag, Reply::new(term, Outcome::Changed)),
             Effect::TransferEnded { tag, moved: false } => {
                 let message = "the target did not take over within an election timeout";
                 self.answer_tag(
@@ -136,23 +126,16 @@ impl Responder {
                 None => Outcome::Answer(Answer::TooLarge),
             },
         };
-        Reply { term, replayed: false, outcome }
+        Reply::new(term, outcome)
     }
 
     /// Answers a leadership transfer after `leader` has taken over.
     pub(crate) fn leadership_moved(&mut self, tag: u64, leader: Option<NodeId>, term: Term) {
-        let outcome = Outcome::Moved(leader);
-        self.answer_tag(tag, Reply { term, replayed: false, outcome });
+        self.answer_tag(tag, Reply::new(term, Outcome::Moved(leader)));
     }
 
     fn apply(&mut self, entry: Entry, term: Term) {
-        let applied = match &entry.payload {
-            Payload::Noop | Payload::Configuration(_) => {
-                self.store.skip(entry.index);
-                None
-            }
-            Payload::Command(command) => Some(self.store.apply(entry.index, command)),
-        };
+        let applied = self.store.apply_entry(&entry);
         self.awaited_states.applied(&self.store);
         while let Some((proposed, request)) = self.pending.take_applied(entry.index) {
             let reply = match &applied {
@@ -165,7 +148,7 @@ impl Responder {
                     Reply::error(term, not_applied(Reason::Superseded, message))
                 }
             };
-            answer(request, reply);
+            request.reply.send(reply);
         }
     }
 
@@ -175,14 +158,13 @@ impl Responder {
     fn answer_early(&mut self, tag: u64, term: Term) {
         let Some(RequestKind::Command(command)) = self.pending.get(tag) else { return };
         if matches!(command.action, Action::Write { .. } | Action::Delete { .. }) {
-            let outcome = Outcome::Answer(Answer::Done);
-            self.answer_tag(tag, Reply { term, replayed: false, outcome });
+            self.answer_tag(tag, Reply::new(term, Outcome::Answer(Answer::Done)));
         }
     }
 
     fn answer_tag(&mut self, tag: u64, reply: Reply) {
         if let Some(request) = self.pending.take(tag) {
-            answer(request, reply);
+            request.reply.send(reply);
         }
     }
 
@@ -206,7 +188,7 @@ impl Responder {
         let (reason, message) = if storage_failed {
             (Reason::StorageFailed, "writing to the log failed")
         } else {
-            (Reason::Stopping, "the node is shutting down")
+            (Reason::Stopping, STOPPING)
         };
         for request in self.pending.take_all() {
             give_up(request, term, reason, message);
@@ -224,12 +206,7 @@ fn give_up(request: PendingRequest, term: Term, reason: Reason, message: &str) {
             unknown_outcome(reason, message)
         }
     };
-    answer(request, Reply::error(term, error));
-}
-
-/// Sends an answer. An error means that the client is gone, and is ignored.
-fn answer(request: PendingRequest, reply: Reply) {
-    drop(request.reply.send(reply));
+    request.reply.send(Reply::error(term, error));
 }
 
 #[cfg(test)]
@@ -241,7 +218,9 @@ mod tests {
 
     use super::*;
     use crate::kv::Command;
+    use crate::node::reply::ReplyTo;
     use crate::proto::ErrorCode;
+    use crate::raft::Payload;
 
     /// Creates a responder with one waiting write, which was appended at index 5 in term 1.
     fn appended() -> (Responder, Receiver<Reply>) {
@@ -249,7 +228,7 @@ mod tests {
         let (reply, received) = oneshot::channel();
         let kind = RequestKind::Command(write());
         let deadline = Instant::now() + Duration::from_secs(1);
-        let tag = responder.add(PendingRequest { kind, deadline, reply: reply.into() });
+        let tag = responder.add(PendingRequest { kind, deadline, reply: ReplyTo::Call(reply) });
         responder.carry_out(Effect::Appended { tag, term: 1, index: 5 }, 1);
         (responder, received)
     }
@@ -316,7 +295,7 @@ mod tests {
         responder.add(PendingRequest {
             kind: RequestKind::Read(Query::Key(Bytes::new())),
             deadline,
-            reply: reply.into(),
+            reply: ReplyTo::Call(reply),
         });
         responder.lose_leadership(2);
         assert!(received.try_recv().is_err(), "Raft itself says when a read has failed");

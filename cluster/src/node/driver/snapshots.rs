@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Driver;
-use crate::bug::{Bug, Mark};
+use crate::bug::Bug;
 use crate::kv::Store;
 use crate::log::{info, warning};
 use crate::node::NodeError;
@@ -252,10 +252,7 @@ impl Driver {
             (Bug::SnapshotInPlace, true),
         ] {
             if bugs.has(bug) {
-                self.mark(bug, Mark::Reached);
-                if triggered {
-                    self.mark(bug, Mark::Triggered);
-                }
+                self.reach(bug, triggered);
             }
         }
         let mut snapshot = self.raft.snapshot_at_applied();

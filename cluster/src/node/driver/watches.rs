@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Driver;
-use crate::bug::{Bug, Mark};
+use crate::bug::Bug;
 use crate::kv::{ChangeBatch, KeyRange, Store, TooOld};
 use crate::raft::Index;
 
@@ -91,8 +91,7 @@ impl Driver {
         if request.is_first && request.from > 1 && self.responder.bugs.has(Bug::WatchRepeatsChange)
         {
             request.from -= 1;
-            self.mark(Bug::WatchRepeatsChange, Mark::Reached);
-            self.mark(Bug::WatchRepeatsChange, Mark::Triggered);
+            self.reach(Bug::WatchRepeatsChange, true);
         }
         let store = &mut self.responder.store;
         self.watches.waiting.extend(Watches::answer(request, store, Instant::now()));

@@ -12,17 +12,16 @@ use super::session::{self, SessionStream};
 use super::watch::{self, WatchStream};
 use crate::node::config::DEADLINE_MAX;
 use crate::node::driver::state::StateRequest;
-use crate::node::reply::{RequestKind, not_applied};
+use crate::node::reply::{RequestKind, STOPPING, not_applied};
 use crate::proto::admin_server::Admin;
 use crate::proto::kv_server::Kv;
 use crate::proto::{
-    AddLearner, ChangeRequest, ChangeResponse, Error, ErrorCode, OpenSessionRequest,
-    OpenSessionResponse, ReadStateRequest, ReadStateResponse, Reason, Request, Response,
-    SessionRequest, StatusRequest, StatusResponse, TakeSnapshotRequest, TakeSnapshotResponse,
-    TransferRequest, TransferResponse, Voters, WatchRequest, change_request, open_session_response,
-    response,
+    AddLearner, ChangeRequest, ChangeResponse, OpenSessionRequest, OpenSessionResponse,
+    ReadStateRequest, ReadStateResponse, Reason, Request, Response, SessionRequest, StatusRequest,
+    StatusResponse, TakeSnapshotRequest, TakeSnapshotResponse, TransferRequest, TransferResponse,
+    Voters, WatchRequest, change_request,
 };
-use crate::raft::{Change, NodeId};
+use crate::raft::Change;
 
 /// Serves client requests, locally or by forwarding them to the leader.
 #[derive(Clone)]
@@ -37,11 +36,6 @@ impl ClientService {
     }
 }
 
-/// Returns the leader named in a "not leader" error, so that the request can be forwarded to it.
-pub(super) fn other_leader(error: &Error) -> Option<NodeId> {
-    (error.code() == ErrorCode::NotLeader && error.leader != 0).then_some(error.leader)
-}
-
 #[tonic::async_trait]
 impl Kv for ClientService {
     async fn open_session(
@@ -50,12 +44,9 @@ impl Kv for ClientService {
     ) -> Result<Answer<OpenSessionResponse>, Status> {
         let request = call.into_inner();
         let deadline = super::deadline(request.deadline_ms);
-        let local = self.driver.open_session(deadline).await.into_session(self.driver.id);
-        let error = match &local.outcome {
-            Some(open_session_response::Outcome::Error(error)) => Some(error),
-            _ => None,
-        };
-        let answer = match error.and_then(other_leader) {
+        let reply = self.driver.open_session(deadline).await;
+        let (leader, local) = (reply.other_leader(), reply.into_session(self.driver.id));
+        let answer = match leader {
             Some(leader) if request.forward => {
                 Box::pin(self.forwarder.open_session(leader, request, deadline, local)).await
             }
@@ -68,12 +59,9 @@ impl Kv for ClientService {
         let request = call.into_inner();
         let deadline = super::deadline(request.deadline_ms);
         let copy = request.forward.then(|| request.clone());
-        let local = self.driver.execute(request, deadline).await.into_response(self.driver.id);
-        let error = match &local.outcome {
-            Some(response::Outcome::Error(error)) => Some(error),
-            _ => None,
-        };
-        let answer = match (error.and_then(other_leader), copy) {
+        let reply = self.driver.execute(request, deadline).await;
+        let (leader, local) = (reply.other_leader(), reply.into_response(self.driver.id));
+        let answer = match (leader, copy) {
             (Some(leader), Some(request)) => {
                 // Boxed, because the forwarding future is several times larger than that of a local
                 // call, and would otherwise increase the size of every call.
@@ -123,7 +111,7 @@ impl Admin for ClientService {
         let (reply, answer) = oneshot::channel();
         let busy = |_| Status::resource_exhausted("too many status requests are waiting");
         self.driver.status.try_send(reply).map_err(busy)?;
-        let stopping = |_| Status::unavailable("the node is shutting down");
+        let stopping = |_| Status::unavailable(STOPPING);
         answer.await.map(Answer::new).map_err(stopping)
     }
 
@@ -138,7 +126,7 @@ impl Admin for ClientService {
         let at = call.into_inner().at;
         self.driver.state.try_send(StateRequest { at, reply }).map_err(|_| busy())?;
         let missing = |_| match at {
-            0 => Status::unavailable("the node is shutting down"),
+            0 => Status::unavailable(STOPPING),
             _ => Status::unavailable("the node does not have the state after that entry"),
         };
         let late = |_| Status::deadline_exceeded("the node has not applied that entry");

@@ -41,7 +41,9 @@ use crate::node::driver::snapshots::{SnapshotEvent, SnapshotRequest};
 use crate::node::driver::state::StateRequest;
 use crate::node::driver::watches::NextChanges;
 use crate::node::notices::Notice;
-use crate::node::reply::{PendingRequest, Reply, RequestKind, not_applied, unknown_outcome};
+use crate::node::reply::{
+    PendingRequest, Reply, ReplyTo, RequestKind, STOPPING, not_applied, unknown_outcome,
+};
 use crate::node::transport::addresses::AddressBook;
 use crate::proto::admin_server::AdminServer;
 use crate::proto::kv_server::KvServer;
@@ -187,20 +189,20 @@ impl DriverHandle {
 
     async fn submit(&self, kind: RequestKind, deadline: Instant) -> Reply {
         let (reply, answer) = oneshot::channel();
-        match self.requests.try_send(PendingRequest { kind, deadline, reply: reply.into() }) {
+        let request = PendingRequest { kind, deadline, reply: ReplyTo::Call(reply) };
+        match self.requests.try_send(request) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => {
                 let message = "too many requests are waiting";
                 return self.refuse(not_applied(Reason::Overloaded, message));
             }
             Err(mpsc::error::TrySendError::Closed(_)) => {
-                let message = "the node is shutting down";
-                return self.refuse(not_applied(Reason::Stopping, message));
+                return self.refuse(not_applied(Reason::Stopping, STOPPING));
             }
         }
         // The driver answers by the deadline. If it has stopped instead, the outcome is unknown,
         // because it may already have proposed the request.
-        let gone = || self.refuse(unknown_outcome(Reason::Stopping, "the node is shutting down"));
+        let gone = || self.refuse(unknown_outcome(Reason::Stopping, STOPPING));
         answer.await.unwrap_or_else(|_| gone())
     }
 
@@ -209,7 +211,7 @@ impl DriverHandle {
         let busy = |_| not_applied(Reason::Overloaded, "too many snapshot requests are waiting");
         let _place = self.snapshot_permits.try_acquire().map_err(busy)?;
         let (request, answer) = oneshot::channel();
-        let stopping = || not_applied(Reason::Stopping, "the node is shutting down");
+        let stopping = || not_applied(Reason::Stopping, STOPPING);
         self.snapshot_requests.send(request).await.map_err(|_| stopping())?;
         match tokio::time::timeout(DEADLINE_MAX, answer).await {
             Ok(Ok(Ok(index))) => Ok(index),

@@ -7,6 +7,7 @@ use tonic::{Request as Call, Response as Answer, Status, Streaming};
 use super::DriverHandle;
 use crate::log::warning;
 use crate::node::notices::{Notice, NoticeKind};
+use crate::node::reply::STOPPING;
 use crate::node::transport::PEER_ADDRESS;
 use crate::node::transport::wire::{self, Received};
 use crate::proto::peer_server::Peer;
@@ -60,7 +61,7 @@ impl Peer for PeerService {
                     if let Some(address) = listens.take() {
                         addresses.report(from, address);
                     }
-                    let stopping = || Status::unavailable("the node is shutting down");
+                    let stopping = || Status::unavailable(STOPPING);
                     let passed_on = match received {
                         Received::Message(message) => self.driver.messages.send(message).await.ok(),
                         Received::Notice(_, NoticeKind::Hello) => Some(()),

@@ -32,12 +32,13 @@ use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
 use super::DriverHandle;
-use super::client::other_leader;
 use super::forward::Forwarder;
-use crate::node::reply::{PendingRequest, Reply, RequestKind, not_applied, unknown_outcome};
+use crate::node::reply::{
+    PendingRequest, Reply, ReplyTo, RequestKind, STOPPING, not_applied, unknown_outcome,
+};
 use crate::proto::{
-    OpenSessionRequest, OpenSessionResponse, Reason, Request, Response, SessionRequest,
-    SessionResponse, open_session_response, request, response, session_request, session_response,
+    OpenSessionRequest, Reason, Request, SessionRequest, SessionResponse, request, session_request,
+    session_response,
 };
 
 /// The maximum number of unanswered calls on a stream.
@@ -177,47 +178,32 @@ async fn start_call(
     SessionRequest { id, call }: SessionRequest,
     calls: usize,
 ) {
-    let unanswered = |deadline, kind| UnansweredCall {
-        outbox: Arc::clone(outbox),
-        id,
-        calls,
-        deadline,
-        kind: Some(kind),
-    };
-    let (kind, deadline, unanswered) = match call {
+    let (checked, deadline, kind) = match call {
         Some(session_request::Call::Execute(request)) => {
             let deadline = super::deadline(request.deadline_ms);
             let copy = request.forward.then(|| Box::new(request.clone()));
-            (
-                super::validate::request_kind(request),
-                deadline,
-                unanswered(deadline, CallKind::Execute(copy)),
-            )
+            (super::validate::request_kind(request), deadline, CallKind::Execute(copy))
         }
         Some(session_request::Call::OpenSession(request)) => {
             let deadline = super::deadline(request.deadline_ms);
             let copy = request.forward.then_some(request);
-            (
-                Ok(RequestKind::open_session()),
-                deadline,
-                unanswered(deadline, CallKind::OpenSession(copy)),
-            )
+            (Ok(RequestKind::open_session()), deadline, CallKind::OpenSession(copy))
         }
         None => {
             let error =
                 not_applied(Reason::Malformed, "the call is empty or of an unsupported kind");
-            (Err(error), Instant::now(), unanswered(Instant::now(), CallKind::Execute(None)))
+            (Err(error), Instant::now(), CallKind::Execute(None))
         }
     };
-    match kind {
+    let call = UnansweredCall { outbox: Arc::clone(outbox), id, calls, deadline, kind: Some(kind) };
+    match checked {
         Ok(kind) => {
-            let request = PendingRequest { kind, deadline, reply: unanswered.into() };
+            let request = PendingRequest { kind, deadline, reply: ReplyTo::Stream(call) };
             if let Err(refused) = outbox.driver.requests.send(request).await {
-                let stopping = not_applied(Reason::Stopping, "the node is shutting down");
-                drop(refused.0.reply.send(outbox.driver.refuse(stopping)));
+                refused.0.reply.send(outbox.driver.refuse(not_applied(Reason::Stopping, STOPPING)));
             }
         }
-        Err(error) => unanswered.answer(outbox.driver.refuse(error)),
+        Err(error) => call.answer(outbox.driver.refuse(error)),
     }
 }
 
@@ -248,14 +234,8 @@ impl Drop for UnansweredCall {
     fn drop(&mut self) {
         // The driver has stopped. The outcome is unknown, because it may already have proposed the
         // call.
-        let gone = || {
-            self.outbox
-                .driver
-                .refuse(unknown_outcome(Reason::Stopping, "the node is shutting down"))
-        };
         if self.kind.is_some() {
-            let reply = gone();
-            self.send_reply(reply);
+            self.send_reply(self.outbox.driver.refuse(unknown_outcome(Reason::Stopping, STOPPING)));
         }
     }
 }
@@ -267,60 +247,34 @@ impl UnansweredCall {
         self.send_reply(reply);
     }
 
+    // Each forwarded call gets a task, because the driver must not wait. The limit on outstanding
+    // calls also limits the number of tasks.
     fn send_reply(&mut self, reply: Reply) {
-        let (id, node, outbox) = ((self.id, self.calls), self.outbox.driver.id, &self.outbox);
-        match self.kind.take() {
-            None => {}
-            Some(CallKind::Execute(copy)) => {
-                let local = reply.into_response(node);
-                let leader = match &local.outcome {
-                    Some(response::Outcome::Error(error)) => other_leader(error),
-                    _ => None,
-                };
-                match (leader, copy) {
-                    (Some(leader), Some(request)) => self.forward_request(leader, *request, local),
-                    _ => outbox.push(id, session_response::Answer::Execute(local)),
-                }
+        use session_response::Answer;
+        let Some(kind) = self.kind.take() else { return };
+        let (id, node, deadline) = ((self.id, self.calls), self.outbox.driver.id, self.deadline);
+        match (kind, reply.other_leader()) {
+            (CallKind::Execute(Some(request)), Some(leader)) => {
+                let (outbox, local) = (Arc::clone(&self.outbox), reply.into_response(node));
+                tokio::spawn(async move {
+                    let remote = outbox.forwarder.execute(leader, *request, deadline, local);
+                    outbox.push(id, Answer::Execute(remote.await));
+                });
             }
-            Some(CallKind::OpenSession(copy)) => {
-                let local = reply.into_session(node);
-                let leader = match &local.outcome {
-                    Some(open_session_response::Outcome::Error(error)) => other_leader(error),
-                    _ => None,
-                };
-                match (leader, copy) {
-                    (Some(leader), Some(request)) => {
-                        self.forward_open_session(leader, request, local)
-                    }
-                    _ => outbox.push(id, session_response::Answer::OpenSession(local)),
-                }
+            (CallKind::OpenSession(Some(request)), Some(leader)) => {
+                let (outbox, local) = (Arc::clone(&self.outbox), reply.into_session(node));
+                tokio::spawn(async move {
+                    let remote = outbox.forwarder.open_session(leader, request, deadline, local);
+                    outbox.push(id, Answer::OpenSession(remote.await));
+                });
+            }
+            (CallKind::Execute(_), _) => {
+                self.outbox.push(id, Answer::Execute(reply.into_response(node)));
+            }
+            (CallKind::OpenSession(_), _) => {
+                self.outbox.push(id, Answer::OpenSession(reply.into_session(node)));
             }
         }
-    }
-
-    // Forwards the call to the leader. Each forwarded call gets a task, because the driver must not
-    // wait. The limit on outstanding calls also limits the number of tasks.
-    fn forward_request(&self, leader: u64, request: Request, local: Response) {
-        let id = (self.id, self.calls);
-        let (deadline, outbox) = (self.deadline, Arc::clone(&self.outbox));
-        tokio::spawn(async move {
-            let remote = outbox.forwarder.execute(leader, request, deadline, local).await;
-            outbox.push(id, session_response::Answer::Execute(remote));
-        });
-    }
-
-    fn forward_open_session(
-        &self,
-        leader: u64,
-        request: OpenSessionRequest,
-        local: OpenSessionResponse,
-    ) {
-        let id = (self.id, self.calls);
-        let (deadline, outbox) = (self.deadline, Arc::clone(&self.outbox));
-        tokio::spawn(async move {
-            let remote = outbox.forwarder.open_session(leader, request, deadline, local).await;
-            outbox.push(id, session_response::Answer::OpenSession(remote));
-        });
     }
 }
 

@@ -16,6 +16,7 @@ use tonic::{Status, Streaming};
 use super::{DriverHandle, Ordering};
 use crate::log::{info, warning};
 use crate::node::driver::snapshots::SnapshotEvent;
+use crate::node::reply::STOPPING;
 use crate::proto::{SnapshotAnswer, SnapshotChunk, SnapshotOffer, SnapshotWanted};
 use crate::raft::{NodeId, Position, Term};
 use crate::snapshot::Offer;
@@ -85,7 +86,7 @@ pub(super) async fn install(
     };
     let (processed, is_processed) = oneshot::channel();
     let event = SnapshotEvent::Arrived { from, term, snapshot, store: Box::new(store), processed };
-    let stopping = || Status::unavailable("the node is shutting down");
+    let stopping = || Status::unavailable(STOPPING);
     driver.snapshot_events.send(event).await.map_err(|_| stopping())?;
     is_processed.await.map_err(|_| stopping())?;
     Ok(SnapshotAnswer { term: driver.term.load(Ordering::Relaxed) })

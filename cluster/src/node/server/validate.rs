@@ -44,18 +44,15 @@ pub(super) fn request_kind(request: Request) -> Result<RequestKind, Error> {
             Action::Transaction { transaction, decided: None }
         }
         request::Operation::Write(Write { key, value }) => {
-            check_key(&key)?;
-            limit("value", &value, VALUE_MAX)?;
+            check_pair(&key, &value)?;
             Action::Write { key, value }
         }
         request::Operation::WriteWithLease(WriteWithLease { key, value, lease }) => {
-            check_key(&key)?;
-            limit("value", &value, VALUE_MAX)?;
+            check_pair(&key, &value)?;
             Action::WriteWithLease { key, value, lease }
         }
         request::Operation::Cas(cas) => {
-            check_key(&cas.key)?;
-            limit("value", &cas.to, VALUE_MAX)?;
+            check_pair(&cas.key, &cas.to)?;
             limit("value to compare with", cas.from.as_deref().unwrap_or_default(), VALUE_MAX)?;
             Action::Cas { key: cas.key, from: cas.from, to: cas.to, decided: false }
         }
@@ -72,8 +69,7 @@ pub(super) fn request_kind(request: Request) -> Result<RequestKind, Error> {
         request::Operation::RenewLease(RenewLease { lease }) => Action::RenewLease { lease },
         request::Operation::RevokeLease(RevokeLease { lease }) => Action::RevokeLease { lease },
         request::Operation::AcquireLock(AcquireLock { name, lease, value }) => {
-            check_key(&name)?;
-            limit("value", &value, VALUE_MAX)?;
+            check_pair(&name, &value)?;
             Action::AcquireLock { name, value, lease }
         }
         request::Operation::ReleaseLock(ReleaseLock { name, token }) => {
@@ -159,12 +155,10 @@ fn convert_transaction(transaction: proto::Transaction) -> Result<Transaction, E
 
 fn convert_condition(condition: proto::Condition, bytes: &mut usize) -> Result<Condition, Error> {
     let proto::Condition { key, test } = condition;
-    check_key(&key)?;
-    *bytes += key.len();
+    *bytes += check_key(&key)?;
     let test = match test.ok_or_else(|| malformed("a condition has no test"))? {
         condition::Test::Value(value) => {
-            limit("value to compare with", &value, VALUE_MAX)?;
-            *bytes += value.len();
+            *bytes += limit("value to compare with", &value, VALUE_MAX)?;
             Test::Value(value)
         }
         condition::Test::Exists(exists) => Test::Exists(exists),
@@ -176,51 +170,46 @@ fn convert_condition(condition: proto::Condition, bytes: &mut usize) -> Result<C
 
 fn convert_operation(operation: proto::Operation, bytes: &mut usize) -> Result<Operation, Error> {
     let operation = operation.operation.ok_or_else(|| malformed("an operation is empty"))?;
-    let (operation, size) = match operation {
+    Ok(match operation {
         operation::Operation::Read(key) => {
-            check_key(&key)?;
-            let size = key.len();
-            (Operation::Read(key), size)
+            *bytes += check_key(&key)?;
+            Operation::Read(key)
         }
         operation::Operation::Range(range) => {
-            let size = range.start.len() + range.end.len();
-            (Operation::Range(range_read(range)?), size)
+            *bytes += range.start.len() + range.end.len();
+            Operation::Range(range_read(range)?)
         }
         operation::Operation::Write(Write { key, value }) => {
-            check_key(&key)?;
-            limit("value", &value, VALUE_MAX)?;
-            let size = key.len() + value.len();
-            (Operation::Write { key, value, lease: 0 }, size)
+            *bytes += check_pair(&key, &value)?;
+            Operation::Write { key, value, lease: 0 }
         }
         operation::Operation::WriteWithLease(WriteWithLease { key, value, lease }) => {
-            check_key(&key)?;
-            limit("value", &value, VALUE_MAX)?;
-            let size = key.len() + value.len();
-            (Operation::Write { key, value, lease }, size)
+            *bytes += check_pair(&key, &value)?;
+            Operation::Write { key, value, lease }
         }
         operation::Operation::Append(proto::AppendValue { key, value }) => {
-            check_key(&key)?;
-            limit("value", &value, VALUE_MAX)?;
-            let size = key.len() + value.len();
-            (Operation::Append { key, value }, size)
+            *bytes += check_pair(&key, &value)?;
+            Operation::Append { key, value }
         }
         operation::Operation::Delete(key) => {
-            check_key(&key)?;
-            let size = key.len();
-            (Operation::Delete(key), size)
+            *bytes += check_key(&key)?;
+            Operation::Delete(key)
         }
-    };
-    *bytes += size;
-    Ok(operation)
+    })
 }
 
-fn check_key(key: &[u8]) -> Result<(), Error> {
+fn check_pair(key: &[u8], value: &[u8]) -> Result<usize, Error> {
+    Ok(check_key(key)? + limit("value", value, VALUE_MAX)?)
+}
+
+fn check_key(key: &[u8]) -> Result<usize, Error> {
     limit("key", key, KEY_MAX)
 }
 
-fn limit(what: &str, bytes: &[u8], most: usize) -> Result<(), Error> {
+/// Returns the size of `bytes` if it is within the limit.
+fn limit(what: &str, bytes: &[u8], most: usize) -> Result<usize, Error> {
     if bytes.len() <= most {
-        return Ok(());
+        return Ok(bytes.len());
     }
     let message = format!("the {what} has {} bytes; the limit is {most}", bytes.len());
     Err(not_applied(Reason::TooLarge, message))

@@ -16,7 +16,7 @@ use super::DriverHandle;
 use super::validate::key_range;
 use crate::kv::{ChangeBatch, KeyRange, TooOld};
 use crate::node::driver::watches::{NextChanges, PROGRESS_MAX};
-use crate::node::reply::not_applied;
+use crate::node::reply::{STOPPING, not_applied};
 use crate::node::results;
 use crate::proto::{Error, Reason, WatchRequest, WatchResponse};
 
@@ -97,7 +97,7 @@ async fn run(
                 return end_watch(from.saturating_sub(1), error, oldest);
             }
             Err(_) => {
-                let error = not_applied(Reason::Stopping, "the node is shutting down");
+                let error = not_applied(Reason::Stopping, STOPPING);
                 return end_watch(from.saturating_sub(1), error, 0);
             }
         }
