@@ -17,7 +17,7 @@
 #![expect(clippy::print_stdout, reason = "a bench says what it measured")]
 #![expect(clippy::unwrap_used, reason = "a bench may fail where it stands")]
 
-#[path = "../tests/nodes/child.rs"]
+#[path = "../tests/it/node/nodes/child.rs"]
 mod child;
 
 use std::collections::BTreeMap;

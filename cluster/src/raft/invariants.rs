@@ -1,7 +1,7 @@
 //! The invariants of a single node, checked after every step in debug builds and tests.
 //!
-//! [`simulator`](crate::simulator) and the model in `cluster/tests/model` see all nodes. They check
-//! the invariants that relate nodes to each other: election safety, log matching, leader
+//! [`simulator`](crate::simulator) and the model in `cluster/tests/it/model` see all nodes. They
+//! check the invariants that relate nodes to each other: election safety, log matching, leader
 //! completeness and state machine safety.
 
 use super::event::HardState;

@@ -84,7 +84,7 @@
 //! * A read returns the effects of every write that was acknowledged before the read began.
 //!
 //! [`Raft::check`] checks the invariants that concern a single node.
-//! [`simulator`](crate::simulator) and `cluster/tests/model` check the others.
+//! [`simulator`](crate::simulator) and `cluster/tests/it/model` check the others.
 //!
 //! # Reading order
 //!

@@ -274,8 +274,8 @@ fn with_the_bug_enospc_ack_acknowledged_entries_are_lost() {
     assert_eq!(marks[..2], [Mark::Reached, Mark::Triggered].map(|mark| (Bug::EnospcAck, mark)));
 }
 
-/// A segment that is too large for the disk leaves no partial file. `tests/full` covers a file size
-/// limit, as set by `ulimit -f`.
+/// A segment that is too large for the disk leaves no partial file. `tests/it/node/full.rs`
+/// covers a file size limit, as set by `ulimit -f`.
 #[test]
 fn a_real_directory_keeps_no_part_of_a_segment_that_finds_no_space() {
     let place = tempfile::tempdir().unwrap();

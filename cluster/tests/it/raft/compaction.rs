@@ -8,7 +8,7 @@
 //! * The state of a running node never becomes shorter.
 //! * In the end, all nodes have all entries. This fails if a node waits for a snapshot forever.
 
-use crate::network::{Network, SnapshotTransfer};
+use super::network::{Network, SnapshotTransfer};
 use cluster::bug::{Bug, Bugs, Mark};
 use cluster::raft::{Effect, Entry, NodeId, Role, Timer};
 use rand_chacha::ChaCha8Rng;

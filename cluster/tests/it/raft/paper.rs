@@ -1,7 +1,7 @@
 //! Tests named after the sections and figures of "In Search of an Understandable Consensus
 //! Algorithm (Extended Version)". Read them side by side with the paper.
 
-use crate::network::Network;
+use super::network::Network;
 use cluster::raft::{
     Body, Effect, Entry, Event, HardState, Message, NodeId, Payload, Position, Recovered,
     Rejection, Role, Snapshot, Term, Timer,

@@ -1,10 +1,10 @@
 //! Runs all scripts in `testdata/raft` and compares their output.
 //!
-//! `INSTA_UPDATE=always cargo test -p cluster golden` replaces the expected output in the scripts by
-//! the current one. Review the difference before you commit it. This file reads that variable
-//! itself: `insta` cannot keep an output between the commands of a script.
+//! `INSTA_UPDATE=always cargo test -p cluster --test it golden` replaces the expected output in the
+//! scripts by the current one. Review the difference before you commit it. This file reads that
+//! variable itself, because `insta` cannot keep an output between the commands of a script.
 
-use crate::script::Script;
+use super::script::Script;
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -24,7 +24,8 @@ use tokio::time::sleep;
 
 use super::testbed::{Testbed, attempt, until};
 use super::{downgrade, found, patient};
-use crate::nodes::{Answer, print_uncaptured, read, write};
+use crate::node::nodes::{Answer, read, write};
+use crate::print_uncaptured;
 
 /// The name of the cluster under test.
 const OWN: &str = "own";

@@ -65,7 +65,7 @@ impl Processes {
         let data = data.display();
         let (size, entries, join) = (self.segment_size, self.snapshot_entries, !is_founder(id));
         let settings = format!("{id}|{data}|{peer}|{client}|{size}|{entries}|{join}|{peers}");
-        let arguments = ["--ignored", "--exact", "node_process", "--nocapture"];
+        let arguments = ["--ignored", "--exact", "node::node_process", "--nocapture"];
         self.running.insert(id, child::start(&arguments, SETTINGS, &settings));
     }
 

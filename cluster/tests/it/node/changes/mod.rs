@@ -10,7 +10,7 @@ use cluster::proto::change_request::Change;
 use cluster::proto::{AddLearner, ErrorCode, Reason, Role, Voters};
 use tokio::time::sleep;
 
-use crate::nodes::{Answer, Nodes, read, write};
+use crate::node::nodes::{Answer, Nodes, read, write};
 
 fn learner(nodes: &Nodes, id: u64) -> Change {
     Change::AddLearner(AddLearner { id, address: nodes.peer_address(id) })

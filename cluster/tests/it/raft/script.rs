@@ -31,7 +31,7 @@
 //!
 //! In the output, `n1@2 → n3` is a message from node 1, in term 2, to node 3.
 
-use crate::network::Network;
+use super::network::Network;
 use cluster::bug::Bugs;
 use cluster::raft::{Change, Config, Event, Lease, Limits, Role, Timer};
 

@@ -7,7 +7,7 @@
 //! There is no clock: a seed determines what happens next. The cluster starts with three nodes, and
 //! three more can join.
 
-use crate::network::Network;
+use super::network::Network;
 use cluster::bug::{Bug, Bugs};
 use cluster::raft::{Change, Effect, Entry, Event, NodeId, Raft, Role, Term, Timer};
 use rand_chacha::ChaCha8Rng;

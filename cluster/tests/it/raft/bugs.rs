@@ -100,7 +100,7 @@ const COUNTED_LEARNERS: &[Promise] =
 /// A bug that needs several rare events in sequence. Finding it takes too long for the normal
 /// tests, which run its scenario in `scenarios` instead.
 const FIGURE_8: &[Row] = &[Row(Bug::Fig8, 5, 60_000, MISSING_ENTRIES)];
-/// A bug that takes too long to find with the simulator. The model in `tests/model` finds it.
+/// A bug that takes too long to find with the simulator. The model in `tests/it/model` finds it.
 const LATE_RESPONSES: &[Row] =
     &[Row(Bug::StaleAeReply, 5, 60_000, &[LeaderCompleteness, DurableQuorum, StateMachineSafety])];
 
@@ -108,9 +108,9 @@ const LATE_RESPONSES: &[Row] =
 const FOUND_ELSEWHERE: [(Bug, &str); 14] = [
     (
         Bug::TransferKeepsLease,
-        "tests/raft/scenarios.rs: the successor must lead while the lease lasts",
+        "tests/it/raft/scenarios.rs: the successor must lead while the lease lasts",
     ),
-    (Bug::TransferStuck, "tests/raft/scenarios.rs: the next change of leader ends it"),
+    (Bug::TransferStuck, "tests/it/raft/scenarios.rs: the next change of leader ends it"),
     (Bug::RetryDoubleApply, "harness/tests/it/simulate.rs: only clients notice"),
     (Bug::CasAtLeader, "harness/tests/it/simulate.rs: only clients notice"),
     (Bug::RetryForgetsAnswer, "harness/tests/it/simulate.rs: only clients notice"),
@@ -119,8 +119,8 @@ const FOUND_ELSEWHERE: [(Bug, &str); 14] = [
     (Bug::EnospcAck, "src/wal/full_tests.rs: simulated disks are never full"),
     (Bug::WatchDropsChange, WATCHES),
     (Bug::WatchSkipsGap, WATCHES),
-    (Bug::WatchRepeatsChange, "tests/operations: simulated clients use no watches"),
-    (Bug::RangeFromAnyNode, "tests/operations: simulated clients read single keys"),
+    (Bug::WatchRepeatsChange, "tests/it/node/operations.rs: simulated clients use no watches"),
+    (Bug::RangeFromAnyNode, "tests/it/node/operations.rs: simulated clients read single keys"),
     (Bug::TransactionAtLeader, TRANSACTIONS),
     (Bug::TransactionInHalves, TRANSACTIONS),
 ];

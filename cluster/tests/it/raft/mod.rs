@@ -16,7 +16,6 @@ mod bugs;
 mod churn;
 mod compaction;
 mod golden;
-mod machine;
 mod membership;
 mod network;
 mod paper;

@@ -18,7 +18,7 @@ use cluster::wal::Directory;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::nodes::{Answer, Client};
+use crate::node::nodes::{Answer, Client};
 
 /// The time limit of every wait.
 const TIMEOUT: Duration = Duration::from_secs(20);

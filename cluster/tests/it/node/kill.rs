@@ -13,8 +13,8 @@ use std::time::Duration;
 use cluster::proto::{ErrorCode, Request};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::nodes::processes::Processes;
-use crate::nodes::{Answer, Client, read, write};
+use super::nodes::processes::Processes;
+use super::nodes::{Answer, Client, read, write};
 
 const WRITERS: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(20);

@@ -19,7 +19,7 @@
 //! can be lost at any time, which makes room for new messages. Without `loss`, a message that is
 //! never delivered represents a lost one.
 
-use crate::clients::Clients;
+use super::clients::Clients;
 use crate::machine::Machine;
 use cluster::bug::{Bug, Bugs};
 use cluster::raft::{
@@ -382,6 +382,6 @@ impl Model for ClusterModel {
     }
 
     fn properties(&self) -> Vec<stateright::Property<ClusterModel>> {
-        crate::properties::of(self)
+        super::properties::of(self)
     }
 }

@@ -1,7 +1,7 @@
 //! The safety properties, and the reachability properties that show that the model's bounds are
 //! wide enough.
 
-use crate::world::{ClusterModel, World};
+use super::world::{ClusterModel, World};
 use cluster::raft::{Body, Message};
 use stateright::Property;
 

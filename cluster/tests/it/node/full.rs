@@ -7,8 +7,8 @@ use std::time::Duration;
 use cluster::proto::{ErrorCode, Reason};
 use tokio::time::sleep;
 
-use crate::nodes::processes::Processes;
-use crate::nodes::{Answer, Client, read, write};
+use super::nodes::processes::Processes;
+use super::nodes::{Answer, Client, read, write};
 
 /// The file size limit in bytes. An existing segment can still be written, but no larger one can be
 /// created.
@@ -71,7 +71,7 @@ async fn a_node_whose_files_may_not_grow_refuses_writes_and_recovers() {
     write_until(&mut client, &Answer::Done, "second").await;
     let process = nodes.process_id(1);
     if !limit_files(process, &FILE_SIZE_LIMIT.to_string()) {
-        crate::nodes::print_uncaptured(
+        crate::print_uncaptured(
             "SKIPPED: there is no prlimit here to limit the files of a process",
         );
         return;

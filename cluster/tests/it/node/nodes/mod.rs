@@ -6,7 +6,6 @@ mod child;
 pub(crate) mod processes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write as _;
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
@@ -401,10 +400,4 @@ pub(crate) fn request(operation: request::Operation) -> Request {
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
-}
-
-/// Prints a message even if the test output is captured, for example to report a skipped test.
-pub(crate) fn print_uncaptured(what: &str) {
-    let mut output = std::io::stderr().lock();
-    writeln!(output, "{what}").unwrap();
 }

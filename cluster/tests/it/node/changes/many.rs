@@ -19,8 +19,8 @@ use cluster::proto::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::nodes::processes::Processes;
-use crate::nodes::{Answer, Client, read, write};
+use crate::node::nodes::processes::Processes;
+use crate::node::nodes::{Answer, Client, read, write};
 
 /// The maximum time without an acknowledged write.
 const WRITE_GAP_MAX: Duration = Duration::from_secs(10);
@@ -237,5 +237,5 @@ async fn members_come_and_go_under_load_and_nothing_is_lost() {
         start.elapsed().as_secs_f64(),
     );
     assert!(written > rounds * 10, "{summary}");
-    crate::nodes::print_uncaptured(&summary);
+    crate::print_uncaptured(&summary);
 }

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::testbed::Testbed;
 use super::{SEVERAL_ELECTIONS, downgrade, patient};
-use crate::nodes::{Answer, read, write};
+use crate::node::nodes::{Answer, read, write};
 
 /// Returns the older directories of founders 1 and 2. Node 1 has led, and founder 3 has never run.
 async fn two_of_three() -> Testbed {

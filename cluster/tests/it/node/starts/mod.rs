@@ -11,7 +11,7 @@ use cluster::proto::AddLearner;
 use cluster::proto::change_request::Change;
 use tokio::time::sleep;
 
-use crate::nodes::{Answer, read, write};
+use crate::node::nodes::{Answer, read, write};
 use testbed::{ELECTION, Testbed, attempt, until};
 
 /// Long enough for several elections, and for every node to call every other one.

@@ -4,7 +4,7 @@
 //! This file also contains the shortest scenario for each deliberate bug of membership changes.
 //! Each scenario runs with and without the bug, and must be safe without it.
 
-use crate::network::Network;
+use super::network::Network;
 use cluster::bug::{Bug, Bugs, Mark};
 use cluster::raft::{
     Body, Change, Effect, Entry, Event, Message, NodeId, Payload, Position, Rejection, Role, Timer,

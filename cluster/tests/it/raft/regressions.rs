@@ -8,8 +8,8 @@
 //! examples) and openraft #1494 (the roadmap to a stable API). toydb's list of missing features is
 //! not about bugs either; this cluster has those features.
 
-use crate::network::Network;
-use crate::scenarios::{cluster_with, receive};
+use super::network::Network;
+use super::scenarios::{cluster_with, receive};
 use cluster::bug::{Bug, Bugs};
 use cluster::raft::{
     Body, Change, Configuration, Effect, Entry, Event, HardState, Index, Message, NodeId, Payload,

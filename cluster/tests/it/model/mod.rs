@@ -18,15 +18,12 @@
 //! fits within the bounds must be found, and a search that is cut short fails.
 
 mod clients;
-#[allow(dead_code, reason = "shared with the tests of the core, which use more of it")]
-#[path = "../raft/machine.rs"]
-mod machine;
 mod properties;
 mod world;
 
+use crate::print_uncaptured;
 use cluster::bug::{Bug, Bugs};
 use stateright::{Checker, HasDiscoveries, Model};
-use std::io::Write;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 use world::ClusterModel;
@@ -34,12 +31,6 @@ use world::ClusterModel;
 /// The maximum number of states in a search. A higher number would indicate a mistake in the bounds
 /// of the model.
 const STATES_MAX: usize = 60_000_000;
-
-/// Prints a line even if the test output is captured.
-fn print_uncaptured(text: &str) {
-    let mut output = std::io::stderr().lock();
-    writeln!(output, "{text}").expect("stderr takes a line");
-}
 
 /// Returns the peak memory of this process in MB.
 fn peak_memory() -> u64 {

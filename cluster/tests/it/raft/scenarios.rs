@@ -3,7 +3,7 @@
 //!
 //! Each scenario runs twice: the violation must occur with the bug, and must not occur without it.
 
-use crate::network::Network;
+use super::network::Network;
 use cluster::bug::{Bug, Bugs, Mark};
 use cluster::raft::{
     Body, Change, Config, Effect, Entry, Event, HardState, Lease, Message, NodeId, Payload,
