@@ -172,27 +172,40 @@ const ALWAYS_REACHED: [Bug; 9] = [
     Bug::Fig8,
 ];
 
-#[tokio::test]
-async fn with_each_bug_a_cluster_still_serves_and_counts() {
-    for bug in Bug::ALL {
-        let nodes = Nodes::start_with(3, bug.into(), |config| {
-            let of_snapshots = config.bugs.iter().any(|bug| bug.name().starts_with("snapshot-"));
-            config.snapshot_entries = u64::from(of_snapshots);
-        });
-        let leader = nodes.leader().await;
-        let mut client = nodes.client(leader).await;
-        let session = client.open_session().await.unwrap();
-        let retry = Request { session, sequence: 1, ..write("k", "1") };
-        assert_eq!(client.execute(retry.clone()).await, Answer::Done, "{bug}");
-        assert_eq!(client.execute(retry).await, Answer::Done, "{bug}");
-        assert_eq!(client.execute(cas("k", Some("1"), "2")).await, Answer::Swapped, "{bug}");
-        assert_eq!(client.execute(read("k")).await, Answer::value("2"), "{bug}");
-        let counts = bug_counters::read(&nodes.bug_counters(leader)).unwrap();
-        let reached = counts.iter().find(|count| count.bug == bug).unwrap().reached;
-        let always = ALWAYS_REACHED.contains(&bug);
-        assert!(reached > 0 || !always, "{bug} was not reached");
-        assert!(counts.iter().all(|count| count.bug == bug || count.reached == 0), "{bug}");
-    }
+/// The clusters mostly wait, for an election or for a node to stop, so several run at once.
+#[test]
+fn with_each_bug_a_cluster_still_serves_and_counts() {
+    const AT_ONCE: usize = 5;
+    std::thread::scope(|scope| {
+        for bugs in Bug::ALL.chunks(Bug::ALL.len().div_ceil(AT_ONCE)) {
+            scope.spawn(move || bugs.iter().copied().for_each(serves_and_counts));
+        }
+    });
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn serves_and_counts(bug: Bug) {
+    let nodes = Nodes::start_with(3, bug.into(), |config| {
+        let of_snapshots = config.bugs.iter().any(|bug| bug.name().starts_with("snapshot-"));
+        config.snapshot_entries = u64::from(of_snapshots);
+        // Only node 1 campaigns, so that a busy machine does not change the leader.
+        if config.id != 1 {
+            config.election = Duration::from_secs(5);
+        }
+    });
+    let leader = nodes.leader().await;
+    let mut client = nodes.client(leader).await;
+    let session = client.open_session().await.expect("a session");
+    let retry = Request { session, sequence: 1, ..write("k", "1") };
+    assert_eq!(client.execute(retry.clone()).await, Answer::Done, "{bug}");
+    assert_eq!(client.execute(retry).await, Answer::Done, "{bug}");
+    assert_eq!(client.execute(cas("k", Some("1"), "2")).await, Answer::Swapped, "{bug}");
+    assert_eq!(client.execute(read("k")).await, Answer::value("2"), "{bug}");
+    let counts = bug_counters::read(&nodes.bug_counters(leader)).expect("the counters");
+    let reached = counts.iter().find(|count| count.bug == bug).expect("its counter").reached;
+    let always = ALWAYS_REACHED.contains(&bug);
+    assert!(reached > 0 || !always, "{bug} was not reached");
+    assert!(counts.iter().all(|count| count.bug == bug || count.reached == 0), "{bug}");
 }
 
 /// A node that was down catches up from a snapshot. It has the shortest election timeout, so it

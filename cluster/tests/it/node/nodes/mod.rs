@@ -277,10 +277,9 @@ impl Nodes {
 
 impl Drop for Nodes {
     fn drop(&mut self) {
-        for (_, RunningNode { stop, thread }) in std::mem::take(&mut self.running) {
-            drop(stop);
-            drop(thread.join());
-        }
+        // Each node takes a while to stop, so all get their signal before the first one is awaited.
+        let threads = std::mem::take(&mut self.running).into_values().map(|node| node.thread);
+        threads.collect::<Vec<_>>().into_iter().for_each(|thread| drop(thread.join()));
     }
 }
 

@@ -126,11 +126,17 @@ impl Testbed {
         thread.join().unwrap()
     }
 
-    /// Stops all nodes, and checks that none had stopped by itself.
+    /// Stops all nodes at once, and checks that none had stopped by itself.
     pub(super) async fn stop_all(&mut self) {
-        for place in 1..=5 {
-            self.stop(place).await.unwrap();
-        }
+        let threads = self.signal_all();
+        let are_finished = async || threads.iter().all(JoinHandle::is_finished).then_some(());
+        until("the nodes stop", are_finished).await;
+        threads.into_iter().for_each(|thread| thread.join().unwrap().unwrap());
+    }
+
+    /// Tells all nodes to stop, and returns their threads.
+    fn signal_all(&mut self) -> Vec<JoinHandle<Result<(), NodeError>>> {
+        std::mem::take(&mut self.running).into_values().map(|node| node.thread).collect()
     }
 
     pub(super) fn is_running(&self, place: Place) -> bool {
@@ -183,8 +189,7 @@ impl Testbed {
 
 impl Drop for Testbed {
     fn drop(&mut self) {
-        let threads = std::mem::take(&mut self.running).into_values().map(|node| node.thread);
-        threads.collect::<Vec<_>>().into_iter().for_each(|thread| drop(thread.join()));
+        self.signal_all().into_iter().for_each(|thread| drop(thread.join()));
     }
 }
 
