@@ -18,16 +18,15 @@ mod snapshot;
 mod validate;
 mod watch;
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tokio_stream::{Stream, StreamExt};
+use tokio_stream::StreamExt;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
@@ -248,8 +247,7 @@ pub(super) fn serve_clients(
 ) -> JoinHandle<Result<(), tonic::transport::Error>> {
     let service = client::ClientService::new(driver, forwarder);
     let kv = KvServer::new(service.clone()).max_decoding_message_size(REQUEST_MAX);
-    let routes = Routes { kv, admin: AdminServer::new(service) };
-    tokio::spawn(server().serve_with_incoming(routes, incoming(listener)))
+    spawn(Routes::Clients(kv, AdminServer::new(service)), listener)
 }
 
 /// Runs the service for the other nodes.
@@ -260,24 +258,20 @@ pub(super) fn serve_peers(
     let service = PeerServer::new(peer::PeerService::new(driver))
         .max_decoding_message_size(PEER_MESSAGE_MAX)
         .max_encoding_message_size(PEER_MESSAGE_MAX);
-    tokio::spawn(server().serve_with_incoming(service, incoming(listener)))
+    spawn(Routes::Peers(service), listener)
 }
 
-fn server() -> Server {
-    Server::builder()
+fn spawn(routes: Routes, listener: TcpListener) -> JoinHandle<Result<(), tonic::transport::Error>> {
+    let incoming = TcpIncoming::from(listener)
+        .with_nodelay(Some(true))
+        .map(|accepted| accepted.map(BufferedConnection::new));
+    let server = Server::builder()
         .max_concurrent_streams(CONNECTION_STREAMS_MAX)
         .initial_stream_window_size(FLOW_CONTROL_WINDOW)
         .initial_connection_window_size(FLOW_CONTROL_WINDOW)
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .http2_max_pending_accept_reset_streams(Some(RESETS_MAX))
-        .http2_max_local_error_reset_streams(Some(RESETS_MAX))
-}
-
-fn incoming(
-    listener: TcpListener,
-) -> impl Stream<Item = io::Result<BufferedConnection<TcpStream>>> {
-    TcpIncoming::from(listener)
-        .with_nodelay(Some(true))
-        .map(|accepted| accepted.map(BufferedConnection::new))
+        .http2_max_local_error_reset_streams(Some(RESETS_MAX));
+    tokio::spawn(server.serve_with_incoming(routes, incoming))
 }

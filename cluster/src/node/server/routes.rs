@@ -1,4 +1,4 @@
-//! Routes requests on the client port to one of two services.
+//! Routes the requests on a port to its services.
 //!
 //! A path prefix check is enough for two services. tonic's own router supports any number of
 //! services and paths, but it boxes and clones the services several times for each request.
@@ -9,57 +9,46 @@ use std::task::{Context, Poll};
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
-use tonic::server::NamedService;
 
-/// The services for clients and for operators on one port.
+use super::client::ClientService;
+use super::peer::PeerService;
+use crate::proto::admin_server::{self, AdminServer};
+use crate::proto::kv_server::KvServer;
+use crate::proto::peer_server::PeerServer;
+
+/// The services of a port. Both ports use this one type, because the whole HTTP server is compiled
+/// again for each type of service.
 #[derive(Clone)]
-pub(super) struct Routes<K, A> {
-    pub(super) kv: K,
-    pub(super) admin: A,
+pub(super) enum Routes {
+    /// The services for clients and for operators.
+    Clients(KvServer<ClientService>, AdminServer<ClientService>),
+    /// The service for the other nodes.
+    Peers(PeerServer<PeerService>),
 }
 
-/// Checks whether a path (`/package.Service/Method`) belongs to service `S`.
-fn is_for<S: NamedService>(path: &str) -> bool {
-    let path = path.strip_prefix('/').and_then(|path| path.strip_prefix(S::NAME));
+/// Checks whether a path (`/package.Service/Method`) belongs to the service for operators.
+fn is_for_admin(path: &str) -> bool {
+    let path =
+        path.strip_prefix('/').and_then(|path| path.strip_prefix(admin_server::SERVICE_NAME));
     path.is_some_and(|method| method.starts_with('/'))
 }
 
-type ResponseFuture = BoxFuture<Response<Body>, Infallible>;
-
-impl<K, A> Service<Request<Body>> for Routes<K, A>
-where
-    K: Service<
-            Request<Body>,
-            Response = Response<Body>,
-            Error = Infallible,
-            Future = ResponseFuture,
-        >,
-    A: Service<
-            Request<Body>,
-            Response = Response<Body>,
-            Error = Infallible,
-            Future = ResponseFuture,
-        > + NamedService,
-{
+impl Service<Request<Body>> for Routes {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = ResponseFuture;
+    type Future = BoxFuture<Response<Body>, Infallible>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // Both services are always ready, but callers must poll them before each call.
-        if self.kv.poll_ready(context)?.is_pending() {
-            return Poll::Pending;
-        }
-        self.admin.poll_ready(context)
+    /// The generated services are always ready.
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
     }
 
-    /// Passes a request to its service. If the path belongs to neither service, the key-value
-    /// service answers "unimplemented".
-    fn call(&mut self, request: Request<Body>) -> ResponseFuture {
-        if is_for::<A>(request.uri().path()) {
-            self.admin.call(request)
-        } else {
-            self.kv.call(request)
+    /// Passes a request to its service. A service answers "unimplemented" to an unknown path.
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        match self {
+            Routes::Clients(_, admin) if is_for_admin(request.uri().path()) => admin.call(request),
+            Routes::Clients(kv, _) => kv.call(request),
+            Routes::Peers(peer) => peer.call(request),
         }
     }
 }
