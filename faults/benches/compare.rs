@@ -1,4 +1,4 @@
-//! Compares the hub with haproxy and with a direct connection, by added latency for a 1 KiB round trip, throughput and
+//! Compares the proxy with haproxy and with a direct connection, by added latency for a 1 KiB round trip, throughput and
 //! CPU time. Also measures how closely a slow link matches its configured pace, and how long bytes keep arriving after
 //! a request to hold their link.
 //!
@@ -11,7 +11,7 @@
 
 #![expect(clippy::print_stdout, reason = "a benchmark that prints its own table")]
 
-use faults::proxy::{Hub, Upstream};
+use faults::proxy::{Proxies, Upstream};
 use faults::{Heal, Link, LinkRule, NetworkPlan, Pace};
 use history::NodeId;
 use std::future::Future;
@@ -61,7 +61,7 @@ fn echo() -> SocketAddr {
     address
 }
 
-/// A path from the client to the echo server: direct, through the hub or through haproxy.
+/// A path from the client to the echo server: direct, through the proxy or through haproxy.
 struct Path {
     name: &'static str,
     address: SocketAddr,
@@ -87,7 +87,7 @@ fn threads(pid: &str, named: Option<&str>) -> Vec<std::path::PathBuf> {
     chosen.map(|task| task.path().join("schedstat")).collect()
 }
 
-/// A haproxy process with one thread, like the hub. The process is killed on drop.
+/// A haproxy process with one thread, like the proxy. The process is killed on drop.
 struct Haproxy {
     child: Child,
     _folder: tempfile::TempDir,
@@ -228,12 +228,12 @@ fn load() -> String {
 }
 
 /// Measures how long bytes keep arriving after a call to hold their link. The sender and the receiver are separate
-/// threads, and other connections keep the hub busy.
-fn calls(hub: &Hub, held: Link, through: SocketAddr, busy: SocketAddr) {
+/// threads, and other connections keep the proxy busy.
+fn calls(proxies: &Proxies, held: Link, through: SocketAddr, busy: SocketAddr) {
     let start = Instant::now();
     let clock = move || u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
     let (last, stop) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
-    let stream = std::net::TcpStream::connect(through).expect("the hub listens");
+    let stream = std::net::TcpStream::connect(through).expect("the proxy listens");
     stream.set_nodelay(true).expect("a socket option");
     let (mut writer, mut reader) = (stream.try_clone().expect("a descriptor"), stream);
     let (arrived, stopped) = (Arc::clone(&last), Arc::clone(&stop));
@@ -255,7 +255,7 @@ fn calls(hub: &Hub, held: Link, through: SocketAddr, busy: SocketAddr) {
         alone(async move {
             let mut streams = Vec::new();
             for _ in 0..8 {
-                streams.push(TcpStream::connect(busy).await.expect("the hub listens"));
+                streams.push(TcpStream::connect(busy).await.expect("the proxy listens"));
             }
             while !idle.load(SeqCst) {
                 drive(&mut streams, Duration::from_millis(50), &mut Vec::new()).await;
@@ -266,10 +266,13 @@ fn calls(hub: &Hub, held: Link, through: SocketAddr, busy: SocketAddr) {
     alone(async {
         for _ in 0..CALLS {
             let called = clock();
-            hub.apply(NetworkPlan::hold([held], Heal::Deliver)).await.expect("the hub answers");
+            proxies
+                .apply(NetworkPlan::hold([held], Heal::Deliver))
+                .await
+                .expect("the proxy answers");
             tokio::time::sleep(Duration::from_millis(2)).await;
             times.push(last.load(SeqCst).saturating_sub(called) as f64 / 1e6);
-            hub.apply(NetworkPlan::default()).await.expect("the hub answers");
+            proxies.apply(NetworkPlan::default()).await.expect("the proxy answers");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     });
@@ -289,7 +292,7 @@ fn calls(hub: &Hub, held: Link, through: SocketAddr, busy: SocketAddr) {
 
 /// Sends `bytes` to the echo server and back over a new connection. Returns the throughput in bytes per second.
 async fn bulk(through: SocketAddr, bytes: usize) -> f64 {
-    let stream = TcpStream::connect(through).await.expect("the hub listens");
+    let stream = TcpStream::connect(through).await.expect("the proxy listens");
     let (mut reader, mut writer) = stream.into_split();
     let begin = Instant::now();
     let sending = async {
@@ -308,7 +311,7 @@ async fn bulk(through: SocketAddr, bytes: usize) -> f64 {
 
 /// Measures how closely a slow link matches its pace in three cases: a rate limit, a latency, and a bulk transfer under
 /// that latency.
-fn paces(hub: &Hub, slow: Link, through: &Path) {
+fn paces(proxies: &Proxies, slow: Link, through: &Path) {
     // The echo server only replies to complete messages, so every transfer is a multiple of their size.
     const RATE: u64 = 1 << 20;
     const LATENCY: Duration = Duration::from_millis(20);
@@ -318,19 +321,20 @@ fn paces(hub: &Hub, slow: Link, through: &Path) {
     alone(async {
         let mut ratios: Vec<[f64; 3]> = Vec::new();
         for _ in 0..ROUNDS {
-            hub.apply(rule(LinkRule { pace, ..LinkRule::default() }))
+            proxies
+                .apply(rule(LinkRule { pace, ..LinkRule::default() }))
                 .await
-                .expect("the hub answers");
+                .expect("the proxy answers");
             let rate = bulk(through.address, RATE as usize).await / RATE as f64;
-            hub.apply(NetworkPlan::default()).await.expect("the hub answers");
+            proxies.apply(NetworkPlan::default()).await.expect("the proxy answers");
             let free = bulk(through.address, 4 << 20).await;
-            hub.apply(rule(LinkRule::delayed(LATENCY))).await.expect("the hub answers");
+            proxies.apply(rule(LinkRule::delayed(LATENCY))).await.expect("the proxy answers");
             let late = bulk(through.address, 4 << 20).await;
             let mut streams =
-                vec![TcpStream::connect(through.address).await.expect("the hub listens")];
+                vec![TcpStream::connect(through.address).await.expect("the proxy listens")];
             let mut times = Vec::new();
             drive(&mut streams, SPAN, &mut times).await;
-            hub.apply(NetworkPlan::default()).await.expect("the hub answers");
+            proxies.apply(NetworkPlan::default()).await.expect("the proxy answers");
             let p50 = median(times.iter().map(|time| *time as f64 / 1e6).collect());
             ratios.push([rate, p50, late / free]);
         }
@@ -353,13 +357,13 @@ fn main() {
     }
     let echo = echo();
     let nodes = [NodeId(1), NodeId(2), NodeId(3)];
-    let hub = Hub::start(&nodes).expect("the hub starts");
+    let proxies = Proxies::start(&nodes).expect("the proxy starts");
     for node in nodes {
-        hub.set_upstream(node, Some(Upstream { peer: echo, client: echo }));
+        proxies.set_upstream(node, Some(Upstream { peer: echo, client: echo }));
     }
     let port =
-        |from: usize, to: usize| hub.peer_address(nodes[from], nodes[to]).expect("two nodes");
-    // The hub's thread sets its own name after it starts, so it may take a moment until the name appears.
+        |from: usize, to: usize| proxies.peer_address(nodes[from], nodes[to]).expect("two nodes");
+    // The proxy's thread sets its own name after it starts, so it may take a moment until the name appears.
     let deadline = Instant::now() + Duration::from_secs(5);
     let mut clocks = threads("self", Some("proxies"));
     while clocks.is_empty() && Instant::now() < deadline {
@@ -381,7 +385,7 @@ fn main() {
         }
     };
     compare(&paths);
-    paces(&hub, Link::new(nodes[0], nodes[1]), &paths[1]);
-    calls(&hub, Link::new(nodes[1], nodes[0]), port(0, 1), port(2, 1));
+    paces(&proxies, Link::new(nodes[0], nodes[1]), &paths[1]);
+    calls(&proxies, Link::new(nodes[1], nodes[0]), port(0, 1), port(2, 1));
     drop(other);
 }

@@ -1,10 +1,10 @@
-//! Measures the latency that the hub adds to a round trip of 1 KiB over loopback on one connection,
+//! Measures the latency that the proxy adds to a round trip of 1 KiB over loopback on one connection,
 //! and how long it takes to apply a plan while that connection is busy.
 //!
 //! Run it with `cargo bench -p faults`; the figures are in `docs/results.md`.
 
 use criterion::{Criterion, criterion_group, criterion_main};
-use faults::proxy::{Hub, Upstream};
+use faults::proxy::{Proxies, Upstream};
 use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use std::io::{Read, Write};
@@ -46,9 +46,9 @@ fn connect(address: SocketAddr) -> TcpStream {
 fn benches(criterion: &mut Criterion) {
     let echo = echo();
     let nodes = [NodeId(1), NodeId(2), NodeId(3)];
-    let hub = Hub::start(&nodes).expect("the hub starts");
-    hub.set_upstream(nodes[1], Some(Upstream { peer: echo, client: echo }));
-    let through = hub.peer_address(nodes[0], nodes[1]).expect("the hub knows both");
+    let proxies = Proxies::start(&nodes).expect("the proxy starts");
+    proxies.set_upstream(nodes[1], Some(Upstream { peer: echo, client: echo }));
+    let through = proxies.peer_address(nodes[0], nodes[1]).expect("the proxy knows both");
     for (name, address) in [("round trip, direct", echo), ("round trip, hub", through)] {
         let mut stream = connect(address);
         criterion.bench_function(name, |bencher| bencher.iter(|| round_trip(&mut stream)));
@@ -64,9 +64,9 @@ fn benches(criterion: &mut Criterion) {
     // The plan does not hold the links of the busy connection, so its traffic continues.
     let plan = NetworkPlan::hold([Link::new(nodes[0], nodes[2])], Heal::Deliver);
     criterion.bench_function("apply a plan", |bencher| {
-        bencher.iter(|| runtime.block_on(hub.apply(plan.clone())).expect("the hub answers"));
+        bencher.iter(|| runtime.block_on(proxies.apply(plan.clone())).expect("the proxy answers"));
     });
-    std::mem::forget(hub);
+    std::mem::forget(proxies);
 }
 
 criterion_group!(proxy, benches);

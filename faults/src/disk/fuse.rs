@@ -58,51 +58,43 @@ pub(super) struct Header {
 
 impl Header {
     /// Splits a request into its header and its arguments.
-    pub(super) fn parse(request: &[u8]) -> Option<(Self, Arguments<'_>)> {
-        let mut fields = Arguments(request);
+    pub(super) fn parse(request: &[u8]) -> nix::Result<(Self, Arguments<'_>)> {
+        let mut arguments = Arguments(request);
+        let mut fields = Arguments(arguments.bytes(HEADER_BYTES)?);
         fields.u32()?;
         let operation = fields.u32()?;
         let (unique, inode) = (fields.u64()?, fields.u64()?);
-        fields.skip(8)?;
+        fields.bytes(8)?;
         let thread = fields.u32()?.cast_signed();
-        Some((Self { operation, unique, inode, thread }, Arguments(request.get(HEADER_BYTES..)?)))
+        Ok((Self { operation, unique, inode, thread }, arguments))
     }
 }
 
-/// The arguments that have not been read yet.
+/// The arguments that have not been read yet. Reading a missing or malformed argument fails with `EINVAL`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Arguments<'a>(&'a [u8]);
 
 impl<'a> Arguments<'a> {
-    pub(super) fn u32(&mut self) -> Option<u32> {
-        let (bytes, rest) = self.0.split_first_chunk()?;
-        self.0 = rest;
-        Some(u32::from_ne_bytes(*bytes))
+    pub(super) fn u32(&mut self) -> nix::Result<u32> {
+        self.array().map(u32::from_ne_bytes)
     }
 
-    pub(super) fn u64(&mut self) -> Option<u64> {
-        let (bytes, rest) = self.0.split_first_chunk()?;
-        self.0 = rest;
-        Some(u64::from_ne_bytes(*bytes))
+    pub(super) fn u64(&mut self) -> nix::Result<u64> {
+        self.array().map(u64::from_ne_bytes)
     }
 
-    pub(super) fn skip(&mut self, bytes: usize) -> Option<()> {
-        self.0 = self.0.get(bytes..)?;
-        Some(())
+    fn array<const N: usize>(&mut self) -> nix::Result<[u8; N]> {
+        self.bytes(N)?.try_into().map_err(|_| Errno::EINVAL)
     }
 
-    pub(super) fn bytes(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (bytes, rest) = self.0.split_at_checked(length)?;
-        self.0 = rest;
-        Some(bytes)
+    pub(super) fn bytes(&mut self, length: usize) -> nix::Result<&'a [u8]> {
+        self.0.split_off(..length).ok_or(Errno::EINVAL)
     }
 
-    /// Reads a name. Returns `None` if it is not valid UTF-8.
-    pub(super) fn name(&mut self) -> Option<&'a str> {
-        let end = self.0.iter().position(|byte| *byte == 0)?;
-        let name = std::str::from_utf8(&self.0[..end]).ok()?;
-        self.0 = &self.0[end + 1..];
-        Some(name)
+    /// Reads a name, which must be valid UTF-8.
+    pub(super) fn name(&mut self) -> nix::Result<&'a str> {
+        let end = self.0.iter().position(|byte| *byte == 0).ok_or(Errno::EINVAL)?;
+        std::str::from_utf8(&self.bytes(end + 1)?[..end]).map_err(|_| Errno::EINVAL)
     }
 }
 
@@ -146,13 +138,12 @@ impl Body {
     }
 }
 
-/// Returns the reply to `INIT`, the first request, or `None` if the kernel speaks an unsupported
-/// version.
-pub(super) fn init_reply(mut arguments: Arguments<'_>) -> Option<Vec<u8>> {
+/// Returns the reply to `INIT`, the first request. Fails if the kernel speaks an unsupported version.
+pub(super) fn init_reply(mut arguments: Arguments<'_>) -> nix::Result<Vec<u8>> {
     let (major, minor) = (arguments.u32()?, arguments.u32()?);
     let (read_ahead, offered) = (arguments.u32()?, arguments.u32()?);
     if major != MAJOR || minor < MINOR {
-        return None;
+        return Err(Errno::EPROTO);
     }
     let mut body = Body::default();
     body.u32(MAJOR).u32(MINOR).u32(read_ahead).u32(offered & WANTED_FEATURES);
@@ -162,7 +153,7 @@ pub(super) fn init_reply(mut arguments: Arguments<'_>) -> Option<Vec<u8>> {
     for _ in 0..8 {
         body.u32(0);
     }
-    Some(body.0)
+    Ok(body.0)
 }
 
 /// Returns the reply to a lookup. It disables caching in the kernel, so a power loss is visible at once.
@@ -241,9 +232,7 @@ mod tests {
         let mut offer = Body::default();
         offer.u32(7).u32(40).u32(4096).u32(u32::MAX);
         assert_eq!(init_reply(Arguments(&offer.0)).unwrap().len(), 64);
-        assert!(
-            init_reply(Arguments(&[8, 0, 0, 0, 40, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])).is_none()
-        );
+        assert!(init_reply(Arguments(&[8, 0, 0, 0, 40, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0])).is_err());
         let failed = encode_reply(3, Err(Errno::ENOENT));
         assert_eq!((failed.len(), &failed[4..8]), (16, &(-2_i32).to_ne_bytes()[..]));
     }
@@ -260,10 +249,10 @@ mod tests {
 
     #[test]
     fn what_is_short_is_no_request() {
-        assert!(Header::parse(&[0; 39]).is_none());
+        assert!(Header::parse(&[0; 39]).is_err());
         let (_, mut arguments) = Header::parse(&[0; 47]).unwrap();
-        assert!(arguments.u64().is_none());
-        assert!(Arguments(b"name without end").name().is_none());
-        assert!(Arguments(&[0xff, 0]).name().is_none());
+        assert!(arguments.u64().is_err());
+        assert!(Arguments(b"name without end").name().is_err());
+        assert!(Arguments(&[0xff, 0]).name().is_err());
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! | module | what it is |
 //! |---|---|
-//! | `control` | functions that the disk faults share |
 //! | `content` | the bytes of one version of a file |
 //! | `crash_point` | a moment in the sequence of renames and syncs, at which a disk stops |
 //! | `file` | a file with its live and its durable version |
@@ -23,22 +22,16 @@
 //! are no file times either: the sequence number of the last write is returned instead. File locks are left to the
 //! kernel.
 
-pub(crate) mod bit_flip;
 mod content;
-pub(crate) mod control;
 mod crash_point;
-pub(crate) mod error;
 mod file;
-pub(crate) mod full;
 mod fuse;
-pub(crate) mod hang;
 pub mod model;
 pub mod mount;
 pub mod namespace;
-pub(crate) mod power_loss;
-pub(crate) mod slow;
 
-use crate::error::{BoxFuture, EnvironmentError};
+use crate::error::TryFuture;
+pub use crate::released::disk::*;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -173,46 +166,18 @@ pub struct FlippedBit {
     pub bit: u8,
 }
 
-/// The former name of [`DiskReply`].
-#[deprecated(note = "renamed to `DiskReply`")]
-pub type Answer = DiskReply;
-
-/// The former name of [`DiskCounters`].
-#[deprecated(note = "renamed to `DiskCounters`")]
-pub type Figures = DiskCounters;
-
-/// The former name of [`FlippedBit`].
-#[deprecated(note = "renamed to `FlippedBit`")]
-pub type Flipped = FlippedBit;
-
-/// The former name of [`LostData`].
-#[deprecated(note = "renamed to `LostData`")]
-pub type Lost = LostData;
-
-/// The former name of [`DiskCommand`].
-#[deprecated(note = "renamed to `DiskCommand`")]
-pub type Order = DiskCommand;
-
 /// Controls the disks under the nodes.
 pub trait Disks: Send + Sync {
     /// Sends a command to the disk of a node, and returns once the command is in effect.
-    fn tell(
-        &self,
-        node: NodeId,
-        order: DiskCommand,
-    ) -> BoxFuture<'_, Result<DiskReply, EnvironmentError>>;
+    fn tell(&self, node: NodeId, order: DiskCommand) -> TryFuture<'_, DiskReply>;
 
     /// Flips one bit in a file of a dead node. The newest file and the last pages of every file are never chosen.
     /// Returns `None` if there is no suitable file.
-    fn flip(
-        &self,
-        node: NodeId,
-        seed: u64,
-    ) -> BoxFuture<'_, Result<Option<FlippedBit>, EnvironmentError>>;
+    fn flip(&self, node: NodeId, seed: u64) -> TryFuture<'_, Option<FlippedBit>>;
 
     /// Reverts the bit flip in a node's files. Returns `false` if there is nothing to revert, or if the byte changed
     /// since the flip.
-    fn flip_back(&self, node: NodeId) -> BoxFuture<'_, Result<bool, EnvironmentError>>;
+    fn flip_back(&self, node: NodeId) -> TryFuture<'_, bool>;
 
     /// Heals every disk without waiting for a reply, for use in `Drop`.
     fn release(&self);

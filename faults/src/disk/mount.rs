@@ -41,7 +41,7 @@ const COMMAND_LIMIT_BYTES: usize = 4096;
 const TORN_STREAM: u64 = 1;
 
 /// The result of a request from the kernel: the body of the reply, or an error.
-type KernelReply = std::result::Result<Vec<u8>, Errno>;
+type KernelReply = nix::Result<Vec<u8>>;
 /// The result of a command from the controller: the answer of the disk, or an error message.
 type ControlReply = std::result::Result<DiskReply, String>;
 
@@ -181,7 +181,7 @@ impl Mount {
 
     /// Answers a request, or defers it.
     fn handle_request(&mut self, request: &[u8]) {
-        let Some((header, arguments)) = Header::parse(request) else { return };
+        let Ok((header, arguments)) = Header::parse(request) else { return };
         let is_sync = matches!(header.operation, op::FSYNC | op::FSYNCDIR);
         self.hangs |=
             self.crash_point.as_mut().is_some_and(|point| point.is_reached_by(header.operation));
@@ -206,7 +206,7 @@ impl Mount {
             if is_dying(pending.header.thread) {
                 self.send(pending.header.unique, Err(Errno::EINTR));
             } else if is_due {
-                if let Some((header, arguments)) = Header::parse(&pending.request) {
+                if let Ok((header, arguments)) = Header::parse(&pending.request) {
                     self.answer_request(header, arguments);
                 }
             } else {
@@ -234,7 +234,7 @@ impl Mount {
         let _ = self.device.write(&fuse::encode_reply(unique, result));
     }
 
-    fn forget(&mut self, header: Header, mut arguments: Arguments<'_>) -> Option<()> {
+    fn forget(&mut self, header: Header, mut arguments: Arguments<'_>) -> nix::Result<()> {
         if header.operation == op::FORGET {
             let count = arguments.u64()?;
             self.references.entry(header.inode).or_default().release_lookups(count);
@@ -247,7 +247,7 @@ impl Mount {
             }
         }
         self.sweep();
-        Some(())
+        Ok(())
     }
 
     fn sweep(&mut self) {
@@ -259,9 +259,9 @@ impl Mount {
         let inode = header.inode;
         let fields = &mut arguments;
         match header.operation {
-            op::INIT => fuse::init_reply(arguments).ok_or(Errno::EPROTO),
+            op::INIT => fuse::init_reply(arguments),
             op::LOOKUP => {
-                let found = self.tree.lookup(inode, name_field(fields)?)?;
+                let found = self.tree.lookup(inode, fields.name()?)?;
                 self.entry(found)
             }
             op::GETATTR => {
@@ -269,21 +269,19 @@ impl Mount {
             }
             op::SETATTR => self.set_attributes(inode, fields),
             op::MKDIR => {
-                let (mode, _umask) = (u32_field(fields)?, u32_field(fields)?);
-                let made = self.tree.make_directory(inode, name_field(fields)?, mode)?;
+                let (mode, _umask) = (fields.u32()?, fields.u32()?);
+                let made = self.tree.make_directory(inode, fields.name()?, mode)?;
                 self.entry(made)
             }
             op::CREATE => self.create(inode, fields),
-            op::UNLINK => self.tree.unlink(inode, name_field(fields)?).map(empty_body),
-            op::RMDIR => self.tree.remove_directory(inode, name_field(fields)?).map(empty_body),
+            op::UNLINK => self.tree.unlink(inode, fields.name()?).map(empty_body),
+            op::RMDIR => self.tree.remove_directory(inode, fields.name()?).map(empty_body),
             op::RENAME | op::RENAME2 => {
-                let to = u64_field(fields)?;
-                if header.operation == op::RENAME2
-                    && (u32_field(fields)?, u32_field(fields)?).0 != 0
-                {
+                let to = fields.u64()?;
+                if header.operation == op::RENAME2 && (fields.u32()?, fields.u32()?).0 != 0 {
                     return Err(Errno::EINVAL);
                 }
-                let (old, new) = (name_field(fields)?, name_field(fields)?);
+                let (old, new) = (fields.name()?, fields.name()?);
                 self.tree.rename((inode, old), (to, new)).map(empty_body)
             }
             op::OPEN | op::OPENDIR => {
@@ -327,9 +325,9 @@ impl Mount {
     }
 
     fn create(&mut self, directory: u64, fields: &mut Arguments<'_>) -> KernelReply {
-        let (_flags, mode) = (u32_field(fields)?, u32_field(fields)?);
-        fields.skip(8).ok_or(Errno::EINVAL)?;
-        let made = self.tree.create(directory, name_field(fields)?, mode)?;
+        let (_flags, mode) = (fields.u32()?, fields.u32()?);
+        fields.bytes(8)?;
+        let made = self.tree.create(directory, fields.name()?, mode)?;
         let mut body = self.entry(made)?;
         self.references.entry(made).or_default().opens += 1;
         body.extend(fuse::open_reply());
@@ -340,14 +338,14 @@ impl Mount {
         const MODE: u32 = 1;
         const OWNER: u32 = 2;
         const SIZE: u32 = 8;
-        let which = u32_field(fields)?;
-        fields.skip(12).ok_or(Errno::EINVAL)?;
-        let size = u64_field(fields)?;
-        fields.skip(44).ok_or(Errno::EINVAL)?;
-        let mode = u32_field(fields)?;
+        let which = fields.u32()?;
+        fields.bytes(12)?;
+        let size = fields.u64()?;
+        fields.bytes(44)?;
+        let mode = fields.u32()?;
         if which & OWNER != 0 && inode == super::model::ROOT {
-            fields.skip(4).ok_or(Errno::EINVAL)?;
-            self.owner = u32_field(fields)?;
+            fields.bytes(4)?;
+            self.owner = fields.u32()?;
         }
         if which & SIZE != 0 {
             self.tree.resize(inode, size)?;
@@ -364,14 +362,14 @@ impl Mount {
             self.tree.attributes(inode).map(|of| (name, inode, of.directory))
         };
         let all = self.tree.entries(inode)?.into_iter().map(kind);
-        let all: Vec<_> = all.collect::<std::result::Result<_, _>>()?;
+        let all: Vec<_> = all.collect::<nix::Result<_>>()?;
         Ok(fuse::directory_reply(&all, from, limit))
     }
 
     fn write(&mut self, inode: u64, fields: &mut Arguments<'_>) -> KernelReply {
         let (offset, size) = offset_and_length(fields)?;
-        fields.skip(20).ok_or(Errno::EINVAL)?;
-        let bytes = fields.bytes(size).ok_or(Errno::EINVAL)?;
+        fields.bytes(20)?;
+        let bytes = fields.bytes(size)?;
         let written = self.tree.write(inode, offset, bytes);
         self.count_no_space(written)?;
         Ok(fuse::write_reply(bytes.len() as u32))
@@ -379,8 +377,8 @@ impl Mount {
 
     fn allocate(&mut self, inode: u64, fields: &mut Arguments<'_>) -> KernelReply {
         const KEEP_SIZE: u32 = 1;
-        let _handle = u64_field(fields)?;
-        let (offset, length, mode) = (u64_field(fields)?, u64_field(fields)?, u32_field(fields)?);
+        let _handle = fields.u64()?;
+        let (offset, length, mode) = (fields.u64()?, fields.u64()?, fields.u32()?);
         if mode & !KEEP_SIZE != 0 {
             return Err(Errno::EOPNOTSUPP);
         }
@@ -389,10 +387,7 @@ impl Mount {
     }
 
     /// Counts the result if it is `ENOSPC`.
-    fn count_no_space<T>(
-        &mut self,
-        result: std::result::Result<T, Errno>,
-    ) -> std::result::Result<T, Errno> {
+    fn count_no_space<T>(&mut self, result: nix::Result<T>) -> nix::Result<T> {
         if result.as_ref().err() == Some(&Errno::ENOSPC) {
             let full = self.tree.is_filled();
             let count = if full { &mut self.figures.refused } else { &mut self.figures.overflowed };
@@ -544,20 +539,8 @@ fn empty_body(_: ()) -> Vec<u8> {
     Vec::new()
 }
 
-fn u32_field(fields: &mut Arguments<'_>) -> std::result::Result<u32, Errno> {
-    fields.u32().ok_or(Errno::EINVAL)
-}
-
-fn u64_field(fields: &mut Arguments<'_>) -> std::result::Result<u64, Errno> {
-    fields.u64().ok_or(Errno::EINVAL)
-}
-
-fn name_field<'a>(fields: &mut Arguments<'a>) -> std::result::Result<&'a str, Errno> {
-    fields.name().ok_or(Errno::EINVAL)
-}
-
 /// Parses the offset and the length of a read or write, which follow the file handle.
-fn offset_and_length(fields: &mut Arguments<'_>) -> std::result::Result<(u64, usize), Errno> {
-    let _handle = u64_field(fields)?;
-    Ok((u64_field(fields)?, u32_field(fields)? as usize))
+fn offset_and_length(fields: &mut Arguments<'_>) -> nix::Result<(u64, usize)> {
+    let _handle = fields.u64()?;
+    Ok((fields.u64()?, fields.u32()? as usize))
 }

@@ -6,6 +6,7 @@
 //!
 //! In a process with several threads, only root can enter a mount namespace.
 
+pub use crate::released::namespace::*;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::mount::{MsFlags, mount};
@@ -63,10 +64,6 @@ impl IdMaps {
         }
     }
 }
-
-/// The former name of [`IdMaps`].
-#[deprecated(note = "renamed to `IdMaps`")]
-pub type Entry = IdMaps;
 
 impl Default for IdMaps {
     fn default() -> Self {

@@ -1,4 +1,4 @@
-//! The fault class `message`, which drops, duplicates, delays and replays single messages, and the relays that do it.
+//! The relays that drop, duplicate, delay and replay single messages, for the fault class `message`.
 //!
 //! A relay terminates HTTP/2 on both sides: it is a server for the node that dials it, and a client of the target. It
 //! therefore handles calls and gRPC messages, and not HTTP/2 frames, whose header compression and flow control depend
@@ -6,15 +6,15 @@
 //! system that speaks gRPC without TLS.
 //!
 //! ```text
-//!     n1 ──dials──▶ relay (n1, n2) ──dials──▶ hub port (n1, n2) ──▶ n2
+//!     n1 ──dials──▶ relay (n1, n2) ──dials──▶ proxy port (n1, n2) ──▶ n2
 //! ```
 //!
 //! Only connections between nodes are relayed, and only in runs that plan this fault. Client connections are not
 //! relayed, because a duplicated client call would make a correct system without sessions look wrong.
 //!
-//! **The relay is in front of the hub.** Messages that a relay delays or repeats on the way to the target still have to
-//! pass the hub. A held link therefore holds them too, and the hub's counters still prove that nothing crossed the
-//! link. Replies can only be lost, never delayed: a reply that has passed the hub is forwarded as fast as the caller
+//! **The relay is in front of the proxy.** Messages that a relay delays or repeats on the way to the target still have to
+//! pass the proxy. A held link therefore holds them too, and the proxy's counters still prove that nothing crossed the
+//! link. Replies can only be lost, never delayed: a reply that has passed the proxy is forwarded as fast as the caller
 //! reads it. A node that dials over a held link hangs, because the relay answers only after the target has answered the
 //! relay.
 //!
@@ -31,7 +31,6 @@
 
 mod active;
 mod call;
-mod class;
 mod connection;
 mod frame;
 mod http2;
@@ -42,7 +41,7 @@ mod requests;
 mod rule;
 
 use crate::network::link::Link;
-pub use class::Message;
+pub use crate::released::message::*;
 pub use relays::Relays;
 pub use rule::{MessageCounts, MessageRule};
 use std::collections::{BTreeMap, BTreeSet};

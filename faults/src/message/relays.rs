@@ -5,12 +5,13 @@ use super::active::ActiveRules;
 use super::connection;
 use super::relay_link::RelayLink;
 use super::rule::{MessageCounts, MessageRule};
+use crate::join::join_thread;
 use crate::network::link::Link;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -21,8 +22,6 @@ const MAX_CONNECTIONS: usize = 1024;
 const REPLAY_INTERVAL: Duration = Duration::from_millis(10);
 /// The probability that an old message is replayed on a link in each [`REPLAY_INTERVAL`], in percent.
 const REPLAY_PERCENT: u64 = 25;
-/// How long dropping [`Relays`] waits for their thread to end.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);
 /// The backoff after a failed accept, for instance when out of file descriptors.
 const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(20);
 
@@ -88,15 +87,7 @@ impl Messages for Relays {
 impl Drop for Relays {
     fn drop(&mut self) {
         self.stop = None;
-        let Some(thread) = self.thread.take() else { return };
-        let deadline = Instant::now() + SHUTDOWN_LIMIT;
-        while !thread.is_finished() && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_micros(200));
-        }
-        if thread.is_finished() {
-            // A panic in the thread has already been printed, and all its connections are closed.
-            let _ = thread.join();
-        }
+        self.thread.take().into_iter().for_each(join_thread);
     }
 }
 

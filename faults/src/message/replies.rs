@@ -1,5 +1,5 @@
 //! Forwards replies from the target to the caller, and drops some of them. Replies are never delayed: they have already
-//! passed the hub, so a delayed reply would leak through a hold that begins in the meantime.
+//! passed the proxy, so a delayed reply would leak through a hold that begins in the meantime.
 
 use super::frame::{Framer, Piece};
 use super::http2::{self, CallFailure};

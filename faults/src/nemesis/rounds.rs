@@ -1,10 +1,10 @@
 //! Plays rounds: each one begins when the cluster has recovered from the previous one.
 
 use super::{Nemesis, PlayedSchedule};
-use crate::environment::Environment;
-use crate::receipt::Receipt;
+use crate::entry::{Entry, Trigger};
+use crate::environment::{Environment, Receipt};
+use crate::schedule::Schedule;
 use crate::schedule::rounds::Round;
-use crate::schedule::{Entry, Schedule, Trigger};
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;

@@ -3,10 +3,10 @@
 //! The holder is a fork of this process that never calls exec, so the crate needs no binary of its own. After the fork
 //! it makes only system calls; all its memory is allocated beforehand. The holder closes all inherited descriptors
 //! except its end of a socket pair, and exits on EOF there. It runs in its own session with all signals blocked, so
-//! that Ctrl-C in a terminal does not take the sockets away from the hub before the run is cleaned up.
+//! that Ctrl-C in a terminal does not take the sockets away from the proxy before the run is cleaned up.
 //!
-//! The holder closes its copy of each socket before the hub uses it. Otherwise the copy would keep a listening socket
-//! accepting connections after the hub had closed it.
+//! The holder closes its copy of each socket before the proxy uses it. Otherwise the copy would keep a listening socket
+//! accepting connections after the proxy had closed it.
 
 use super::rights::{self, MAX_DESCRIPTORS};
 use super::{NamespaceError, loopback};
@@ -31,7 +31,7 @@ use std::os::fd::{AsFd, AsRawFd, FromRawFd, IntoRawFd, OwnedFd, RawFd};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-/// How many sockets the hub requests at a time.
+/// How many sockets the proxy requests at a time.
 pub(super) const BATCH: usize = MAX_DESCRIPTORS;
 /// How long the holder may take to reply. It normally takes microseconds.
 const REPLY_LIMIT_SECONDS: i64 = 5;

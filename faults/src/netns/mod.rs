@@ -1,22 +1,22 @@
-//! One network namespace for each node, so that the hub knows both ends of every connection.
+//! One network namespace for each node, so that the proxy knows both ends of every connection.
 //!
-//! If each node advertises *one* address to all its peers, the hub cannot tell which peer connects to that address.
+//! If each node advertises *one* address to all its peers, the proxy cannot tell which peer connects to that address.
 //! This module therefore gives every node its own network. That network consists only of a loopback device with the
-//! addresses of all nodes ([`address`]). Inside a node's namespace, the hub listens on the addresses of the other
-//! nodes. The hub also connects to a node from inside that node's namespace:
+//! addresses of all nodes ([`address`]). Inside a node's namespace, the proxy listens on the addresses of the other
+//! nodes. The proxy also connects to a node from inside that node's namespace:
 //!
 //! ```text
-//!  namespace of n1            hub (one thread,            namespace of n2
+//!  namespace of n1            proxy (one thread,          namespace of n2
 //!  n1 ─▶ 10.77.0.2:2380 ─────▶ outside of both) ────────▶ 10.77.0.2:2380, n2 itself
-//!        a port of the hub                    called from 10.77.0.1, as if by n1
+//!        a port of the proxy                  called from 10.77.0.1, as if by n1
 //! ```
 //!
 //! There is no other path between two nodes, because no device connects the namespaces with each other or with the
 //! outside. All nodes may have the same configuration.
 //!
 //! **Implementation.** A socket belongs to the namespace in which it was created, whichever process owns it. A small
-//! process, the *holder*, creates the namespaces. Later it creates each socket that the hub needs in the right
-//! namespace, and sends it to the hub over a socket pair (`SCM_RIGHTS`). Root can create network namespaces directly.
+//! process, the *holder*, creates the namespaces. Later it creates each socket that the proxy needs in the right
+//! namespace, and sends it to the proxy over a socket pair (`SCM_RIGHTS`). Root can create network namespaces directly.
 //! For other users, the holder first enters a user namespace that keeps their user and group ids, if the kernel allows
 //! it. Nodes enter their namespace through a [`NamespaceHandle`].
 //!
@@ -25,10 +25,10 @@
 //!   requests, because a late reply could be mistaken for the next one;
 //! - the holder exits when its socket pair is closed, which happens when this process ends for any reason. A
 //!   parent-death signal would not work, because the kernel regards the *thread* that forked the holder as its parent;
-//! - a namespace exists as long as a process or socket is in it, or a [`Namespaces`], a [`NamespaceHandle`] or a hub
+//! - a namespace exists as long as a process or socket is in it, or a [`Namespaces`], a [`NamespaceHandle`] or a proxy
 //!   refers to it. Nothing is left behind.
 //!
-//! Limits: a node cannot listen on `0.0.0.0` at a port that the hub uses in the node's namespace, because the port is
+//! Limits: a node cannot listen on `0.0.0.0` at a port that the proxy uses in the node's namespace, because the port is
 //! already taken. (A veth pair would solve this.) Only TCP over IPv4 is carried; all other traffic between nodes is
 //! lost.
 
@@ -37,6 +37,7 @@ mod loopback;
 mod rights;
 
 use crate::disk::namespace::IdMaps;
+pub use crate::released::netns::*;
 use history::NodeId;
 use holder::Holder;
 use nix::poll::{PollFd, PollFlags, poll};
@@ -141,13 +142,6 @@ impl Namespaces {
         Some(NamespaceHandle { user: self.user.clone(), net })
     }
 
-    /// The former name of [`Namespaces::handle`].
-    #[deprecated(note = "renamed to `handle`")]
-    #[must_use]
-    pub fn door(&self, node: NodeId) -> Option<NamespaceHandle> {
-        self.handle(node)
-    }
-
     /// Returns the id of the process that keeps the namespaces alive.
     #[must_use]
     pub fn holder(&self) -> i32 {
@@ -223,11 +217,7 @@ impl NamespaceHandle {
     }
 }
 
-/// The former name of [`NamespaceHandle`].
-#[deprecated(note = "renamed to `NamespaceHandle`")]
-pub type Door = NamespaceHandle;
-
-/// The hub's side of one namespace, which provides sockets in it.
+/// The proxy's side of one namespace, which provides sockets in it.
 #[derive(Debug)]
 pub(crate) struct NodeNamespace {
     index: u16,

@@ -4,7 +4,7 @@
 //! between the two, whichever of them dialled it. A node that is cut off can therefore neither be reached nor
 //! reach others, and a one-way cut does not depend on which node connected first.
 //!
-//! Everything here is a plain value. [`Hub`](crate::proxy::Hub) puts a plan into effect.
+//! Everything here is a plain value. The [`Proxies`](crate::proxy::Proxies) put a plan into effect.
 
 use crate::network::pace::{AcceptPolicy, Distribution, FlapPeriod, Pace};
 use history::NodeId;
@@ -208,7 +208,7 @@ pub struct NetworkPlan {
     pub rules: BTreeMap<Link, LinkRule>,
     /// Rules for all client connections of a node.
     pub clients: BTreeMap<NodeId, ClientRule>,
-    /// Rules for individual client connections, keyed by the id that the hub assigned. They take precedence over
+    /// Rules for individual client connections, keyed by the id that the proxy assigned. They take precedence over
     /// `clients`.
     pub connections: BTreeMap<u64, ClientRule>,
 }
@@ -267,7 +267,7 @@ fn merge<K: Ord>(
     }
 }
 
-/// Counters of one link since the hub started. The difference of two readings shows what happened in between.
+/// Counters of one link since the proxy started. The difference of two readings shows what happened in between.
 /// Bytes are counted when the proxy reads or writes them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkCounters {
@@ -287,16 +287,16 @@ pub struct LinkCounters {
     pub opened: u64,
     /// Dialled connections that had to wait because the link was held.
     pub hung: u64,
-    /// Dialled connections that were reset because the receiver was down or the hub had too many connections.
+    /// Dialled connections that were reset because the receiver was down or the proxy had too many connections.
     pub refused: u64,
     /// Connections over this link that were reset by a heal.
     pub reset: u64,
     /// Connection attempts by the sender that got no answer. Updated whenever a plan takes effect.
     pub unanswered: u64,
-    /// How often the hub connected to its own port and confirmed that the sender's connections are refused.
+    /// How often the proxy connected to its own port and confirmed that the sender's connections are refused.
     pub closed: u64,
-    /// Dialled connections that the hub had to accept to identify the caller, although the rule would refuse them or
-    /// leave them unanswered. The hub then reset them or kept them waiting.
+    /// Dialled connections that the proxy had to accept to identify the caller, although the rule would refuse them or
+    /// leave them unanswered. The proxy then reset them or kept them waiting.
     #[serde(default)]
     pub taken: u64,
     /// Chunks of data that were passed on with a delay, because the link was slow.

@@ -1,14 +1,6 @@
-//! Faults of the network between nodes, and between clients and nodes.
-//!
-//! Each class builds a plan of link rules (`link`), which the proxies enforce ([`crate::proxy`]).
+//! The network as plain values: the rules of links (`link`), their speed (`pace`), and the ways to partition them
+//! (`shape`). Fault classes build plans from these values, and [`crate::proxy`] enforces the plans.
 
-pub(crate) mod client_cut;
-pub(crate) mod flap;
 pub(crate) mod link;
 pub(crate) mod pace;
-pub(crate) mod partition;
-pub(crate) mod plans;
 pub(crate) mod shape;
-pub(crate) mod slow;
-pub(crate) mod traffic;
-pub(crate) mod unreachable;

@@ -1,6 +1,6 @@
-//! The state shared by all connections of the hub: the current plan, and the connection resets caused by earlier plans.
+//! The state shared by all connections of the proxy: the current plan, and the connection resets caused by earlier plans.
 //!
-//! [`ActivePlan`] lives on the hub's thread. The plan changes only between a connection's steps, never during one.
+//! [`ActivePlan`] lives on the proxy's thread. The plan changes only between a connection's steps, never during one.
 //! Connections detect a change by comparing epochs. [`ActivePlan`] also changes the plan itself when a flapping link is
 //! due to be held or released.
 

@@ -1,7 +1,7 @@
 //! Blocks of loopback addresses, each reserved for one run, with two addresses for each node.
 //!
 //! On Linux, all of `127.0.0.0/8` is loopback. Nodes that share the machine's network can therefore each have their own
-//! address, and use the same ports. Other nodes reach a node at `127.A.B.N`, where the hub listens. The node itself
+//! address, and use the same ports. Other nodes reach a node at `127.A.B.N`, where the proxy listens. The node itself
 //! listens on `127.A.C.N`. Here N is the number of the node, and C is B + 1.
 //!
 //! Invariant: a block belongs to one run at a time. It is reserved by binding a name in the kernel's abstract socket

@@ -1,8 +1,8 @@
 //! Identifies the callers of a port that several nodes share, before any bytes are passed on.
 //!
-//! The hub knows the two addresses of an accepted connection, but not which process dialled it. The code that starts
-//! the nodes knows their processes, and answers through [`Callers`]. The hub never guesses: if the caller cannot be
-//! identified, the connection is reset and counted. While the hub waits for the answer, it does not read from the
+//! The proxy knows the two addresses of an accepted connection, but not which process dialled it. The code that starts
+//! the nodes knows their processes, and answers through [`Callers`]. The proxy never guesses: if the caller cannot be
+//! identified, the connection is reset and counted. While the proxy waits for the answer, it does not read from the
 //! connection, but keeps accepting others.
 
 use super::connection::Connection;
@@ -18,12 +18,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 
-/// The addresses of a connection that the hub has accepted.
+/// The addresses of a connection that the proxy has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcceptedConnection {
     /// The address of the caller.
     pub from: SocketAddrV4,
-    /// The address on which the hub accepted the connection.
+    /// The address on which the proxy accepted the connection.
     pub to: SocketAddrV4,
 }
 

@@ -1,7 +1,7 @@
-//! One connection through the hub: the caller's socket, the target's socket, and a flow in each direction.
+//! One connection through the proxy: the caller's socket, the target's socket, and a flow in each direction.
 //!
 //! A single task owns the connection. The connection first *hangs* while the caller's link is held. On a shared port,
-//! where the hub must accept every connection to identify its caller, it also hangs while the plan leaves that caller
+//! where the proxy must accept every connection to identify its caller, it also hangs while the plan leaves that caller
 //! unanswered. Then the task *dials* the target, and finally *carries* bytes until both directions have ended. If the
 //! target cannot be reached, the caller gets a reset, subject to the rule of the link from the target to the caller.
 
@@ -26,7 +26,7 @@ thread_local! {
     static READ_BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; CHUNK_BYTES]);
 }
 
-/// One connection through the hub.
+/// One connection through the proxy.
 pub(super) struct Connection {
     active_plan: ActivePlan,
     /// Wakes this connection's task when the plan changes.

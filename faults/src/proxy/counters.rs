@@ -1,11 +1,11 @@
-//! Counters for one direction of the traffic. Only the hub's thread writes them, and any thread may
+//! Counters for one direction of the traffic. Only the proxy's thread writes them, and any thread may
 //! read them. An increment is therefore a plain load and store, without an atomic read-modify-write
 //! operation.
 
 use crate::network::link::LinkCounters;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// The hub's atomic version of [`LinkCounters`].
+/// The proxy's atomic version of [`LinkCounters`].
 #[derive(Debug, Default)]
 pub(super) struct AtomicCounters {
     pub(super) read: AtomicU64,
@@ -28,7 +28,7 @@ pub(super) struct AtomicCounters {
 }
 
 impl AtomicCounters {
-    /// Reads all counters. The values form a consistent snapshot only when read on the hub's
+    /// Reads all counters. The values form a consistent snapshot only when read on the proxy's
     /// thread.
     pub(super) fn read(&self) -> LinkCounters {
         LinkCounters {

@@ -1,13 +1,13 @@
-//! Opens the hub's ports. Records which callers may use each port, and how the hub reaches the target of the port.
+//! Opens the proxy's ports. Records which callers may use each port, and how the proxy reaches the target of the port.
 //!
 //! - [`Ingress::loopback`]: one port for each pair of nodes, on loopback. Each node is given different addresses for
-//!   its peers, so the port identifies the caller and the target. The hub connects to the address that the target
+//!   its peers, so the port identifies the caller and the target. The proxy connects to the address that the target
 //!   reported.
 //! - [`Ingress::within`]: one port for each pair of nodes and port number, in the caller's namespace. The address
-//!   identifies the target. The hub connects to that same address from inside the target's namespace, with the caller's
+//!   identifies the target. The proxy connects to that same address from inside the target's namespace, with the caller's
 //!   address as the source.
 //! - [`Ingress::shared`]: one port for each node and port number, on the loopback address at which the other nodes call
-//!   that node. The address identifies the target. The hub connects to the same port on the target's own address. It
+//!   that node. The address identifies the target. The proxy connects to the same port on the target's own address. It
 //!   connects from this process's network, with the caller's address as the source.
 //!
 //! With [`Ingress::shared`], the caller is identified by [`Callers`], and may be the target itself. Clients always run

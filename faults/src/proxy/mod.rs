@@ -1,40 +1,40 @@
-//! The hub: a proxy for all connections between nodes, and from clients to nodes.
+//! The proxy for all connections between nodes, and from clients to nodes.
 //!
-//! The hub listens on loopback. It has one port for each ordered pair of nodes (caller and target), and one port per
+//! The proxy listens on loopback. It has one port for each ordered pair of nodes (caller and target), and one port per
 //! node for clients, so the port identifies the caller. The ports stay the same for the whole run. A node's upstream
-//! address changes at each restart ([`Hub::set_upstream`]).
+//! address changes at each restart ([`Proxies::set_upstream`]).
 //!
 //! Some systems allow only one address per node, which all peers share. Their nodes run in network namespaces
-//! ([`crate::netns`], [`Hub::start_within`]). If namespaces are not available, they run on separate loopback addresses,
-//! and the hub asks [`Callers`] who opened each connection ([`Hub::start_shared`]). Everything below applies to all
+//! ([`crate::netns`], [`Proxies::start_within`]). If namespaces are not available, they run on separate loopback addresses,
+//! and the proxy asks [`Callers`] who opened each connection ([`Proxies::start_shared`]). Everything below applies to all
 //! three cases.
 //!
 //! ```text
-//!     n1 ──dials──▶ hub port (n1, n2) ──▶ n2       bytes of link n1 → n2, answers of link n2 → n1
-//!     n2 ──dials──▶ hub port (n2, n1) ──▶ n1       bytes of link n2 → n1, answers of link n1 → n2
-//! client ─dials──▶ hub port of n2     ──▶ n2       told apart by connection
+//!     n1 ──dials──▶ proxy port (n1, n2) ──▶ n2       bytes of link n1 → n2, answers of link n2 → n1
+//!     n2 ──dials──▶ proxy port (n2, n1) ──▶ n1       bytes of link n2 → n1, answers of link n1 → n2
+//! client ─dials──▶ proxy port of n2     ──▶ n2       told apart by connection
 //! ```
 //!
-//! **One thread.** The hub runs on its own operating system thread, with a single-threaded runtime. A connection checks
+//! **One thread.** The proxy runs on its own operating system thread, with a single-threaded runtime. A connection checks
 //! the plan and writes in one step, without waiting in between. A change of plan is also a single step. When
-//! [`Hub::apply`] returns, every connection follows the new plan, and no more bytes are written over a held link. Bytes
+//! [`Proxies::apply`] returns, every connection follows the new plan, and no more bytes are written over a held link. Bytes
 //! that were written before are in the kernel and count as delivered.
 //!
-//! **Holding.** The hub reads at most one more chunk (64 KiB) from each connection over a held link, which proves that
+//! **Holding.** The proxy reads at most one more chunk (64 KiB) from each connection over a held link, which proves that
 //! something tried to cross. Then it stops reading, and the sender's kernel buffers fill up, as they would if packets
 //! were lost. The ends of streams (FIN and RST) are held together with the bytes. Nothing is dropped: when the hold
 //! ends, everything is delivered in order or the connection is reset, as the plan says.
 //!
 //! A separate rule ([`crate::AcceptPolicy`]) decides how new connections over a held link are treated. Either the
-//! connection attempt gets no answer, or the connection is accepted and hangs. In the second case, the hub connects to
+//! connection attempt gets no answer, or the connection is accepted and hangs. In the second case, the proxy connects to
 //! the target only after the heal. An accepted connection only hangs if the link from the caller to the target is held.
 //! If only the opposite link is held, the target sees the connection and its bytes.
 //!
 //! **Slow links.** Bytes wait in a queue until they are due (see [`crate::Pace`]). When a link is no longer slow, all
 //! queued bytes are due at once.
 //!
-//! **Limits.** The hub carries at most [`MAX_CONNECTIONS`] connections, each with a bounded queue. Further connections
-//! are reset and counted as refused. When the hub is dropped, it resets all connections.
+//! **Limits.** The proxy carries at most [`MAX_CONNECTIONS`] connections, each with a bounded queue. Further connections
+//! are reset and counted as refused. When the proxy is dropped, it resets all connections.
 
 mod active_plan;
 mod block;
@@ -50,10 +50,12 @@ mod route;
 mod shared;
 
 use crate::environment::{AppliedPlan, Network};
-use crate::error::{BoxFuture, EnvironmentError};
+use crate::error::{EnvironmentError, TryFuture};
+use crate::join::join_thread;
 use crate::netns::Namespaces;
 pub use crate::network::link::{ClientConnection, ClientCounters};
 use crate::network::link::{Link, LinkCounters, NetworkPlan};
+pub use crate::released::proxy::*;
 use active_plan::ActivePlan;
 pub use block::{AddressBlock, node_at};
 pub use callers::{AcceptedConnection, Callers};
@@ -69,14 +71,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
 
-/// The maximum number of connections that the hub carries at the same time.
+/// The maximum number of connections that the proxy carries at the same time.
 pub const MAX_CONNECTIONS: usize = 4096;
 /// Time limit for applying a plan. It normally takes less than a millisecond.
 const APPLY_LIMIT: Duration = Duration::from_secs(5);
-/// How long dropping the [`Hub`] waits for its thread to end.
-const SHUTDOWN_LIMIT: Duration = Duration::from_secs(5);
 
-/// The addresses that a node itself listens on, behind the hub.
+/// The addresses that a node itself listens on, behind the proxy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Upstream {
     /// The address for peers.
@@ -85,27 +85,19 @@ pub struct Upstream {
     pub client: SocketAddr,
 }
 
-/// An error in starting the hub, applying a plan, or reaching the hub's thread.
+/// An error in starting the proxy, applying a plan, or reaching the proxy's thread.
 #[derive(Debug, thiserror::Error)]
-pub enum HubError {
+pub enum ProxyError {
     /// A port could not be opened, or the thread could not be started.
     #[error("the proxies could not start: {0}")]
     Start(#[from] std::io::Error),
     /// A port could not be configured to treat new connections as the plan says.
     #[error("a port of the proxies does not follow the plan: {0}")]
     Port(std::io::Error),
-    /// The hub's thread has ended or does not reply.
+    /// The proxy's thread has ended or does not reply.
     #[error("the proxies do not answer")]
     Gone,
 }
-
-/// The former name of [`AddressBlock`].
-#[deprecated(note = "renamed to `AddressBlock`")]
-pub type Block = AddressBlock;
-
-/// The former name of [`AcceptedConnection`].
-#[deprecated(note = "renamed to `AcceptedConnection`")]
-pub type Call = AcceptedConnection;
 
 type Reply = std::io::Result<AppliedPlan>;
 
@@ -116,7 +108,7 @@ enum Command {
 
 /// The proxies of one run. See the [module](self).
 #[derive(Debug)]
-pub struct Hub {
+pub struct Proxies {
     shared: Arc<Shared>,
     peers: BTreeMap<Link, SocketAddr>,
     clients: BTreeMap<NodeId, SocketAddr>,
@@ -124,42 +116,42 @@ pub struct Hub {
     thread: Option<JoinHandle<()>>,
 }
 
-impl Hub {
+impl Proxies {
     /// Opens all ports and starts the thread. All nodes count as down, and connections to them are reset, until
-    /// [`Hub::set_upstream`] sets their addresses.
+    /// [`Proxies::set_upstream`] sets their addresses.
     ///
     /// # Errors
     /// If a port cannot be opened or the thread cannot be started.
-    pub fn start(nodes: &[NodeId]) -> Result<Self, HubError> {
+    pub fn start(nodes: &[NodeId]) -> Result<Self, ProxyError> {
         Self::open(Ingress::loopback(nodes)?)
     }
 
-    /// Starts the hub for nodes in `namespaces`. The nodes dial each other's [address](crate::netns::address) on these
+    /// Starts the proxy for nodes in `namespaces`. The nodes dial each other's [address](crate::netns::address) on these
     /// ports. Each node must be started inside its namespace (through a [`crate::netns::NamespaceHandle`]).
     ///
     /// # Errors
-    /// As for [`Hub::start`], or if no port is given, a port is 0, or the namespaces are gone.
-    pub fn start_within(namespaces: &Namespaces, ports: &[u16]) -> Result<Self, HubError> {
+    /// As for [`Proxies::start`], or if no port is given, a port is 0, or the namespaces are gone.
+    pub fn start_within(namespaces: &Namespaces, ports: &[u16]) -> Result<Self, ProxyError> {
         Self::open(Ingress::within(namespaces, &ports.iter().copied().collect())?)
     }
 
-    /// Starts the hub for nodes that share this process's network. Each node has two addresses in `block`: peers dial
+    /// Starts the proxy for nodes that share this process's network. Each node has two addresses in `block`: peers dial
     /// the first ([`AddressBlock::known`]) on these ports, and the node itself listens on the second
     /// ([`AddressBlock::own`]). `callers` identifies the caller of each connection.
     ///
     /// # Errors
-    /// As for [`Hub::start`], or if no port is given, a port is 0, or a node's number is not between 1 and 254.
+    /// As for [`Proxies::start`], or if no port is given, a port is 0, or a node's number is not between 1 and 254.
     pub fn start_shared(
         nodes: &[NodeId],
         block: &AddressBlock,
         ports: &[u16],
         callers: &Arc<dyn Callers>,
-    ) -> Result<Self, HubError> {
+    ) -> Result<Self, ProxyError> {
         let ports = ports.iter().copied().collect();
         Self::open(Ingress::shared(nodes, block, &ports, callers)?)
     }
 
-    fn open(ingress: Ingress) -> Result<Self, HubError> {
+    fn open(ingress: Ingress) -> Result<Self, ProxyError> {
         let Ingress { nodes, ports, peers, clients } = ingress;
         let shared = Arc::new(Shared::new(&nodes));
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -196,31 +188,31 @@ impl Hub {
     /// stays in effect as well.
     ///
     /// # Errors
-    /// [`HubError::Port`] if a port does not follow the plan, although the rest of the plan is in effect;
-    /// [`HubError::Gone`] if the hub's thread does not reply within 5 s.
-    pub async fn apply(&self, plan: NetworkPlan) -> Result<AppliedPlan, HubError> {
+    /// [`ProxyError::Port`] if a port does not follow the plan, although the rest of the plan is in effect;
+    /// [`ProxyError::Gone`] if the proxy's thread does not reply within 5 s.
+    pub async fn apply(&self, plan: NetworkPlan) -> Result<AppliedPlan, ProxyError> {
         self.send_command(|reply| Command::Apply(plan, Some(reply))).await
     }
 
     /// Sets the base plan, which is combined with every other plan. It can make the network slow for a whole run.
     ///
     /// # Errors
-    /// As for [`Hub::apply`].
-    pub async fn set_base(&self, plan: NetworkPlan) -> Result<AppliedPlan, HubError> {
+    /// As for [`Proxies::apply`].
+    pub async fn set_base(&self, plan: NetworkPlan) -> Result<AppliedPlan, ProxyError> {
         self.send_command(|reply| Command::Base(plan, reply)).await
     }
 
     async fn send_command(
         &self,
         command: impl FnOnce(oneshot::Sender<Reply>) -> Command,
-    ) -> Result<AppliedPlan, HubError> {
-        let commands = self.commands.as_ref().ok_or(HubError::Gone)?;
+    ) -> Result<AppliedPlan, ProxyError> {
+        let commands = self.commands.as_ref().ok_or(ProxyError::Gone)?;
         let (reply, answer) = oneshot::channel();
         let asked = async {
-            commands.send(command(reply)).await.map_err(|_| HubError::Gone)?;
-            answer.await.map_err(|_| HubError::Gone)?.map_err(HubError::Port)
+            commands.send(command(reply)).await.map_err(|_| ProxyError::Gone)?;
+            answer.await.map_err(|_| ProxyError::Gone)?.map_err(ProxyError::Port)
         };
-        tokio::time::timeout(APPLY_LIMIT, asked).await.unwrap_or(Err(HubError::Gone))
+        tokio::time::timeout(APPLY_LIMIT, asked).await.unwrap_or(Err(ProxyError::Gone))
     }
 
     /// Removes all rules except the base plan, without waiting for the change to take effect. For use in `Drop`.
@@ -262,15 +254,15 @@ impl Hub {
         self.shared.unknown()
     }
 
-    /// Returns how many connections the hub carries at the moment.
+    /// Returns how many connections the proxy carries at the moment.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.shared.connections()
     }
 }
 
-impl Network for Hub {
-    fn apply(&self, plan: NetworkPlan) -> BoxFuture<'_, Result<AppliedPlan, EnvironmentError>> {
+impl Network for Proxies {
+    fn apply(&self, plan: NetworkPlan) -> TryFuture<'_, AppliedPlan> {
         let applied = Self::apply(self, plan);
         Box::pin(async move { applied.await.map_err(|error| EnvironmentError(error.to_string())) })
     }
@@ -284,29 +276,21 @@ impl Network for Hub {
     }
 }
 
-impl Drop for Hub {
+impl Drop for Proxies {
     fn drop(&mut self) {
         self.commands = None;
-        let Some(thread) = self.thread.take() else { return };
-        let deadline = Instant::now() + SHUTDOWN_LIMIT;
-        while !thread.is_finished() && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_micros(200));
-        }
-        if thread.is_finished() {
-            // A panic in the thread has already been printed, and all its connections are closed.
-            let _ = thread.join();
-        }
+        self.thread.take().into_iter().for_each(join_thread);
     }
 }
 
-/// Runs on the hub's thread until the hub is dropped.
+/// Runs on the proxy's thread until the proxy is dropped.
 async fn serve(
     shared: Arc<Shared>,
     open: Vec<PortWithCallers>,
     mut inbox: mpsc::Receiver<Command>,
 ) {
-    // Registering a port only fails when out of file descriptors. The hub needs all of its ports, so the thread exits,
-    // and every later command fails with `HubError::Gone`.
+    // Registering a port only fails when out of file descriptors. The proxy needs all of its ports, so the thread exits,
+    // and every later command fails with `ProxyError::Gone`.
     let ports = open.into_iter().map(|port| Port::new(port).map(Rc::new));
     let Ok(ports) = ports.collect::<Result<Vec<_>, _>>() else { return };
     let active_plan = ActivePlan::new(shared, ports.clone());

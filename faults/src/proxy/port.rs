@@ -1,4 +1,4 @@
-//! The ports of the hub. A port identifies the caller and the target, and treats new connections as the plan says.
+//! The ports of the proxy. A port identifies the caller and the target, and treats new connections as the plan says.
 //!
 //! A port keeps its number for the whole run, no matter how it treats new connections. It therefore has two sockets.
 //! The first is only bound, and reserves the number. The second shares the number (`SO_REUSEPORT`) and listens; it can
@@ -7,9 +7,9 @@
 //! - Serve: the port listens.
 //! - Reset: the port listens, and resets each connection as soon as it is accepted.
 //! - Refuse: the listening socket is closed, so the kernel answers `ECONNREFUSED`. The kernel does
-//!   not count such attempts. To verify the refusal, the hub therefore connects to the port itself
+//!   not count such attempts. To verify the refusal, the proxy therefore connects to the port itself
 //!   when the refusal begins and just before it ends.
-//! - Hang: the accept queue is limited to one entry, which the hub fills with a connection of its own. The kernel
+//! - Hang: the accept queue is limited to one entry, which the proxy fills with a connection of its own. The kernel
 //!   leaves further attempts unanswered, and counts them.
 //!
 //! Before a port starts to refuse connections or to leave them unanswered, it accepts all
@@ -46,7 +46,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Time limit for a connection that the hub makes to its own port. On loopback, `connect` completes at once or soon
+/// Time limit for a connection that the proxy makes to its own port. On loopback, `connect` completes at once or soon
 /// after.
 const CONNECT_LIMIT: Duration = Duration::from_millis(20);
 
@@ -79,7 +79,7 @@ impl Caller {
     }
 }
 
-/// An open port, which can be sent to the hub's thread.
+/// An open port, which can be sent to the proxy's thread.
 #[derive(Debug)]
 pub(super) struct OpenPort {
     reservation: OwnedFd,
@@ -116,19 +116,19 @@ pub(super) enum PortCallers {
     Many(Vec<(Caller, Route)>, Arc<dyn Callers>),
 }
 
-/// An open port with its callers, which can be sent to the hub's thread.
+/// An open port with its callers, which can be sent to the proxy's thread.
 pub(super) struct PortWithCallers {
     pub(super) open: OpenPort,
     pub(super) allowed_callers: PortCallers,
 }
 
-/// Returns an id for a new connection, unique among all hubs of the process.
+/// Returns an id for a new connection, unique among all proxies of the process.
 pub(super) fn next_connection() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Relaxed)
 }
 
-/// One caller of a port, on the hub's thread.
+/// One caller of a port, on the proxy's thread.
 #[derive(Debug)]
 pub(super) struct CallerState {
     pub(super) caller: Caller,
@@ -148,7 +148,7 @@ impl CallerState {
     }
 }
 
-/// A port, on the hub's thread.
+/// A port, on the proxy's thread.
 pub(super) struct Port {
     /// The callers of the port. There is only one unless `callers` is set.
     caller_states: Vec<CallerState>,
@@ -171,7 +171,7 @@ struct PortState {
     accept: AcceptPolicy,
     /// The listening socket; `None` while the port refuses connections.
     listener: Option<TcpListener>,
-    /// The hub's own connections that fill the accept queue.
+    /// The proxy's own connections that fill the accept queue.
     fillers: Vec<(SocketAddr, OwnedFd)>,
     /// The kernel's count of unanswered attempts when the link's counters were last updated.
     dropped: u32,
@@ -179,7 +179,7 @@ struct PortState {
 }
 
 impl Port {
-    /// Registers an open port with the runtime of the hub's thread.
+    /// Registers an open port with the runtime of the proxy's thread.
     ///
     /// # Errors
     /// If the process has no descriptors left.
@@ -336,7 +336,7 @@ impl Port {
         }
     }
 
-    /// Returns whether this is one of the hub's own filler connections. If so, also removes it from `fillers`.
+    /// Returns whether this is one of the proxy's own filler connections. If so, also removes it from `fillers`.
     fn is_filler(&self, stream: &TcpStream) -> bool {
         let fillers = &mut self.state.borrow_mut().fillers;
         let before = fillers.len();
@@ -396,7 +396,7 @@ impl Port {
     }
 }
 
-/// Accepts connections until the hub ends.
+/// Accepts connections until the proxy ends.
 pub(super) async fn listen(port: Rc<Port>, active_plan: ActivePlan) {
     loop {
         match poll_fn(|context| port.poll_accept(context)).await {

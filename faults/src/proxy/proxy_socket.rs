@@ -7,12 +7,12 @@ use std::task::{Context, Poll};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
-/// The size of the kernel's send buffer for each receiver. Bytes in this buffer have already left the hub, so a hold
+/// The size of the kernel's send buffer for each receiver. Bytes in this buffer have already left the proxy, so a hold
 /// cannot stop them. Fixing the size bounds how many can get through.
 pub(super) const SEND_BUFFER_BYTES: usize = 256 * 1024;
 
 /// One socket of a connection. Unless it is closed with [`ProxySocket::close`], dropping it resets the connection:
-/// a connection that the hub abandons must not look as if it had ended normally.
+/// a connection that the proxy abandons must not look as if it had ended normally.
 #[derive(Debug)]
 pub(super) struct ProxySocket {
     stream: Option<TcpStream>,
@@ -30,7 +30,7 @@ impl ProxySocket {
         Self { stream: Some(stream), broken: false }
     }
 
-    /// Returns a placeholder for a target that the hub has not connected to yet.
+    /// Returns a placeholder for a target that the proxy has not connected to yet.
     pub(super) fn absent() -> Self {
         Self { stream: None, broken: false }
     }

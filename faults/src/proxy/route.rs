@@ -1,4 +1,4 @@
-//! The network in which the hub creates a socket, and the route from a port to its target.
+//! The network in which the proxy creates a socket, and the route from a port to its target.
 
 use super::proxy_socket::SEND_BUFFER_BYTES;
 use crate::netns::NodeNamespace;
@@ -42,7 +42,7 @@ impl SocketNetwork {
     }
 }
 
-/// Which address of a node the hub connects to.
+/// Which address of a node the proxy connects to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TargetAddress {
     /// The address for peers, as set after the node's last start.
@@ -53,11 +53,11 @@ pub(super) enum TargetAddress {
     Fixed(SocketAddrV4),
 }
 
-/// How the hub reaches the target of a port.
+/// How the proxy reaches the target of a port.
 #[derive(Clone, Debug)]
 pub(super) struct Route {
     pub(super) address_kind: TargetAddress,
-    /// The network from which the hub connects.
+    /// The network from which the proxy connects.
     pub(super) network: SocketNetwork,
     /// The source address of the connection. If it is `None`, the kernel chooses one.
     pub(super) source: Option<Ipv4Addr>,

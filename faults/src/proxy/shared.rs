@@ -1,4 +1,4 @@
-//! The part of the hub that any thread may read: the addresses of the nodes, the counters and the
+//! The part of the proxy that any thread may read: the addresses of the nodes, the counters and the
 //! open connections.
 
 use super::Upstream;
@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 /// The bytes forwarded over one client connection, to the node and to the client.
 pub(super) type ForwardedBytes = Arc<[AtomicU64; 2]>;
 
-/// State that the hub's thread shares with other threads. See the [module](self).
+/// State that the proxy's thread shares with other threads. See the [module](self).
 #[derive(Debug)]
 pub(super) struct Shared {
     upstreams: Mutex<BTreeMap<NodeId, Upstream>>,

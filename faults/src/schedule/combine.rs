@@ -1,11 +1,10 @@
 //! Adds fault combinations while a schedule is being drawn: predefined combinations (*recipes*), and faults that
 //! accompany another fault.
 
-use crate::claims::Load;
-use crate::fault::Draft;
+use crate::classes::registry;
+use crate::entry::Trigger;
+use crate::fault::{Draft, Load};
 use crate::random::Random;
-use crate::registry;
-use crate::schedule::Trigger;
 use crate::schedule::lane::Lane;
 use crate::schedule::place::{PlacedFault, Placement, SHORTEST_FAULT, whole_milliseconds};
 use crate::schedule::recipes::{After, RECIPES, Recipe, Start, Step};

@@ -20,15 +20,15 @@
 //!
 //! No fault is active at the end of the work phase, so that operations are seen to succeed after the last heal.
 
-use crate::claims::Load;
-use crate::fault::Draft;
+use crate::entry::Trigger;
+use crate::fault::{Draft, Load};
 use crate::random::Random;
+use crate::schedule::Schedule;
 use crate::schedule::combine::Combiner;
 use crate::schedule::lane::{Lane, lanes, lead};
 use crate::schedule::place::{POSTPONE_STEP, Placement, SHORTEST_FAULT, whole_milliseconds};
 use crate::schedule::settings::{ScheduleError, Settings};
 use crate::schedule::timeline::UNCOUNTED_END;
-use crate::schedule::{Schedule, Trigger};
 use std::time::Duration;
 
 /// The random stream that orders the first round, which has one fault of each class.

@@ -1,9 +1,8 @@
 //! Lanes: the per-class sequences of faults in a schedule that is being drawn. Each lane has its own random stream.
 
-use crate::claims::Load;
-use crate::fault::{Draft, Fault};
+use crate::classes::registry;
+use crate::fault::{Draft, Fault, Load};
 use crate::random::Random;
-use crate::registry;
 use crate::schedule::place::{PlacedFault, whole_milliseconds};
 use crate::schedule::settings::{Intensity, ScheduleError, Settings};
 use std::time::Duration;

@@ -1,12 +1,12 @@
 //! Tracks the faults placed so far while a schedule is drawn, and the remaining fault budget over time.
 
-use crate::claims::Load;
-use crate::fault::{Draft, Fault};
+use crate::entry::{Entry, Trigger};
+use crate::fault::{Draft, Fault, Load};
 use crate::network::shape::{PartitionShape, splits};
 use crate::random::Random;
+use crate::schedule::Schedule;
 use crate::schedule::settings::Settings;
 use crate::schedule::timeline::{BudgetTimeline, Span, SpanId};
-use crate::schedule::{Entry, Schedule, Trigger};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

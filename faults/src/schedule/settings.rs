@@ -1,6 +1,6 @@
 //! The settings for drawing a schedule, and the reasons why no schedule can be drawn.
 
-use crate::claims::Budget;
+use crate::fault::Budget;
 use crate::random::Random;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

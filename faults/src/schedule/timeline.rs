@@ -4,10 +4,9 @@
 //! duration of the longest fault so far, because faults that start earlier cannot overlap the span. Faults are short
 //! compared with a run, so a check takes logarithmic time plus the time for the few overlapping faults.
 
-use crate::claims::{Budget, Load};
-use crate::fault::Fault;
-use crate::registry;
-use crate::schedule::{Entry, Trigger};
+use crate::classes::registry;
+use crate::entry::{Entry, Trigger};
+use crate::fault::{Budget, Fault, Load};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

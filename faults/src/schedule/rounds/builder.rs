@@ -1,15 +1,16 @@
 //! Draws the faults of one round. All times here assume an election timeout of [`USUAL_ELECTION`], and are scaled to
 //! the actual election timeout at the end.
 
-use crate::fault::{Draft, Fault};
+use crate::classes::registry;
+use crate::entry::{Entry, Trigger};
+use crate::fault::{Capability, Draft, Fault};
 use crate::network::link::Heal;
 use crate::network::shape::{PartitionShape, splits};
 use crate::random::Random;
-use crate::registry;
+use crate::schedule::Schedule;
 use crate::schedule::place::whole_milliseconds;
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, divide, step};
 use crate::schedule::settings::Settings;
-use crate::schedule::{Entry, Schedule, Trigger};
 use crate::target::Target;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -23,28 +24,10 @@ const LONGEST_FOLLOW_UP: Duration = ms(1000);
 /// The part of each delay that is not scaled with the election timeout. This part covers a call or a signal, which does
 /// not depend on the nodes' timers.
 const UNSCALED: Duration = ms(10);
-/// The options that are scaled with the election timeout.
-const SCALED_OPTIONS: [&str; 9] = [
-    "latency_ms",
-    "jitter_ms",
-    "held_ms",
-    "free_ms",
-    "slow_ms",
-    "ms",
-    "delay_ms",
-    "after_rename_ms",
-    "learner_ms",
-];
 /// How many times to redraw a fault to get options that suit its target.
 const MAX_DRAFTS: usize = 8;
-/// The classes after which a node repairs its log or installs a snapshot.
-const NEED_RECOVERY: [&str; 4] = ["kill", "power-loss", "partition", "pause"];
 /// The share of rounds that end with another restart of a node that has just recovered.
 const RESTART_PERCENT: u64 = 40;
-/// The share of drawn power losses that wait for a crash point.
-const CRASH_POINT_PERCENT: u64 = 35;
-/// How long such a power loss waits, in milliseconds.
-const CRASH_POINT_WAIT_MS: u64 = 700;
 
 /// Ways to replace the leader, with their weights.
 const UNSEAT: [(u64, Step); 6] = [
@@ -178,9 +161,11 @@ impl<'a> RoundBuilder<'a> {
                     Trigger::OnLeaderChange { armed, after, latest }
                 }
             };
-            let mut scaled = entry.clone();
-            for name in SCALED_OPTIONS {
-                scaled.how.get_mut(name).into_iter().for_each(|one| scale_option(one, factor));
+            let (mut scaled, fault) = (entry.clone(), registry::by_name(&entry.fault));
+            for (name, option) in scaled.how.as_object_mut().into_iter().flatten() {
+                if fault.is_some_and(|fault| fault.scales_option(name)) {
+                    scale_option(option, factor);
+                }
             }
             if is_accepted(&scaled, self.settings) {
                 *entry = scaled;
@@ -193,7 +178,8 @@ impl<'a> RoundBuilder<'a> {
     /// the next snapshot would replace the files that a faulty recovery has damaged.
     fn add_restart(&mut self) {
         let mut entries = self.entries.iter().rev();
-        let last = entries.find(|entry| NEED_RECOVERY.contains(&entry.fault.as_str()));
+        let last = entries
+            .find(|entry| registry::by_name(&entry.fault).is_some_and(Fault::causes_recovery));
         let end = self.entries.iter().map(expected_end).max();
         let (Some(same_as), Some(end)) = (last.map(|entry| entry.id), end) else { return };
         if self.random.chance(RESTART_PERCENT) {
@@ -221,8 +207,9 @@ impl<'a> RoundBuilder<'a> {
             "disk-slow" => draft.how = json!({ "ms": delay * 2 }),
             _ => {}
         }
-        let uses_disks = self.entries.iter().any(|entry| registry::is_of_disk(&entry.fault));
-        if !(uses_disks && registry::is_of_disk(fault.name())) {
+        let uses_disks =
+            self.entries.iter().any(|entry| registry::needs(&entry.fault, Capability::Disk));
+        if !(uses_disks && fault.power() == Capability::Disk) {
             let entry = self.entry(fault, draft, Trigger::At { time: Duration::ZERO });
             self.add_unless_active(entry);
         }
@@ -267,12 +254,7 @@ impl<'a> RoundBuilder<'a> {
     }
 
     fn draft(&mut self, fault: &dyn Fault) -> Draft {
-        let mut draft = fault.draw(self.random, self.settings.nodes, &self.settings.budget);
-        if fault.name() == "power-loss" && self.random.chance(CRASH_POINT_PERCENT) {
-            draft.how["slow_ms"] = json!(0);
-            draft.how["after_rename_ms"] = json!(CRASH_POINT_WAIT_MS);
-        }
-        draft
+        fault.draw_for_round(self.random, self.settings.nodes, &self.settings.budget)
     }
 
     /// Returns the next entry of the round, without adding it.

@@ -1,4 +1,4 @@
-//! Short recipes that must hit a window of a few milliseconds. A deck holds each of them several times.
+//! Short recipes that must hit a window of a few milliseconds. A batch of rounds holds each of them several times.
 
 use super::recipes::{AT_CRASH_POINT, BRIEF, TOGETHER, with};
 use crate::network::link::Heal;

@@ -1,0 +1,61 @@
+//! Hung disk: the disk answers no request until the fault is healed.
+//!
+//! A node with a hung disk still communicates. It must not acknowledge anything that it cannot make
+//! durable, and must not block the other nodes forever. A process can still be killed while its
+//! disk hangs.
+
+use crate::classes::disks::{command_all, heal_all, prove_by_counter};
+use crate::disk::DiskCommand;
+use crate::error::TryFuture;
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::random::Random;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The fault class `disk-hang`.
+#[derive(Clone, Copy, Debug)]
+pub struct DiskHang;
+
+impl Fault for DiskHang {
+    fn name(&self) -> &'static str {
+        "disk-hang"
+    }
+
+    fn about(&self) -> &'static str {
+        "blocks every operation on the data folder of nodes until it heals; the nodes keep communicating, and nothing is lost"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "block all disk operations of NODES for TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Disk
+    }
+
+    fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let target = draw_target(random, nodes, budget, [40, 25, 25]);
+        let duration = random.between(Duration::from_millis(500), Duration::from_secs(3));
+        Draft::new(target, nodes, duration)
+    }
+
+    fn heal_time(&self) -> Duration {
+        Duration::from_millis(400)
+    }
+
+    fn takes_down(&self) -> bool {
+        true
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move { Ok(json!(command_all(context, DiskCommand::Hang).await?)) })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move {
+            let after = heal_all(context).await?;
+            let words = ("requests were held back", "the disk got no request while it hung");
+            Ok(prove_by_counter(seen, &after, |figures| figures.held, words))
+        })
+    }
+}

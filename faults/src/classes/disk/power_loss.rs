@@ -1,0 +1,257 @@
+//! Power loss: nodes lose all data that they have not synced.
+//!
+//! A sync is normally so fast that there is hardly ever unsynced data, and a power loss would be no worse than a kill.
+//! The fault therefore slows down syncs for a moment first. Then the disks hang, so that nothing more becomes durable,
+//! and all processes are killed. The unsynced data is dropped, in whole or in part, and after a while the nodes restart
+//! with the remaining data. The data is dropped only after the processes are dead, because no real power loss changes
+//! the files of a running process.
+//!
+//! With the option `after_rename_ms`, each disk instead stops by itself at a crash point (`disk/crash_point.rs`).
+
+use crate::classes::disks::{
+    NodeReply, check_crash_budget, command_all, crash_load, disks, first_not_running, heal_all,
+};
+use crate::disk::{DiskCommand, LostData, Torn};
+use crate::entry::Entry;
+use crate::environment::{ObservedProcess, ProcessState};
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::random::Random;
+use crate::target::Target;
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The longest delay of syncs before the power loss, in milliseconds.
+const MAX_SYNC_DELAY_MS: u64 = 1000;
+/// The longest wait for a crash point, in milliseconds.
+const MAX_RENAME_WAIT_MS: u64 = 1500;
+/// How often to check whether the disks have reached their crash points.
+const CRASH_POINT_POLL: Duration = Duration::from_millis(3);
+/// How many syncs a disk carries out between the rename and its crash point, with weights. The first sync usually makes
+/// the rename durable.
+const SYNCS_AFTER_RENAME: [(u64, u8); 4] = [(10, 0), (45, 1), (30, 2), (15, 3)];
+/// The share of power losses in rounds that wait for a crash point.
+const CRASH_POINT_PERCENT: u64 = 35;
+/// How long such a power loss waits, in milliseconds.
+const CRASH_POINT_WAIT_MS: u64 = 700;
+/// The random stream that chooses the crash points.
+const CRASH_POINT_STREAM: u64 = 2;
+
+/// The fault class `power-loss`.
+#[derive(Clone, Copy, Debug)]
+pub struct PowerLoss;
+
+/// The options of a power loss, from the `how` of a schedule entry.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PowerLossOptions {
+    /// The delay of each sync just before the power loss, in milliseconds. Syncs are slowed for twice this long.
+    slow_ms: u64,
+    /// Which unsynced bytes survive.
+    torn: Torn,
+    /// How long to wait for a crash point on every disk, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    after_rename_ms: Option<u64>,
+}
+
+/// What was observed while the power loss was injected.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct Observed {
+    killed: Vec<ObservedProcess>,
+    lost: Vec<NodeReply>,
+    /// The nodes that reached a crash point.
+    crash_points: Vec<NodeId>,
+}
+
+impl Fault for PowerLoss {
+    fn name(&self) -> &'static str {
+        "power-loss"
+    }
+
+    fn about(&self) -> &'static str {
+        "cuts the power of some or all nodes during slow syncs or after a rename: unsynced data is lost or torn, and unsynced \
+         file names are lost; then they restart on what is left"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "cut the power of NODES, so that unsynced data is lost, and restart after TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Disk
+    }
+
+    fn why_over_budget(&self, budget: &Budget) -> Option<String> {
+        let nothing = budget.crash == 0;
+        nothing.then(|| "the system does not claim to survive a crash of a node".to_owned())
+    }
+
+    fn is_core(&self) -> bool {
+        true
+    }
+
+    fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let fits =
+            |target: Target, weight| if target.size(nodes) <= budget.crash { weight } else { 0 };
+        let several = if budget.down > 1 && nodes > 2 { 15 } else { 0 };
+        let choices = [
+            (20, Target::One),
+            (15, Target::Leader),
+            (several, Target::LeaderMinority),
+            (fits(Target::Majority, 25), Target::Majority),
+            (fits(Target::All, 25), Target::All),
+        ];
+        let target = random.weighted(&choices).unwrap_or(Target::One);
+        let duration = random.between(Duration::from_millis(200), Duration::from_millis(1500));
+        let torn =
+            [(40, Torn::Nothing), (20, Torn::Sectors), (20, Torn::Pages), (20, Torn::Subset)];
+        let torn = random.weighted(&torn).unwrap_or_default();
+        let slow_ms = 100 + random.below(301);
+        let how = json!(PowerLossOptions { slow_ms, torn, after_rename_ms: None });
+        let load = crash_load(target, nodes, budget);
+        Draft { target, shape: None, heal: None, duration, load, how }
+    }
+
+    fn draw_for_round(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let mut draft = self.draw(random, nodes, budget);
+        if random.chance(CRASH_POINT_PERCENT) {
+            draft.how["slow_ms"] = json!(0);
+            draft.how["after_rename_ms"] = json!(CRASH_POINT_WAIT_MS);
+        }
+        draft
+    }
+
+    fn load(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Load {
+        crash_load(entry.target, nodes, budget)
+    }
+
+    fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
+        let PowerLossOptions { slow_ms, after_rename_ms, .. } = entry.options()?;
+        if let Some(wait) = after_rename_ms.filter(|wait| *wait > MAX_RENAME_WAIT_MS) {
+            return Err(format!(
+                "`after_rename_ms` may be at most {MAX_RENAME_WAIT_MS}, not {wait}"
+            ));
+        }
+        if slow_ms > MAX_SYNC_DELAY_MS {
+            return Err(format!(
+                "a sync may take at most {MAX_SYNC_DELAY_MS} ms longer, not {slow_ms}"
+            ));
+        }
+        check_crash_budget(entry.target, nodes, budget)
+    }
+
+    fn heal_time(&self) -> Duration {
+        Duration::from_millis(2000)
+    }
+
+    fn takes_down(&self) -> bool {
+        true
+    }
+
+    fn tests_crashes(&self) -> bool {
+        true
+    }
+
+    fn causes_recovery(&self) -> bool {
+        true
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            let PowerLossOptions { slow_ms, torn, after_rename_ms } = context.options()?;
+            command_all(context, DiskCommand::Slow { ms: slow_ms }).await?;
+            let mut seen = Observed::default();
+            match after_rename_ms.map(Duration::from_millis) {
+                Some(wait) => seen.crash_points = await_crash_points(context, wait).await?,
+                None => sleep(Duration::from_millis(slow_ms * 2)).await,
+            }
+            command_all(context, DiskCommand::Hang).await?;
+            for &node in context.nodes {
+                seen.killed.push(context.environment.kill(node).await?);
+            }
+            for &node in context.nodes {
+                // Each disk has its own seed, so that the disks lose different data.
+                let order =
+                    DiskCommand::Lose { torn, seed: context.entry.seed ^ u64::from(node.0) };
+                let answer = disks(context)?.tell(node, order).await?;
+                seen.lost.push(NodeReply { node, answer });
+            }
+            Ok(json!(seen))
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move {
+            // If the injection failed half-way, a disk may still hang.
+            heal_all(context).await?;
+            let restarted = context.restart_all().await?;
+            let seen = Observed::deserialize(seen).unwrap_or_default();
+            Ok(prove(context, &seen, &restarted))
+        })
+    }
+}
+
+/// Sets a crash point on every disk, and waits until all have stopped there or `limit` has passed. Returns the
+/// nodes that reached a crash point.
+async fn await_crash_points(
+    context: &Context<'_>,
+    limit: Duration,
+) -> Result<Vec<NodeId>, EnvironmentError> {
+    let (disks, end) = (disks(context)?, Instant::now() + limit);
+    let mut random = Random::new(context.entry.seed, CRASH_POINT_STREAM);
+    let mut held_before = Vec::new();
+    for &node in context.nodes {
+        let syncs = random.weighted(&SYNCS_AFTER_RENAME).unwrap_or(1);
+        let reply = disks.tell(node, DiskCommand::HangAfterRename { syncs }).await?;
+        held_before.push((node, reply.figures.held));
+    }
+    let mut reached = Vec::new();
+    for (node, held) in held_before {
+        loop {
+            if disks.tell(node, DiskCommand::Look).await?.figures.held > held {
+                reached.push(node);
+                break;
+            }
+            if Instant::now() >= end {
+                break;
+            }
+            sleep(CRASH_POINT_POLL).await;
+        }
+    }
+    Ok(reached)
+}
+
+fn prove(context: &Context<'_>, seen: &Observed, restarted: &[ObservedProcess]) -> Evidence {
+    let mut all = LostData::default();
+    for lost in seen.lost.iter().filter_map(|reply| reply.answer.lost) {
+        all.bytes += lost.bytes;
+        all.torn_bytes += lost.torn_bytes;
+        all.names += lost.names;
+    }
+    let alive = seen.killed.iter().find(|one| one.state != ProcessState::Gone);
+    let differs = seen.lost.iter().find(|reply| {
+        reply.answer.digest.is_none() || reply.answer.digest != reply.answer.read_back
+    });
+    let (effective, reason) = if let Some(alive) = alive {
+        (false, format!("process {} of {} was still there", alive.pid, alive.node))
+    } else if let Some(reply) = differs {
+        (false, format!("the disk of {} does not match what was synced", reply.node))
+    } else if all.bytes + all.names == 0 {
+        (false, "there was no unsynced data to lose".to_owned())
+    } else if let Some(node) = first_not_running(context.nodes, restarted) {
+        (false, format!("{node} was not seen running again"))
+    } else {
+        let LostData { bytes, names, .. } = all;
+        (
+            true,
+            format!(
+                "{bytes} bytes and {names} names were lost, and the disk matches what was synced"
+            ),
+        )
+    };
+    let evidence = json!({ "killed": seen.killed, "lost": seen.lost, "crash_points": seen.crash_points, "restarted": restarted });
+    Evidence { effective, reason, evidence }
+}

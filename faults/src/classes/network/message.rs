@@ -1,0 +1,137 @@
+//! The fault class `message`: it draws rules for the relays, and proves their effect from the
+//! relays' counters.
+
+use crate::classes::traffic::links_touching;
+use crate::entry::Entry;
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::message::{MessageCounts, MessageRule, Messages};
+use crate::network::link::Link;
+use crate::random::Random;
+use crate::target::Target;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The fault class `message`.
+#[derive(Clone, Copy, Debug)]
+pub struct Message;
+
+impl Fault for Message {
+    fn name(&self) -> &'static str {
+        "message"
+    }
+
+    fn about(&self) -> &'static str {
+        "drops, duplicates, reorders and replays single gRPC messages and calls between nodes, whatever they contain; \
+         client calls are affected when one node forwards them to another, so a system needs sessions or the like to survive it"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "lose, repeat and reorder the messages of NODES for TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Message
+    }
+
+    fn why_ineffective(&self, nodes: usize) -> Option<String> {
+        (nodes < 2).then(|| "a cluster of one node sends no messages".to_owned())
+    }
+
+    fn left_out_of_all(&self) -> Option<&'static str> {
+        Some(
+            "TCP never does this, so it is a fair test only for protocols that claim to tolerate it",
+        )
+    }
+
+    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+        let target =
+            random.weighted(&[(80, Target::All), (20, Target::Leader)]).unwrap_or(Target::All);
+        let duration = random.between(Duration::from_secs(3), Duration::from_secs(8));
+        let how = json!(draw_rule(random));
+        Draft { target, shape: None, heal: None, duration, load: Load::Nodes(0), how }
+    }
+
+    /// Returns no load: the fault disables no node, because most messages arrive, and Raft sends
+    /// lost messages again.
+    fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
+        Load::Nodes(0)
+    }
+
+    fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+        rule(entry)?.check()
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            let rule = rule(context.entry).map_err(EnvironmentError)?;
+            let links =
+                links_touching(&context.environment.nodes(), context.nodes).into_iter().collect();
+            messages(context)?.begin(context.entry.id, links, rule, context.entry.seed);
+            Ok(Value::Null)
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, _seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move { Ok(prove(&messages(context)?.end(context.entry.id))) })
+    }
+}
+
+/// Draws a rule. Most rules reorder messages, because reordering finds the most bugs. Delays long enough to prevent an
+/// election are rare.
+fn draw_rule(random: &mut Random) -> MessageRule {
+    let latest = random.weighted(&[(20, 0), (30, 40), (30, 100), (20, 200)]).unwrap_or(100);
+    let mut some = |often: u64, percents: [u32; 3]| {
+        let happens = random.chance(often);
+        let choices = percents.map(|percent| (1, percent));
+        let percent = random.weighted(&choices).filter(|_| happens).unwrap_or(0);
+        f64::from(percent) / 100.0
+    };
+    let drop_request = some(60, [1, 5, 15]);
+    let drop_reply = some(40, [5, 10, 20]);
+    let duplicate = some(80, [5, 20, 50]);
+    let replay = random.chance(60) || (latest == 0 && duplicate == 0.0);
+    MessageRule { drop_request, drop_reply, duplicate, delay_ms: [0, latest], replay }
+}
+
+fn rule(entry: &Entry) -> Result<MessageRule, String> {
+    MessageRule::deserialize(&entry.how).map_err(|error| format!("its `how` is wrong: {error}"))
+}
+
+fn messages<'a>(context: &Context<'a>) -> Result<&'a dyn Messages, EnvironmentError> {
+    let none = || EnvironmentError("the nodes' calls do not go through relays here".to_owned());
+    context.environment.messages().ok_or_else(none)
+}
+
+fn prove(counts: &BTreeMap<Link, MessageCounts>) -> Evidence {
+    let all = counts.values().fold(MessageCounts::default(), |sum, one| MessageCounts {
+        requests: sum.requests + one.requests,
+        replies: sum.replies + one.replies,
+        dropped_requests: sum.dropped_requests + one.dropped_requests,
+        dropped_replies: sum.dropped_replies + one.dropped_replies,
+        duplicated: sum.duplicated + one.duplicated,
+        delayed: sum.delayed + one.delayed,
+        reordered: sum.reordered + one.reordered,
+        replayed: sum.replayed + one.replayed,
+    });
+    let MessageCounts {
+        dropped_requests, dropped_replies, duplicated, reordered, replayed, ..
+    } = all;
+    let reason = match (all.requests, all.touched()) {
+        (0, 0) => "no message came".to_owned(),
+        (seen, 0) => format!("of {seen} messages each arrived once and in order"),
+        (seen, _) => format!(
+            "of {seen} messages {dropped_requests} and {dropped_replies} answers were lost, {duplicated} came twice, \
+             {reordered} came after later ones, {replayed} old ones came again"
+        ),
+    };
+    let links: Vec<Value> =
+        counts.iter().map(|(link, c)| json!({"link": link, "counts": c})).collect();
+    Evidence {
+        effective: all.touched() > 0,
+        reason,
+        evidence: json!({ "counts": all, "links": links }),
+    }
+}

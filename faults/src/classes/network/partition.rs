@@ -1,0 +1,270 @@
+//! Partition: some links between nodes hold their bytes until the fault is healed, and then deliver them or reset the
+//! connections.
+//!
+//! The fault counts as effective only if traffic tried to cross a held link during the fault, and none got through. An
+//! attempt to cross means that bytes were read from a sender or were waiting, or that a connection was dialled. The proxy
+//! reads the counters at exactly the moments when the plan takes effect and when it ends.
+//!
+//! A new connection over a held link is either accepted and left waiting, or gets no answer, as in a real network. The
+//! entry's `how` says which, and random schedules use each half of the time. An unanswered attempt tests the caller's
+//! connect timeout. The caller then connects only when its kernel retries, which may be a second or more after the
+//! heal. With an accepted connection, traffic resumes immediately after the heal, while the two sides still have
+//! different states.
+
+use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
+use crate::entry::Entry;
+use crate::error::TryFuture;
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::network::link::{Heal, Link, LinkCounters, LinkRule};
+use crate::network::pace::AcceptPolicy;
+use crate::network::shape::PartitionShape;
+use crate::random::Random;
+use crate::target::Target;
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The fault class `partition`.
+#[derive(Clone, Copy, Debug)]
+pub struct Partition;
+
+/// Shapes and targets with their weights. Most bugs are found by separating the leader. An isolated leader goes on
+/// serving its connected clients. If the system has a bug, a leader with a minority of the nodes may even commit. If
+/// the leader's messages still go out but no replies come back, operations take effect after their clients have given
+/// up.
+const CHOICES: [(u64, (PartitionShape, Target)); 15] = [
+    (34, (PartitionShape::Isolate, Target::Leader)),
+    (6, (PartitionShape::Isolate, Target::One)),
+    (22, (PartitionShape::Halves, Target::Leader)),
+    (6, (PartitionShape::Halves, Target::One)),
+    (6, (PartitionShape::MajoritiesRing, Target::All)),
+    (7, (PartitionShape::Bridge, Target::One)),
+    (14, (PartitionShape::OneWayIn, Target::Leader)),
+    (6, (PartitionShape::OneWayOut, Target::Leader)),
+    (2, (PartitionShape::OneWayIn, Target::One)),
+    (3, (PartitionShape::OneWayOut, Target::One)),
+    (4, (PartitionShape::OneWayRing, Target::All)),
+    (4, (PartitionShape::RandomHalves, Target::All)),
+    (4, (PartitionShape::MinorityThird, Target::Leader)),
+    (12, (PartitionShape::Split, Target::All)),
+    (16, (PartitionShape::NoMajority, Target::Leader)),
+];
+
+/// Returns how much of the system a partition disables. A partition that leaves no majority is an outage, because no
+/// operation completes.
+fn partition_load(shape: PartitionShape, chosen: usize, nodes: usize, budget: &Budget) -> Load {
+    match shape {
+        PartitionShape::NoMajority => Load::Outage,
+        _ => Load::Nodes(shape.load(chosen, nodes, budget.down)),
+    }
+}
+
+/// Returns whether the system claims to survive a partition that leaves no majority. It does if it claims to survive
+/// the loss of any minority.
+fn survives_no_majority(nodes: usize, budget: &Budget) -> bool {
+    budget.down >= Budget::majority(nodes).down
+}
+
+/// The options of a partition, from the `how` of a schedule entry.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct PartitionOptions {
+    /// How new connections over a held link are treated.
+    accept: AcceptPolicy,
+    /// For a split: the nodes of one side.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    side: Vec<NodeId>,
+}
+
+impl Fault for Partition {
+    fn name(&self) -> &'static str {
+        "partition"
+    }
+
+    fn about(&self) -> &'static str {
+        "holds the bytes of some links between nodes, one way or both, then delivers them in order \
+         or resets the connections, all or some; a new connection over a held link is accepted and \
+         hangs, or the call stays unanswered, but an open connection sees no packet loss: its kernel \
+         neither resends nor gives up"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "hold back LINKS for TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Cut
+    }
+
+    fn why_ineffective(&self, nodes: usize) -> Option<String> {
+        (nodes < 2).then(|| "a cluster of one node has no link to cut".to_owned())
+    }
+
+    fn is_core(&self) -> bool {
+        true
+    }
+
+    fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let fits = |shape: PartitionShape, target: Target| {
+            nodes >= shape.least_nodes()
+                && match partition_load(shape, target.size(nodes), nodes, budget) {
+                    Load::Nodes(load) => load <= budget.down && shape.permits_leader(nodes),
+                    Load::Outage => survives_no_majority(nodes, budget),
+                }
+        };
+        let choices: Vec<(u64, (PartitionShape, Target))> =
+            CHOICES.into_iter().filter(|&(_, (shape, target))| fits(shape, target)).collect();
+        let (shape, target) =
+            random.weighted(&choices).unwrap_or((PartitionShape::Isolate, Target::Leader));
+        // Most partitions last long enough for the other nodes to elect a leader and accept writes.
+        let long = Duration::from_millis(1500)..Duration::from_secs(4);
+        let duration = match random.below(100) {
+            _ if shape == PartitionShape::NoMajority => {
+                random.between(Duration::from_millis(500), Duration::from_secs(2))
+            }
+            0..10 => random.between(Duration::from_millis(800), long.start),
+            10..90 => random.between(long.start, long.end),
+            _ => random.between(long.end, Duration::from_secs(6)),
+        };
+        let (deliver, mixed) = ((60, Heal::Deliver), (20, Heal::Mixed));
+        let heal = random.weighted(&[deliver, mixed, (20, Heal::Cut)]);
+        let accept = if random.chance(50) { AcceptPolicy::Hang } else { AcceptPolicy::Serve };
+        let how = json!(PartitionOptions { accept, side: Vec::new() });
+        let load = partition_load(shape, target.size(nodes), nodes, budget);
+        Draft { target, shape: Some(shape), heal, duration, load, how }
+    }
+
+    fn load(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Load {
+        let chosen = entry.target.size(nodes);
+        entry
+            .shape
+            .map_or(Load::Nodes(chosen), |shape| partition_load(shape, chosen, nodes, budget))
+    }
+
+    fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
+        let PartitionOptions { accept, side } = entry.options_or_default()?;
+        if !matches!(accept, AcceptPolicy::Serve | AcceptPolicy::Hang) {
+            return Err(
+                "over a held link a caller can only be `serve`d late or left to `hang`".to_owned()
+            );
+        }
+        if entry.shape == Some(PartitionShape::NoMajority) && !survives_no_majority(nodes, budget) {
+            let most = budget.down;
+            return Err(format!(
+                "no majority is left; the system claims to survive without {most} nodes"
+            ));
+        }
+        let split = entry.shape == Some(PartitionShape::Split);
+        if split == side.is_empty() {
+            return Err("a split, and only a split, names one `side` in its `how`".to_owned());
+        }
+        if let Some(node) = side.iter().find(|node| !(1..=nodes).contains(&usize::from(node.0))) {
+            return Err(format!("there is no {node} among {nodes} nodes"));
+        }
+        let named = side.iter().collect::<std::collections::BTreeSet<_>>().len();
+        let (small, most) = (named.min(nodes - named), budget.down);
+        if split && (small == 0 || small > most) {
+            return Err(format!(
+                "the smaller side of a split has 1 to {most} nodes here, not {small}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn several_at_once(&self) -> bool {
+        true
+    }
+
+    fn has_shapes(&self) -> bool {
+        true
+    }
+
+    fn has_heals(&self) -> bool {
+        true
+    }
+
+    fn cut(&self, entry: &Entry, nodes: &[NodeId], chosen: &[NodeId]) -> Vec<Link> {
+        let shape = entry.shape.unwrap_or(PartitionShape::Isolate);
+        let mut random = Random::new(entry.seed, crate::random::SHAPE_STREAM);
+        let how = entry.options_or_default::<PartitionOptions>().unwrap_or_default();
+        let chosen = if how.side.is_empty() { chosen } else { &how.side };
+        shape.links(nodes, chosen, &mut random).into_iter().collect()
+    }
+
+    fn causes_recovery(&self) -> bool {
+        true
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            let PartitionOptions { accept, .. } = context.options_or_default()?;
+            let hold = LinkRule::hold(context.entry.heal.unwrap_or_default());
+            let rule = LinkRule { accept, ..hold.seeded(context.entry.seed) };
+            traffic::hold_links(context, rule).await
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move { Ok(prove(&traffic::end_plan(context, seen).await?)) })
+    }
+}
+
+/// What happened on one link while it was held.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct HeldLink {
+    link: Link,
+    forwarded_bytes: u64,
+    ends: u64,
+    read_bytes: u64,
+    waiting_bytes: u64,
+    dialled: u64,
+    unanswered: u64,
+}
+
+impl HeldLink {
+    fn new(delta: &TrafficDelta) -> Option<Self> {
+        let TrafficDirection::Link(link) = delta.direction else { return None };
+        let LinkCounters {
+            forwarded_bytes,
+            ends,
+            read_bytes,
+            waiting_bytes,
+            dialled,
+            unanswered,
+            ..
+        } = delta.counters;
+        Some(Self { link, forwarded_bytes, ends, read_bytes, waiting_bytes, dialled, unanswered })
+    }
+
+    fn leaked(&self) -> bool {
+        self.forwarded_bytes > 0 || self.ends > 0
+    }
+
+    fn was_tried(&self) -> bool {
+        let called = self.dialled > 0 || self.unanswered > 0;
+        self.read_bytes > 0 || self.waiting_bytes > 0 || called
+    }
+}
+
+/// Returns whether the fault held some links, and all of them were idle.
+pub(crate) fn are_unused(deltas: &[TrafficDelta]) -> bool {
+    let links: Vec<HeldLink> = deltas.iter().filter_map(HeldLink::new).collect();
+    !links.is_empty() && !links.iter().any(|link| link.leaked() || link.was_tried())
+}
+
+/// Proves that traffic tried to cross the held links, and that none got through.
+pub(crate) fn prove(deltas: &[TrafficDelta]) -> Evidence {
+    let links: Vec<HeldLink> = deltas.iter().filter_map(HeldLink::new).collect();
+    let tried = links.iter().filter(|link| link.was_tried()).count();
+    let (effective, reason) = match links.iter().find(|link| link.leaked()) {
+        _ if links.is_empty() => (false, "it never took effect".to_owned()),
+        Some(leak) => (false, format!("{} bytes crossed {}", leak.forwarded_bytes, leak.link)),
+        None if tried == 0 => (false, "nothing tried to cross a held link".to_owned()),
+        None => (
+            true,
+            format!("nothing crossed {} held links; {tried} of them were tried", links.len()),
+        ),
+    };
+    Evidence { effective, reason, evidence: json!({ "links": links }) }
+}

@@ -1,0 +1,250 @@
+//! Unreachable: some nodes cannot be dialled. Existing connections either continue or are reset once.
+//!
+//! A full accept queue, a reloaded firewall or a proxy with outdated routes can cause this. How fast callers recover
+//! depends on what they see. An unanswered attempt costs a connect timeout, and after the heal, the wait until the
+//! caller's next retry.
+//!
+//! The fault counts as effective if no connection got through, and at least one was attempted. The proxy counts attempts
+//! that get no answer or are reset. It cannot count attempts that are refused. Instead, it connects to the port itself
+//! at the beginning and at the end of the fault, to verify the refusal. If the fault has reset existing connections,
+//! that proves that callers had a reason to reconnect.
+//!
+//! If all callers of a node share a port, the proxy must accept a connection to identify its caller. It then counts the
+//! connection, and resets it or leaves it waiting.
+
+use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
+use crate::entry::Entry;
+use crate::error::TryFuture;
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault};
+use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
+use crate::network::pace::AcceptPolicy;
+use crate::random::Random;
+use crate::target::Target;
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The fault class `unreachable`.
+#[derive(Clone, Copy, Debug)]
+pub struct Unreachable;
+
+/// What happens to existing connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum ExistingConnections {
+    /// Existing connections continue.
+    #[default]
+    Keep,
+    /// Existing connections are reset when the fault begins, so that the callers must connect again.
+    Reset,
+}
+
+/// The options of an unreachable node, from the `how` of a schedule entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct UnreachableOptions {
+    accept: AcceptPolicy,
+    established: ExistingConnections,
+    /// Whether clients are blocked too.
+    clients: bool,
+}
+
+impl Default for UnreachableOptions {
+    fn default() -> Self {
+        Self { accept: AcceptPolicy::Hang, established: ExistingConnections::Keep, clients: false }
+    }
+}
+
+impl UnreachableOptions {
+    /// Returns the plan that blocks new connections and applies `established` to existing ones.
+    fn plan(&self, nodes: &[NodeId], chosen: &[NodeId], established: LinkRule) -> NetworkPlan {
+        let dialled = LinkRule { accept: self.accept, ..established };
+        let mut plan = NetworkPlan::default();
+        for link in links_to(nodes, chosen) {
+            plan.rules.insert(link, dialled);
+            if established.holds() {
+                plan.rules.entry(link.reversed()).or_insert(established);
+            }
+        }
+        let rule = ClientRule { inward: dialled, outward: established };
+        plan.clients.extend(chosen.iter().filter(|_| self.clients).map(|&node| (node, rule)));
+        plan
+    }
+}
+
+fn links_to(nodes: &[NodeId], chosen: &[NodeId]) -> impl Iterator<Item = Link> {
+    let others = |to: NodeId| nodes.iter().copied().filter(move |&from| from != to);
+    chosen.iter().flat_map(move |&to| others(to).map(move |from| Link::new(from, to)))
+}
+
+impl Fault for Unreachable {
+    fn name(&self) -> &'static str {
+        "unreachable"
+    }
+
+    fn about(&self) -> &'static str {
+        "blocks new connections to nodes: calls stay unanswered, are refused, or are accepted and reset; connections \
+         that exist go on, or are reset once when it begins; the nodes themselves can still dial others"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "block new connections to NODES for TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Cut
+    }
+
+    fn why_ineffective(&self, nodes: usize) -> Option<String> {
+        (nodes < 2).then(|| "a cluster of one node has no peers that could call it".to_owned())
+    }
+
+    /// Draws a fault that resets existing connections. Otherwise, callers would have no reason to reconnect.
+    fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
+        let target =
+            random.weighted(&[(60, Target::Leader), (40, Target::One)]).unwrap_or(Target::One);
+        let duration = random.between(Duration::from_millis(1500), Duration::from_secs(5));
+        let choices =
+            [(50, AcceptPolicy::Hang), (25, AcceptPolicy::Refuse), (25, AcceptPolicy::Reset)];
+        let accept = random.weighted(&choices).unwrap_or(AcceptPolicy::Hang);
+        let how = UnreachableOptions {
+            accept,
+            established: ExistingConnections::Reset,
+            clients: random.chance(50),
+        };
+        Draft { how: json!(how), ..Draft::new(target, nodes, duration) }
+    }
+
+    fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+        match entry.options_or_default::<UnreachableOptions>()?.accept {
+            AcceptPolicy::Serve => Err("an unreachable node does not `serve`".to_owned()),
+            AcceptPolicy::Reset | AcceptPolicy::Refuse | AcceptPolicy::Hang => Ok(()),
+        }
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            let how: UnreachableOptions = context.options_or_default()?;
+            let nodes = context.environment.nodes();
+            let mut touched: Vec<TrafficDirection> =
+                links_to(&nodes, context.nodes).map(TrafficDirection::Link).collect();
+            let clients = context.nodes.iter().filter(|_| how.clients);
+            touched.extend(clients.map(|&node| TrafficDirection::FromClients(node)));
+            let plan = how.plan(&nodes, context.nodes, LinkRule::default());
+            let begin = match how.established {
+                ExistingConnections::Keep => context.add_plan(plan).await?,
+                ExistingConnections::Reset => {
+                    // To reset the existing connections, hold the links for a moment and let the heal reset them. New
+                    // connections are blocked during the hold and after it.
+                    let cut = how.plan(&nodes, context.nodes, LinkRule::hold(Heal::Cut));
+                    let begin = context.add_plan(cut).await?;
+                    context.add_plan(plan).await?;
+                    begin
+                }
+            };
+            Ok(traffic::read_counters(&begin, touched))
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move {
+            let deltas = traffic::end_plan(context, seen).await?;
+            let accept =
+                context.entry.options_or_default::<UnreachableOptions>().unwrap_or_default().accept;
+            Ok(prove(accept, &deltas))
+        })
+    }
+}
+
+fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
+    let opened = traffic::total(deltas, |counters| counters.opened);
+    let unanswered = traffic::total(deltas, |counters| counters.unanswered);
+    let refused = traffic::total(deltas, |counters| counters.refused);
+    let taken = traffic::total(deltas, |counters| counters.taken);
+    let reset = traffic::total(deltas, |counters| counters.reset);
+    let closed = deltas.iter().all(|delta| delta.counters.closed >= 2);
+    let (effective, reason) = match accept {
+        _ if deltas.is_empty() => (false, "it never took effect".to_owned()),
+        _ if opened > 0 => (false, format!("{opened} connections got through")),
+        AcceptPolicy::Hang if unanswered > 0 => {
+            (true, format!("{unanswered} calls stayed unanswered, none got through"))
+        }
+        AcceptPolicy::Hang | AcceptPolicy::Refuse if taken > 0 => {
+            let fate = if accept == AcceptPolicy::Hang { "left waiting" } else { "reset at once" };
+            (
+                true,
+                format!(
+                    "{taken} calls were accepted to identify the caller and then {fate}, none got through"
+                ),
+            )
+        }
+        AcceptPolicy::Reset if refused > 0 => {
+            (true, format!("{refused} connections were reset at once, none got through"))
+        }
+        AcceptPolicy::Refuse if !closed => (false, "a port did not refuse a call".to_owned()),
+        AcceptPolicy::Refuse if reset > 0 => (
+            true,
+            format!(
+                "each port refused a call at both ends, {reset} connections had been reset, none got through"
+            ),
+        ),
+        _ => (false, "no connection attempt was observed".to_owned()),
+    };
+    Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::network::link::LinkCounters;
+
+    fn proof(accept: AcceptPolicy, counters: LinkCounters) -> bool {
+        let direction = TrafficDirection::FromClients(NodeId(1));
+        prove(accept, &[TrafficDelta { direction, counters }]).effective
+    }
+
+    #[test]
+    fn a_try_that_failed_is_a_proof_and_one_that_got_through_is_none() {
+        let all = LinkCounters {
+            unanswered: 1,
+            refused: 1,
+            reset: 1,
+            closed: 2,
+            ..LinkCounters::default()
+        };
+        for accept in [AcceptPolicy::Hang, AcceptPolicy::Refuse, AcceptPolicy::Reset] {
+            assert!(proof(accept, all), "{accept:?}");
+            assert!(!proof(accept, LinkCounters { opened: 1, ..all }), "{accept:?}");
+            assert!(
+                !proof(accept, LinkCounters { closed: 2, ..LinkCounters::default() }),
+                "{accept:?}"
+            );
+        }
+        assert!(
+            !proof(AcceptPolicy::Refuse, LinkCounters { closed: 1, ..all }),
+            "it let somebody in"
+        );
+        let taken = LinkCounters { taken: 1, ..LinkCounters::default() };
+        for (accept, enough) in
+            [(AcceptPolicy::Hang, true), (AcceptPolicy::Refuse, true), (AcceptPolicy::Reset, false)]
+        {
+            assert_eq!(proof(accept, taken), enough, "{accept:?}");
+            assert!(!proof(accept, LinkCounters { opened: 1, ..taken }), "{accept:?}");
+        }
+        assert!(!prove(AcceptPolicy::Hang, &[]).effective);
+    }
+
+    #[test]
+    fn the_node_itself_may_dial_and_others_are_not_touched() {
+        let nodes = [1, 2, 3].map(NodeId);
+        let how = UnreachableOptions::default();
+        let plan = how.plan(&nodes, &[NodeId(2)], LinkRule::default());
+        let links: Vec<Link> = plan.rules.keys().copied().collect();
+        assert_eq!(links, [1, 3].map(|from| Link::new(NodeId(from), NodeId(2))));
+        assert!(plan.rules.values().all(|rule| rule.accept == AcceptPolicy::Hang && !rule.holds()));
+        let cut = how.plan(&nodes, &[NodeId(2)], LinkRule::hold(Heal::Cut));
+        assert_eq!(cut.rules[&Link::new(NodeId(2), NodeId(1))].accept, AcceptPolicy::Serve);
+        assert_eq!(cut.rules.len(), 4, "connections are two links");
+    }
+}

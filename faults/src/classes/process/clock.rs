@@ -1,0 +1,289 @@
+//! Clock: the wall clock of a node jumps, or all of its clocks run too fast or too slow.
+//!
+//! * A *step* sets the wall clock forwards or back. Healing restores the correct time, which is another step. A
+//!   *strobe* alternates between the wrong and the right time until the fault ends.
+//! * A *rate* makes all clocks of the node run faster or slower. The steady (monotonic) clocks do not jump when the
+//!   fault begins or ends. They never go back, and they keep the offset that they have accumulated. Healing restores
+//!   the correct wall clock time.
+//!
+//! The clock shim ([`crate::clock`]) adjusts the timeouts of `epoll_wait` to the node's rate. All other waits are
+//! timed by the kernel, on the machine's clock. Their error is at most the requested drift, which the system claims to
+//! tolerate.
+//!
+//! The fault counts as effective if the node read a clock while the fault lasted. The shim counts
+//! these readings, and how many of them differed from the machine's time. It cannot tell whether
+//! the difference mattered to the node.
+//!
+//! A clock fault loses and delays nothing, so it does not count towards the fault budget. Leases and timestamp ordering
+//! are most likely to break when the other nodes make progress without the affected node. Clock faults are therefore
+//! scheduled together with a fault that isolates the leader ([`Fault::pairs_with_isolation`]). A stopped node may be
+//! hit too ([`Fault::reaches_stopped`]): it wakes up to a different time, like a machine after suspend.
+
+use crate::clock::{ClockReading, Clocks, Skew};
+use crate::entry::Entry;
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::random::Random;
+use crate::target::Target;
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The largest step: a year.
+const MAX_STEP_MS: u64 = 366 * 86_400_000;
+/// The smallest allowed `strobe_ms`.
+const MIN_STROBE_MS: u64 = 20;
+
+/// The fault class `clock`.
+#[derive(Clone, Copy, Debug)]
+pub struct Clock;
+
+/// The options of a clock fault, from the `how` of a schedule entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct ClockOptions {
+    /// How far the wall clock is set forwards, in milliseconds. Negative values set it back.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    step_ms: i64,
+    /// The half-period of a strobe: how often the wall clock switches between the skewed and the correct time. If
+    /// unset, the clock stays skewed until the fault is healed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    strobe_ms: Option<u64>,
+    /// How much faster all clocks run, in parts per million. Negative values make them slower.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    rate_ppm: i32,
+}
+
+fn is_zero<T: PartialEq + Default>(number: &T) -> bool {
+    *number == T::default()
+}
+
+impl ClockOptions {
+    fn from_entry(entry: &Entry) -> Result<Self, String> {
+        entry.options().map_err(|error| format!("the {error}"))
+    }
+
+    fn skew(self) -> Skew {
+        Skew { step_ms: self.step_ms, rate_ppm: self.rate_ppm }
+    }
+
+    /// Draws a random clock fault within the budget.
+    fn draw(random: &mut Random, budget: &Budget) -> Self {
+        let (steps, rates) = (u64::from(budget.wall_steps), u64::from(budget.drift_ppm > 0));
+        // Most steps go back, because that prolongs leases that should have expired. A step forwards only ends leases
+        // early.
+        let back = random.chance(85);
+        let (step_ms, strobe_ms) = (draw_step(random), 50 + random.below(450));
+        let full = random.chance(50);
+        let some = random.below(u64::from(budget.drift_ppm)) + 1;
+        let rate = if full { budget.drift_ppm } else { u32::try_from(some).unwrap_or(u32::MAX) };
+        let sign = if back { -1 } else { 1 };
+        let stays = Self { step_ms: sign * step_ms, ..Self::default() };
+        let strobes = Self { strobe_ms: Some(strobe_ms), ..stays };
+        let rate_ppm = i32::try_from(i64::from(rate) * sign).unwrap_or(0);
+        let drifts = Self { rate_ppm, ..Self::default() };
+        let choices = [(60 * steps, stays), (20 * steps, strobes), (20 * rates, drifts)];
+        random.weighted(&choices).unwrap_or_default()
+    }
+
+    fn check(self, budget: &Budget) -> Result<(), String> {
+        let most = budget.drift_ppm;
+        if self.step_ms == 0 && self.rate_ppm == 0 {
+            return Err("a clock needs a `step_ms` or a `rate_ppm` in its `how`".to_owned());
+        }
+        if self.step_ms != 0 && !budget.wall_steps {
+            return Err("the system does not claim to survive a wall clock step".to_owned());
+        }
+        if self.step_ms.unsigned_abs() > MAX_STEP_MS {
+            return Err("a `step_ms` of more than a year".to_owned());
+        }
+        if self.rate_ppm.unsigned_abs() > most {
+            let rate = self.rate_ppm;
+            return Err(format!("a `rate_ppm` of {rate}; the system claims to survive {most}"));
+        }
+        match self.strobe_ms {
+            Some(_) if self.step_ms == 0 => Err("a `strobe_ms` without a `step_ms`".to_owned()),
+            Some(ms) if ms < MIN_STROBE_MS => {
+                Err(format!("a `strobe_ms` of {ms}; at least {MIN_STROBE_MS}"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Draws the size of a clock step in milliseconds, at most a minute. Some steps are so small that only a comparison of
+/// two nodes shows them.
+fn draw_step(random: &mut Random) -> i64 {
+    let ranges = [(15, (5, 500)), (60, (500, 10_000)), (25, (10_000, 60_000))];
+    let (low, high) = random.weighted(&ranges).unwrap_or((5, 500));
+    i64::try_from(low + random.below(high - low + 1)).unwrap_or(0)
+}
+
+impl Fault for Clock {
+    fn name(&self) -> &'static str {
+        "clock"
+    }
+
+    fn about(&self) -> &'static str {
+        "sets the wall clock of nodes, once or back and forth, or makes their clocks run too fast or too slow within \
+         the drift that the system claims to survive; the steady clocks never jump, and waits that the kernel times \
+         keep the machine's pace, epoll's excepted"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "change the clock of NODES for TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Clock
+    }
+
+    fn why_over_budget(&self, budget: &Budget) -> Option<String> {
+        let nothing = !budget.wall_steps && budget.drift_ppm == 0;
+        nothing.then(|| "the system does not claim to survive clock errors".to_owned())
+    }
+
+    fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let several = if nodes > 1 { 15 } else { 0 };
+        let choices = [(60, Target::Leader), (25, Target::One), (several, Target::All)];
+        let target = random.weighted(&choices).unwrap_or(Target::One);
+        let duration = random.between(Duration::from_secs(1), Duration::from_millis(2500));
+        let how = json!(ClockOptions::draw(random, budget));
+        Draft { target, shape: None, heal: None, duration, load: Load::Nodes(0), how }
+    }
+
+    fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
+        Load::Nodes(0)
+    }
+
+    fn check(&self, entry: &Entry, _nodes: usize, budget: &Budget) -> Result<(), String> {
+        ClockOptions::from_entry(entry)?.check(budget)
+    }
+
+    fn pairs_with_isolation(&self) -> bool {
+        true
+    }
+
+    fn reaches_stopped(&self) -> bool {
+        true
+    }
+
+    /// Steps and strobes are errors of a clock, so they do not depend on the timers of the nodes.
+    fn scales_option(&self, _name: &str) -> bool {
+        false
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            context.require_nodes()?;
+            let how = ClockOptions::from_entry(context.entry).map_err(EnvironmentError)?;
+            let before = readings(context)?;
+            set(context, how.skew())?;
+            Ok(json!(before))
+        })
+    }
+
+    fn sustain<'a>(&'a self, context: &'a Context<'a>, _seen: &'a mut Value) -> TryFuture<'a, ()> {
+        Box::pin(async move {
+            let how = ClockOptions::from_entry(context.entry).map_err(EnvironmentError)?;
+            let Some(strobe) = how.strobe_ms.map(Duration::from_millis) else {
+                context.sleep(context.entry.duration).await;
+                return Ok(());
+            };
+            let mut left = context.entry.duration;
+            let mut off = true;
+            while context.sleep(strobe.min(left)).await && left > strobe {
+                left -= strobe;
+                off = !off;
+                let right = Skew { step_ms: 0, ..how.skew() };
+                set(context, if off { how.skew() } else { right })?;
+            }
+            Ok(())
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move {
+            // Reset the clocks first, so that a failure to read the counters does not leave them skewed.
+            set(context, Skew::default())?;
+            let how = ClockOptions::from_entry(context.entry).map_err(EnvironmentError)?;
+            Ok(prove(how, seen, &readings(context)?))
+        })
+    }
+}
+
+fn clocks<'a>(context: &Context<'a>) -> Result<&'a dyn Clocks, EnvironmentError> {
+    let missing = || EnvironmentError("the nodes have no clocks of their own".to_owned());
+    context.environment.clocks().ok_or_else(missing)
+}
+
+/// Sets the clocks of all affected nodes, continuing past errors.
+fn set(context: &Context<'_>, skew: Skew) -> Result<(), EnvironmentError> {
+    let clocks = clocks(context)?;
+    let each = context.nodes.iter().map(|&node| clocks.set(node, skew));
+    each.fold(Ok(()), Result::and)
+}
+
+/// The clock readings of one node since the start of the run.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct NodeClock {
+    node: NodeId,
+    reading: ClockReading,
+}
+
+fn readings(context: &Context<'_>) -> Result<Vec<NodeClock>, EnvironmentError> {
+    let clocks = clocks(context)?;
+    let read_clock = |&node: &NodeId| Ok(NodeClock { node, reading: clocks.reading(node)? });
+    context.nodes.iter().map(read_clock).collect()
+}
+
+/// The clock readings of one node while the fault lasted.
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Difference {
+    node: NodeId,
+    wall_answers: u64,
+    wall_off: u64,
+    steady_answers: u64,
+    steady_off: u64,
+    steady_gained_us: i64,
+}
+
+impl Difference {
+    fn between(before: &NodeClock, after: &NodeClock) -> Self {
+        let (first, last) = (&before.reading, &after.reading);
+        Self {
+            node: before.node,
+            wall_answers: last.wall_answers.saturating_sub(first.wall_answers),
+            wall_off: last.wall_off.saturating_sub(first.wall_off),
+            steady_answers: last.steady_answers.saturating_sub(first.steady_answers),
+            steady_off: last.steady_off.saturating_sub(first.steady_off),
+            steady_gained_us: (last.steady_ahead_ns - first.steady_ahead_ns) / 1000,
+        }
+    }
+}
+
+fn prove(how: ClockOptions, seen: &Value, after: &[NodeClock]) -> Evidence {
+    let before = Vec::<NodeClock>::deserialize(seen).unwrap_or_default();
+    let differences: Vec<Difference> =
+        before.iter().zip(after).map(|(first, last)| Difference::between(first, last)).collect();
+    let wall: u64 = differences.iter().map(|one| one.wall_off).sum();
+    let drifted = differences.iter().filter(|one| {
+        one.steady_off > 0 && one.steady_gained_us.signum() == i64::from(how.rate_ppm.signum())
+    });
+    let drifted = drifted.count();
+    let (effective, reason) = if differences.is_empty() {
+        (false, "it never took effect".to_owned())
+    } else if how.step_ms != 0 && wall == 0 {
+        (false, "no node read the time of day while its wall clock was off".to_owned())
+    } else if how.rate_ppm != 0 && drifted == 0 {
+        (false, "no node's clock was seen to drift".to_owned())
+    } else if how.rate_ppm != 0 {
+        let rate = how.rate_ppm;
+        (true, format!("the clocks of {drifted} nodes were seen to drift by {rate} ppm"))
+    } else {
+        let step = how.step_ms;
+        (true, format!("{wall} reads of the time of day were {step} ms off"))
+    };
+    Evidence { effective, reason, evidence: json!({ "told": differences }) }
+}

@@ -1,0 +1,102 @@
+//! Kill: nodes are killed with SIGKILL and restarted with the data that they left.
+//!
+//! The kernel keeps everything that the process had written (in the page cache). The fault
+//! therefore tests recovery from the log, and not whether the log was synced: a node that never
+//! calls fsync survives it.
+
+use crate::environment::{ObservedProcess, ProcessState};
+use crate::error::TryFuture;
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, draw_target};
+use crate::random::Random;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The fault class `kill`.
+#[derive(Clone, Copy, Debug)]
+pub struct Kill;
+
+impl Fault for Kill {
+    fn name(&self) -> &'static str {
+        "kill"
+    }
+
+    fn about(&self) -> &'static str {
+        "kills nodes with SIGKILL and starts them again on the data they left; the kernel keeps what \
+         they had written, so it does not test fsync"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "kill NODES with SIGKILL, and restart on the same data after TIME".to_owned()
+    }
+
+    fn power(&self) -> Capability {
+        Capability::Kill
+    }
+
+    fn is_core(&self) -> bool {
+        true
+    }
+
+    fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let target = draw_target(random, nodes, budget, [50, 35, 15]);
+        let duration = random.between(Duration::from_millis(500), Duration::from_secs(3));
+        Draft::new(target, nodes, duration)
+    }
+
+    fn several_at_once(&self) -> bool {
+        true
+    }
+
+    fn heal_time(&self) -> Duration {
+        Duration::from_millis(600)
+    }
+
+    fn takes_down(&self) -> bool {
+        true
+    }
+
+    fn tests_crashes(&self) -> bool {
+        true
+    }
+
+    fn causes_recovery(&self) -> bool {
+        true
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            context.require_nodes()?;
+            let mut killed = Vec::new();
+            for &node in context.nodes {
+                killed.push(context.environment.kill(node).await?);
+            }
+            Ok(json!(killed))
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move { Ok(prove(seen, &context.restart_all().await?)) })
+    }
+}
+
+fn prove(seen: &Value, restarted: &[ObservedProcess]) -> Evidence {
+    let killed = Vec::<ObservedProcess>::deserialize(seen).unwrap_or_default();
+    let again = |before: &ObservedProcess| {
+        restarted.iter().any(|after| {
+            after.node == before.node
+                && after.state == ProcessState::Running
+                && after.pid != before.pid
+        })
+    };
+    let (effective, reason) = if killed.is_empty() {
+        (false, "no node was killed".to_owned())
+    } else if let Some(alive) = killed.iter().find(|node| node.state != ProcessState::Gone) {
+        (false, format!("process {} of {} was still there", alive.pid, alive.node))
+    } else if let Some(same) = killed.iter().find(|node| !again(node)) {
+        (false, format!("{} was not seen running again as a new process", same.node))
+    } else {
+        (true, "each process was gone, and a new one served afterwards".to_owned())
+    };
+    Evidence { effective, reason, evidence: json!({ "killed": killed, "restarted": restarted }) }
+}

@@ -1,0 +1,120 @@
+//! One fault of a schedule, as a plain value: its class, when it begins, how long it lasts and which nodes it affects.
+
+use crate::network::link::Heal;
+use crate::network::shape::PartitionShape;
+use crate::target::Target;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::time::Duration;
+
+/// When a fault is injected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Trigger {
+    /// At a fixed time.
+    At {
+        /// The time since the start of the work phase.
+        #[serde(rename = "ms", with = "crate::milliseconds")]
+        time: Duration,
+    },
+    /// After the first change of leader observed at or after `armed`. The fault is injected no later than `latest`.
+    OnLeaderChange {
+        /// When to start watching for a leader change.
+        #[serde(rename = "armed_ms", with = "crate::milliseconds")]
+        armed: Duration,
+        /// The delay between the change and the injection.
+        #[serde(rename = "after_ms", with = "crate::milliseconds")]
+        after: Duration,
+        /// The deadline for the injection. It applies even without a leader change.
+        #[serde(rename = "latest_ms", with = "crate::milliseconds")]
+        latest: Duration,
+    },
+}
+
+impl Trigger {
+    /// Returns the earliest time at which the trigger can fire.
+    #[must_use]
+    pub fn earliest(&self) -> Duration {
+        match *self {
+            Self::At { time } => time,
+            Self::OnLeaderChange { armed, .. } => armed,
+        }
+    }
+
+    /// Returns the same trigger with an additional delay.
+    #[must_use]
+    pub(crate) fn later(self, by: Duration) -> Self {
+        match self {
+            Self::At { time } => Self::At { time: time + by },
+            Self::OnLeaderChange { armed, after, latest } => {
+                Self::OnLeaderChange { armed, after: after + by, latest: latest + by }
+            }
+        }
+    }
+
+    /// Returns the latest time at which the trigger can fire.
+    #[must_use]
+    pub fn latest(&self) -> Duration {
+        match *self {
+            Self::At { time } => time,
+            Self::OnLeaderChange { latest, .. } => latest,
+        }
+    }
+}
+
+/// One fault of a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Entry {
+    /// The number of the entry, starting at 1. It also connects the start event and the end event in the
+    /// history.
+    pub id: u64,
+    /// The name of the fault class in [`crate::registry`].
+    pub fault: String,
+    /// When the fault is injected.
+    pub trigger: Trigger,
+    /// How long the fault lasts.
+    #[serde(rename = "duration_ms", with = "crate::milliseconds")]
+    pub duration: Duration,
+    /// The nodes that are affected.
+    pub target: Target,
+    /// The id of an earlier entry whose nodes to reuse. The target then only says how many nodes are affected. If all
+    /// nodes of the earlier entry are down, the target is resolved as usual.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub same_as: Option<u64>,
+    /// How the network is partitioned, for faults that partition it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shape: Option<PartitionShape>,
+    /// What happens to open connections when the fault is healed, if the fault holds links.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heal: Option<Heal>,
+    /// Further options, such as the latency of a slow link. Each fault class defines and checks its own
+    /// fields. Null if the class needs no options.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub how: Value,
+    /// The seed for random choices during the injection, such as the node for the target `one`.
+    pub seed: u64,
+}
+
+impl Entry {
+    /// Returns the latest time at which the fault can still be in effect, if nothing is delayed.
+    #[must_use]
+    pub fn latest_end(&self) -> Duration {
+        self.trigger.latest() + self.duration
+    }
+
+    /// Parses `how` into the options of the fault class. The error is a sentence fragment.
+    pub(crate) fn options<T: DeserializeOwned>(&self) -> Result<T, String> {
+        T::deserialize(&self.how).map_err(|error| format!("`how` of a {}: {error}", self.fault))
+    }
+
+    /// Like [`options`](Self::options), but returns the default options if there is no `how`.
+    pub(crate) fn options_or_default<T: DeserializeOwned + Default>(&self) -> Result<T, String> {
+        if self.how.is_null() { Ok(T::default()) } else { self.options() }
+    }
+
+    /// Fails if there is a `how`, for a class that has no options.
+    pub(crate) fn check_no_options(&self) -> Result<(), String> {
+        if self.how.is_null() { Ok(()) } else { Err(format!("a {} takes no `how`", self.fault)) }
+    }
+}

@@ -1,0 +1,126 @@
+//! The interface between faults and the system under test.
+//!
+//! The harness implements [`Environment`] for real nodes. Tests implement it with a fake that records calls. Faults
+//! have no other access to the outside, so the same schedule can be played against real nodes and in tests. A system
+//! that does not support an operation returns an error.
+//!
+//! Every method that waits has its own time limit, and the nemesis adds a longer one.
+//!
+//! `process` and `administration` hold the optional interfaces for processes and cluster members. `receipt` holds the
+//! record that each fault leaves.
+
+mod administration;
+mod process;
+mod receipt;
+
+pub use administration::{Administration, Handover, Member, Members, SnapshotTaken};
+pub use process::{CpuShare, ObservedProcess, ProcessState, ProcessUsage, Processors};
+pub use receipt::Receipt;
+
+use crate::clock::Clocks;
+use crate::disk::Disks;
+use crate::error::{BoxFuture, TryFuture};
+use crate::message::Messages;
+use crate::network::link::{ClientConnection, ClientCounters, Link, LinkCounters, NetworkPlan};
+use history::{Nanos, NodeId};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Controls the network between the nodes, and between clients and nodes.
+pub trait Network: Send + Sync {
+    /// Replaces the current plan by `plan`, on all links at once. After this returns, no byte passes a held link.
+    fn apply(&self, plan: NetworkPlan) -> TryFuture<'_, AppliedPlan>;
+
+    /// Restores normal delivery on all links without waiting for a reply, for use in `Drop`.
+    fn release(&self);
+
+    /// Returns the open client connections. Empty if the network does not track individual connections.
+    fn client_connections(&self) -> Vec<ClientConnection> {
+        Vec::new()
+    }
+}
+
+/// The state of the network at the moment when a plan took effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AppliedPlan {
+    /// How many plans have taken effect, this one included.
+    pub epoch: u64,
+    /// The counters of each link at exactly the moment when the plan took effect.
+    pub counters: BTreeMap<Link, LinkCounters>,
+    /// The counters of the traffic between each node and its clients, at the moment when the plan took effect.
+    pub clients: BTreeMap<NodeId, ClientCounters>,
+}
+
+/// The system under test, as seen by faults.
+pub trait Environment: Send + Sync {
+    /// Returns all nodes in ascending order, including dead ones.
+    fn nodes(&self) -> Vec<NodeId>;
+
+    /// Returns the leader as last observed, or `None` if there is no leader or it is unknown.
+    fn leader(&self) -> Option<NodeId>;
+
+    /// Returns how many leader changes have been observed. The count never decreases. While a caller polls it, the
+    /// harness queries the nodes more often, so it is at most a few milliseconds out of date.
+    fn leader_changes(&self) -> u64;
+
+    /// Completes once all nodes have caught up and the system has served clients since this call. Unlike the other
+    /// methods, this one may wait forever.
+    fn recovered(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
+
+    /// Returns the time since the start of the run, on the clock that also timestamps the history.
+    fn now(&self) -> Nanos;
+
+    /// Returns the network between the nodes and their clients.
+    fn network(&self) -> &dyn Network;
+
+    /// Returns the administrative operations, or `None` if the system does not support them.
+    fn administration(&self) -> Option<&dyn Administration> {
+        None
+    }
+
+    /// Returns the disks under the nodes, or `None` if the harness does not control them.
+    fn disks(&self) -> Option<&dyn Disks> {
+        None
+    }
+
+    /// Returns the interface for message faults, or `None` if the environment does not support them.
+    fn messages(&self) -> Option<&dyn Messages> {
+        None
+    }
+
+    /// Kills the node's process with SIGKILL and returns once the process is gone.
+    fn kill(&self, node: NodeId) -> TryFuture<'_, ObservedProcess>;
+
+    /// Starts a dead node with the data it left, and returns once the node serves requests. If the node already
+    /// runs, this only reports its state.
+    fn restart(&self, node: NodeId) -> TryFuture<'_, ObservedProcess>;
+
+    /// Stops the node's process with SIGSTOP and returns once the process is seen to be stopped.
+    fn pause(&self, node: NodeId) -> TryFuture<'_, ObservedProcess>;
+
+    /// Resumes the node's process with SIGCONT and returns once the process is seen to run.
+    fn resume(&self, node: NodeId) -> TryFuture<'_, ObservedProcess>;
+
+    /// Returns the clocks of the nodes, or `None` if the nodes only have the machine's clocks.
+    fn clocks(&self) -> Option<&dyn Clocks> {
+        None
+    }
+
+    /// Returns the interface for limiting the nodes' CPU time, or `None` if the environment does not support it.
+    fn processors(&self) -> Option<&dyn Processors> {
+        None
+    }
+
+    /// Writes an event of the nemesis (type `info`) to the history. The recorder adds the index and the time.
+    fn record(&self, fault: &str, value: Value);
+
+    /// Writes a receipt to `faults.jsonl`.
+    fn receipt(&self, receipt: &Receipt);
+
+    /// Undoes everything that can be undone without waiting: resumes the processes in `paused`,
+    /// restores the network, heals every disk, and resets all clocks and processor shares. The
+    /// nemesis calls this if it is dropped during a fault. Dead nodes are not restarted.
+    fn release(&self, paused: &[NodeId]);
+}

@@ -1,0 +1,58 @@
+//! What faults can observe about processes, and the interface that limits their processor time.
+
+use crate::error::TryFuture;
+use history::NodeId;
+use serde::{Deserialize, Serialize};
+
+/// The state of a process, as observed after an action on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ProcessState {
+    /// The process no longer exists and has been reaped.
+    Gone,
+    /// Stopped: state `T` in `/proc/PID/stat`.
+    Stopped,
+    /// Alive and not stopped. After a restart, the process is also ready to serve requests.
+    Running,
+}
+
+/// An observation of a node's process after an action on it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObservedProcess {
+    /// The node.
+    pub node: NodeId,
+    /// The process id at the time of the observation.
+    pub pid: u32,
+    /// The state of the process.
+    pub state: ProcessState,
+}
+
+/// A duty cycle: how long a process runs, and how long it is stopped, in each period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CpuShare {
+    /// How long the process runs in each period, in milliseconds; at least 1.
+    pub run_ms: u64,
+    /// How long the process is stopped in each period, in milliseconds; at least 1.
+    pub stop_ms: u64,
+}
+
+/// An observation of a process and its processor time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProcessUsage {
+    /// The process id.
+    pub pid: u32,
+    /// The processor time that the process has used so far, in milliseconds.
+    pub cpu_ms: u64,
+    /// Whether the process is stopped.
+    pub stopped: bool,
+}
+
+/// Limits the CPU time of the nodes' processes.
+pub trait Processors: Send + Sync {
+    /// Limits the node's process to its share of each period. `None` lifts the limit; the call then returns once the
+    /// process is observed running.
+    fn ration(&self, node: NodeId, share: Option<CpuShare>) -> TryFuture<'_, ()>;
+
+    /// Observes the node's process.
+    fn look(&self, node: NodeId) -> TryFuture<'_, ProcessUsage>;
+}

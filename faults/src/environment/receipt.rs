@@ -1,0 +1,86 @@
+//! The receipt of a fault: what was requested, what took effect, how that is known, and when it was
+//! healed.
+//!
+//! A fault without an effect must not count as tested. A receipt therefore contains evidence, and
+//! not only the intention. Each receipt is one line of `faults.jsonl`.
+
+use crate::entry::{Entry, Trigger};
+use crate::network::link::{Heal, Link};
+use crate::network::shape::PartitionShape;
+use crate::target::Target;
+use history::{Nanos, NodeId};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The outcome of one entry of a schedule.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Receipt {
+    /// The id of the entry. It also connects the start event and the end event in the history.
+    pub id: u64,
+    /// The class of fault.
+    pub fault: String,
+    /// The requested target.
+    pub target: Target,
+    /// When the injection was planned. Receipts of earlier versions do not have this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub planned: Option<Trigger>,
+    /// How the network was partitioned, for faults that partition it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shape: Option<PartitionShape>,
+    /// What happened to connections when the network healed, for faults that hold links.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heal: Option<Heal>,
+    /// The class-specific options from the entry.
+    #[serde(default, skip_serializing_if = "Value::is_null")]
+    pub how: Value,
+    /// The nodes that the target was resolved to.
+    pub nodes: Vec<NodeId>,
+    /// Why the target could not be resolved as requested, for instance `leader` while no leader was known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// The links that the fault held, so that they delivered nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cut: Vec<Link>,
+    /// When the nemesis observed the entry's trigger event, if there was one. The time from then until `in_effect`
+    /// includes the requested delay and the injection itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event_seen: Option<Nanos>,
+    /// When the injection began.
+    pub injected: Nanos,
+    /// When the fault was in effect; `None` if it never was.
+    pub in_effect: Option<Nanos>,
+    /// When the fault was healed; `None` if it could not be healed.
+    pub healed: Option<Nanos>,
+    /// The observations that prove or disprove an effect.
+    pub evidence: Value,
+    /// Whether the fault had an effect.
+    pub effective: bool,
+    /// Why the fault counts as effective, or why it had no effect.
+    pub reason: String,
+}
+
+impl Receipt {
+    /// Creates the receipt of an entry that is about to be injected.
+    #[must_use]
+    pub fn begin(entry: &Entry, injected: Nanos) -> Self {
+        Self {
+            id: entry.id,
+            fault: entry.fault.clone(),
+            target: entry.target,
+            planned: Some(entry.trigger),
+            shape: entry.shape,
+            heal: entry.heal,
+            how: entry.how.clone(),
+            nodes: Vec::new(),
+            note: None,
+            cut: Vec::new(),
+            event_seen: None,
+            injected,
+            in_effect: None,
+            healed: None,
+            evidence: Value::Null,
+            effective: false,
+            reason: String::new(),
+        }
+    }
+}

@@ -1,0 +1,422 @@
+//! Plays a schedule: waits for each trigger, resolves the target, injects the fault, waits, heals
+//! the fault, and records what happened. The nemesis runs inside the harness during the work phase.
+//!
+//! Guarantees, whatever happens during the run:
+//! - every fault that began has an end event in the history and a receipt;
+//! - every fault is healed, even if the run stops early. Faults that could not be healed are listed in
+//!   [`PlayedSchedule::unhealed`]. If the future is dropped, everything that can be undone without waiting is undone;
+//! - no fault chooses a node that another fault has taken down, except for faults that also work on a stopped
+//!   or dead process.
+//!
+//! The start event is written before the injection begins, and the end event after the heal has taken effect. The
+//! time span between the two events therefore always covers the fault.
+//!
+//! The nemesis does not check that a schedule stays within the fault budget. That is the job of
+//! [`crate::schedule::draw`]. It checks the budget only for the faults that it adds itself: repeats of faults that had
+//! no effect ([`Nemesis::play_repeating`]).
+
+mod rounds;
+
+use crate::classes::registry;
+use crate::entry::{Entry, Trigger};
+use crate::environment::{Environment, Receipt};
+use crate::error::{BoxFuture, EnvironmentError, TryFuture};
+use crate::fault::{ActivePlans, Budget, Capability, Context, Evidence, Fault};
+use crate::join::run_all;
+use crate::network::link::NetworkPlan;
+use crate::random::Random;
+use crate::schedule::Schedule;
+use crate::schedule::repeat::Repeats;
+use crate::target::{Target, resolve, resolve_again};
+use history::{Nanos, NodeId};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+use std::pin::pin;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// The random stream that chooses the nodes of an entry's target.
+pub(crate) const TARGET_STREAM: u64 = 1;
+
+/// How often to poll the observed leader while an entry waits for a leader change.
+const LEADER_POLL: Duration = Duration::from_millis(2);
+/// Time limit for an injection.
+const INJECT_LIMIT: Duration = Duration::from_secs(10);
+/// Time limit for one attempt to heal a fault. A restart includes the recovery of the node's log.
+const HEAL_LIMIT: Duration = Duration::from_secs(30);
+/// How many times the nemesis tries to heal a fault.
+const HEAL_ATTEMPTS: u32 = 3;
+/// The pause between two attempts to heal.
+const HEAL_PAUSE: Duration = Duration::from_millis(200);
+
+/// The result of playing a schedule.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PlayedSchedule {
+    /// One receipt for each fault that began, in the order of their ids.
+    pub receipts: Vec<Receipt>,
+    /// The ids of the faults that could not be healed, with the reasons.
+    pub unhealed: Vec<(u64, String)>,
+}
+
+/// Injects and heals the faults of a schedule.
+#[derive(Clone, Copy, Debug)]
+pub struct Nemesis;
+
+impl Nemesis {
+    /// The longest that [`play`](Self::play) may take to return after `stop` completes. It covers an injection that has
+    /// just begun, one step of an active fault, all attempts to heal that fault, and the final heal of the network.
+    pub const LONGEST_STOP: Duration = INJECT_LIMIT
+        .saturating_add(INJECT_LIMIT)
+        .saturating_add(HEAL_LIMIT.saturating_add(HEAL_PAUSE).saturating_mul(HEAL_ATTEMPTS))
+        .saturating_add(HEAL_LIMIT);
+
+    /// Plays `schedule`. Its times are measured from this call. When `stop` completes, all active
+    /// faults are healed at once and no more faults are injected.
+    pub async fn play(
+        schedule: &Schedule,
+        environment: &dyn Environment,
+        stop: impl Future<Output = ()> + Send,
+    ) -> PlayedSchedule {
+        Self::play_with(schedule, None, environment, Box::pin(stop)).await
+    }
+
+    /// Like [`play`](Self::play), but repeats faults that had no effect, until one fault of their class has an effect.
+    /// The repeats stay within `budget`, and end before the schedule does. They may replace later faults of classes
+    /// that have had an effect.
+    pub async fn play_repeating(
+        schedule: &Schedule,
+        budget: &Budget,
+        environment: &dyn Environment,
+        stop: impl Future<Output = ()> + Send,
+    ) -> PlayedSchedule {
+        let repeats = Repeats::new(schedule, environment.nodes(), budget);
+        Self::play_with(schedule, Some(&repeats), environment, Box::pin(stop)).await
+    }
+
+    /// `stop` is boxed, so that this function is compiled once, and not for the future of each caller.
+    async fn play_with(
+        schedule: &Schedule,
+        repeats: Option<&Repeats>,
+        environment: &dyn Environment,
+        stop: BoxFuture<'_, ()>,
+    ) -> PlayedSchedule {
+        let player = Player::new(environment);
+        let (stopping, stopped) = watch::channel(false);
+        let entries = schedule.entries.iter().map(|entry| {
+            let entry: BoxFuture<'_, _> =
+                Box::pin(player.play_until_effective(entry, repeats, stopped.clone()));
+            entry
+        });
+        let mut entries = pin!(run_all(entries.collect()));
+        let ended = tokio::select! {
+            ended = &mut entries => ended,
+            () = stop => {
+                stopping.send_replace(true);
+                entries.await
+            }
+        };
+        let mut played = PlayedSchedule::default();
+        for (receipt, failure) in ended.into_iter().flatten() {
+            played.unhealed.extend(failure.map(|reason| (receipt.id, reason)));
+            played.receipts.push(receipt);
+        }
+        played.receipts.sort_by_key(|receipt| receipt.id);
+        if let Err(error) = player.release_network().await {
+            played.unhealed.push((0, error.to_string()));
+        }
+        played
+    }
+}
+
+/// A schedule that is being played. If it is dropped early, it releases all active faults.
+struct Player<'a> {
+    environment: &'a dyn Environment,
+    start: Instant,
+    plans: ActivePlans,
+    active: Mutex<BTreeMap<u64, ActiveFault>>,
+    /// Nodes that a fault took down and could not bring back. No other fault may choose them.
+    unrecovered: Mutex<BTreeSet<NodeId>>,
+    /// The nodes hit by each fault that has begun, keyed by entry id.
+    hit: Mutex<BTreeMap<u64, Vec<NodeId>>>,
+}
+
+/// A fault between its start event and its end event.
+struct ActiveFault {
+    receipt: Receipt,
+    down: bool,
+    /// Whether the nodes are only stopped, and not dead.
+    only_stops: bool,
+}
+
+impl ActiveFault {
+    /// Returns whether `fault` must avoid the nodes of this active fault. A disk has only one fault at a time.
+    fn excludes(&self, fault: &dyn Fault) -> bool {
+        let is_reached = self.only_stops && fault.reaches_stopped();
+        let share_disk = fault.power() == Capability::Disk
+            && registry::needs(&self.receipt.fault, Capability::Disk);
+        (self.down && !is_reached) || share_disk
+    }
+}
+
+/// A fault's receipt, and the error if it could not be healed.
+type EndedFault = (Receipt, Option<String>);
+
+impl<'a> Player<'a> {
+    fn new(environment: &'a dyn Environment) -> Self {
+        let start = Instant::now();
+        let plans = ActivePlans::default();
+        let (active, unrecovered, hit) = (Mutex::default(), Mutex::default(), Mutex::default());
+        Self { environment, start, plans, active, unrecovered, hit }
+    }
+
+    /// Locks the active faults. A poisoned lock is ignored, because the faults must be healed even after a panic.
+    fn active(&self) -> MutexGuard<'_, BTreeMap<u64, ActiveFault>> {
+        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the set of nodes that are down for good.
+    fn unrecovered(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.unrecovered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Plays an entry, and repeats it until it has an effect, as far as `repeats` allows.
+    async fn play_until_effective(
+        &self,
+        entry: &Entry,
+        repeats: Option<&Repeats>,
+        stopped: watch::Receiver<bool>,
+    ) -> Vec<EndedFault> {
+        let mut all = Vec::new();
+        let mut next = Some(entry.clone());
+        while let Some(entry) = next.take() {
+            let Some((receipt, failure)) = self.play(&entry, repeats, stopped.clone()).await else {
+                break;
+            };
+            if let (Some(repeats), None) = (repeats, &failure) {
+                let leader = self.environment.leader();
+                next = repeats.next(&entry, &receipt, leader, self.start.elapsed());
+            }
+            all.push((receipt, failure));
+        }
+        all
+    }
+
+    async fn play(
+        &self,
+        entry: &Entry,
+        repeats: Option<&Repeats>,
+        mut stopped: watch::Receiver<bool>,
+    ) -> Option<EndedFault> {
+        let fault = registry::by_name(&entry.fault)?;
+        let event_seen = tokio::select! {
+            biased;
+            () = wait_until_set(&mut stopped) => return None,
+            seen = self.wait_for(entry.trigger) => seen,
+        };
+        if repeats.is_some_and(|repeats| repeats.is_skipped(entry)) {
+            return None;
+        }
+        let receipt = self.begin(entry, fault, event_seen);
+        let context = Context {
+            environment: self.environment,
+            wiring: &self.plans,
+            entry,
+            nodes: &receipt.nodes,
+            cut: &receipt.cut,
+            stopped,
+        };
+        if matches!(entry.target, Target::Node(_)) && receipt.nodes.is_empty() {
+            let reason = receipt.note.clone().unwrap_or_default();
+            return Some(self.end(
+                entry.id,
+                None,
+                Ok(Evidence { effective: false, reason, evidence: Value::Null }),
+            ));
+        }
+        let injected = with_time_limit(INJECT_LIMIT, "the injection", fault.inject(&context)).await;
+        let mut failure =
+            injected.as_ref().err().map(|error| format!("could not be injected: {error}"));
+        let mut seen = injected.unwrap_or_default();
+        if failure.is_none() {
+            let in_effect = self.environment.now();
+            self.update(entry.id, |receipt| receipt.in_effect = Some(in_effect));
+            let longest = entry.duration + INJECT_LIMIT;
+            let went_on =
+                with_time_limit(longest, "the fault", fault.sustain(&context, &mut seen)).await;
+            failure = went_on.err().map(|error| format!("could not continue: {error}"));
+        }
+        let healed = heal(fault, &context, &seen).await;
+        Some(self.end(entry.id, failure, healed))
+    }
+
+    /// Waits until the entry is due. If the entry waited for an event and saw it, returns the time of the event.
+    async fn wait_for(&self, trigger: Trigger) -> Option<Nanos> {
+        sleep_until(self.start + trigger.earliest()).await;
+        let Trigger::OnLeaderChange { after, latest, .. } = trigger else { return None };
+        let latest = self.start + latest;
+        let before = self.environment.leader_changes();
+        while self.environment.leader_changes() == before {
+            if Instant::now() >= latest {
+                return None;
+            }
+            sleep(LEADER_POLL).await;
+        }
+        let seen = self.environment.now();
+        sleep_until((Instant::now() + after).min(latest)).await;
+        Some(seen)
+    }
+
+    /// Resolves the target, writes the start event and reserves the nodes, all under one lock.
+    fn begin(&self, entry: &Entry, fault: &dyn Fault, event_seen: Option<Nanos>) -> Receipt {
+        let mut active = self.active();
+        let mut down: BTreeSet<NodeId> = active
+            .values()
+            .filter(|other| other.excludes(fault))
+            .flat_map(|other| other.receipt.nodes.iter().copied())
+            .chain(self.unrecovered().iter().copied())
+            .collect();
+        let nodes = self.environment.nodes();
+        let has_no_choice = entry.same_as.is_some()
+            || matches!(entry.target, Target::All | Target::Node(_))
+            || down.len() == nodes.len();
+        if has_no_choice && fault.can_target_down_node() {
+            down.clear();
+        }
+        let leader = self.environment.leader();
+        let mut random = Random::new(entry.seed, TARGET_STREAM);
+        let mut hit = self.hit.lock().unwrap_or_else(PoisonError::into_inner);
+        let resolved = entry
+            .same_as
+            .and_then(|earlier| resolve_again(entry.target, &nodes, hit.get(&earlier)?, &down))
+            .unwrap_or_else(|| resolve(entry.target, &nodes, leader, &down, &mut random));
+        hit.insert(entry.id, resolved.nodes.clone());
+        let mut receipt = Receipt::begin(entry, self.environment.now());
+        if !resolved.nodes.is_empty() {
+            receipt.cut = fault.cut(entry, &nodes, &resolved.nodes);
+        }
+        receipt.nodes = resolved.nodes;
+        receipt.event_seen = event_seen;
+        receipt.note = resolved.note;
+        self.environment.record(&entry.fault, event(&receipt, "start"));
+        let down = fault.takes_down();
+        let only_stops = fault.only_stops();
+        active.insert(entry.id, ActiveFault { receipt: receipt.clone(), down, only_stops });
+        receipt
+    }
+
+    fn update(&self, id: u64, change: impl FnOnce(&mut Receipt)) {
+        let mut active = self.active();
+        if let Some(active) = active.get_mut(&id) {
+            change(&mut active.receipt);
+        }
+    }
+
+    /// Writes the end event and the receipt, and releases the nodes.
+    fn end(
+        &self,
+        id: u64,
+        failed: Option<String>,
+        healed: Result<Evidence, EnvironmentError>,
+    ) -> (Receipt, Option<String>) {
+        let mut active = self.active();
+        let ActiveFault { mut receipt, down, .. } =
+            active.remove(&id).expect("it was active until now");
+        let mut failure = None;
+        match healed {
+            Ok(found) => {
+                receipt.healed = Some(self.environment.now());
+                receipt.evidence = found.evidence;
+                receipt.effective = found.effective && failed.is_none();
+                receipt.reason = found.reason;
+            }
+            Err(error) => {
+                receipt.reason = format!("could not be healed: {error}");
+                failure = Some(receipt.reason.clone());
+                if down {
+                    self.unrecovered().extend(&receipt.nodes);
+                }
+            }
+        }
+        if let Some(failed) = failed {
+            receipt.reason = failed;
+        }
+        self.environment.record(&receipt.fault, event(&receipt, "end"));
+        self.environment.receipt(&receipt);
+        (receipt, failure)
+    }
+
+    async fn release_network(&self) -> Result<(), EnvironmentError> {
+        let network = self.environment.network();
+        with_time_limit(HEAL_LIMIT, "the last heal", network.apply(NetworkPlan::default()))
+            .await
+            .map(drop)
+    }
+}
+
+impl Drop for Player<'_> {
+    fn drop(&mut self) {
+        let active = self.active.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let active = std::mem::take(active);
+        if active.is_empty() {
+            return;
+        }
+        let stopped = active.values().filter(|fault| fault.only_stops);
+        let paused: Vec<NodeId> = stopped.flat_map(|fault| fault.receipt.nodes.clone()).collect();
+        self.environment.release(&paused);
+        for ActiveFault { mut receipt, .. } in active.into_values() {
+            receipt.reason = "the run was abandoned while it was in effect".to_owned();
+            self.environment.record(&receipt.fault, event(&receipt, "end"));
+            self.environment.receipt(&receipt);
+        }
+    }
+}
+
+async fn heal(
+    fault: &dyn Fault,
+    context: &Context<'_>,
+    seen: &Value,
+) -> Result<Evidence, EnvironmentError> {
+    let mut attempt = 1;
+    loop {
+        match with_time_limit(HEAL_LIMIT, "the heal", fault.heal(context, seen)).await {
+            Err(_) if attempt < HEAL_ATTEMPTS => attempt += 1,
+            last => return last,
+        }
+        sleep(HEAL_PAUSE).await;
+    }
+}
+
+/// Returns the value of a nemesis event in the history.
+fn event(receipt: &Receipt, phase: &str) -> Value {
+    let mut value = json!({
+        "id": receipt.id,
+        "phase": phase,
+        "target": receipt.target,
+        "nodes": receipt.nodes,
+    });
+    if !receipt.cut.is_empty() {
+        value["cut"] = json!(receipt.cut);
+    }
+    if let Some(shape) = receipt.shape {
+        value["shape"] = json!(shape);
+    }
+    value
+}
+
+async fn wait_until_set(flag: &mut watch::Receiver<bool>) {
+    // An error means that the sender was dropped, which only happens when the player is dropped.
+    let _ = flag.wait_for(|&set| set).await;
+}
+
+async fn with_time_limit<T>(
+    time: Duration,
+    what: &str,
+    doing: TryFuture<'_, T>,
+) -> Result<T, EnvironmentError> {
+    timeout(time, doing).await.unwrap_or_else(|_| {
+        Err(EnvironmentError(format!("{what} took longer than {} s", time.as_secs())))
+    })
+}

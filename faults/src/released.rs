@@ -1,0 +1,152 @@
+//! Former names that released code may still use. Each inner module is re-exported at the path that it is named after.
+//! Nothing else in the crate uses these names.
+
+use crate::netns::{NamespaceHandle, Namespaces};
+use crate::{Capability, Context};
+use history::NodeId;
+use std::time::Duration;
+
+pub(crate) mod root {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `Capability`")]
+    pub use crate::Capability as Power;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `Evidence`")]
+    pub use crate::Evidence as Proof;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `Proxies`")]
+    pub use crate::Proxies as Hub;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `ActivePlans`")]
+    pub type Wiring = crate::ActivePlans;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `AcceptPolicy`")]
+    pub type Accept = crate::AcceptPolicy;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `AppliedPlan`")]
+    pub type Applied = crate::AppliedPlan;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `LinkCounters`")]
+    pub type Counters = crate::LinkCounters;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `LinkMode`")]
+    pub type Mode = crate::LinkMode;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `FlapPeriod`")]
+    pub type Period = crate::FlapPeriod;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `NetworkPlan`")]
+    pub type Plan = crate::NetworkPlan;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `PlayedSchedule`")]
+    pub type Played = crate::PlayedSchedule;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `CpuShare`")]
+    pub type Ration = crate::CpuShare;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `LinkRule`")]
+    pub type Rule = crate::LinkRule;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `PartitionShape`")]
+    pub type Shape = crate::PartitionShape;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `ObservedProcess`")]
+    pub type Sighting = crate::ObservedProcess;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `ProcessUsage`")]
+    pub type Use = crate::ProcessUsage;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `UNCOUNTED_END`")]
+    pub const EDGE: std::time::Duration = crate::UNCOUNTED_END;
+}
+
+pub(crate) mod clock {
+    #[doc(hidden)]
+    #[deprecated(note = "moved to `faults::Clock`")]
+    pub use crate::Clock;
+}
+
+pub(crate) mod disk {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `DiskReply`")]
+    pub type Answer = crate::disk::DiskReply;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `DiskCounters`")]
+    pub type Figures = crate::disk::DiskCounters;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `FlippedBit`")]
+    pub type Flipped = crate::disk::FlippedBit;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `LostData`")]
+    pub type Lost = crate::disk::LostData;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `DiskCommand`")]
+    pub type Order = crate::disk::DiskCommand;
+}
+
+pub(crate) mod message {
+    #[doc(hidden)]
+    #[deprecated(note = "moved to `faults::Message`")]
+    pub use crate::Message;
+}
+
+pub(crate) mod namespace {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `IdMaps`")]
+    pub type Entry = crate::disk::namespace::IdMaps;
+}
+
+pub(crate) mod netns {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `NamespaceHandle`")]
+    pub type Door = crate::netns::NamespaceHandle;
+}
+
+pub(crate) mod proxy {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `Proxies`")]
+    pub use crate::proxy::Proxies as Hub;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `ProxyError`")]
+    pub use crate::proxy::ProxyError as HubError;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `AddressBlock`")]
+    pub type Block = crate::proxy::AddressBlock;
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `AcceptedConnection`")]
+    pub type Call = crate::proxy::AcceptedConnection;
+}
+
+pub(crate) mod registry {
+    #[doc(hidden)]
+    #[deprecated(note = "use `needs(class, Capability::Disk)`")]
+    #[must_use]
+    pub fn is_of_disk(class: &str) -> bool {
+        crate::registry::needs(class, crate::Capability::Disk)
+    }
+}
+
+impl Capability {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `check_prerequisites`")]
+    pub fn machine(self) -> Result<(), String> {
+        self.check_prerequisites()
+    }
+}
+
+impl Context<'_> {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `sleep`")]
+    pub async fn rest(&self, time: Duration) -> bool {
+        self.sleep(time).await
+    }
+}
+
+impl Namespaces {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `handle`")]
+    #[must_use]
+    pub fn door(&self, node: NodeId) -> Option<NamespaceHandle> {
+        self.handle(node)
+    }
+}
