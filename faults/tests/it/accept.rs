@@ -1,7 +1,7 @@
 //! How new connections are treated: served, reset, refused or left without an answer. Existing
 //! connections continue.
 
-use crate::lab::{ConnectionEnds, HubFixture, crosses, is_reset, link, node, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, link, node, soon};
 use faults::{AcceptPolicy, ClientRule, Heal, LinkRule, NetworkPlan};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -15,8 +15,8 @@ fn calls_are(accept: AcceptPolicy) -> NetworkPlan {
     }
 }
 
-fn port(lab: &HubFixture) -> SocketAddr {
-    lab.hub.peer_address(node(1), node(2)).unwrap()
+fn port(lab: &ProxyFixture) -> SocketAddr {
+    lab.proxies.peer_address(node(1), node(2)).unwrap()
 }
 
 /// Returns whether a connection attempt gets any answer. Waits long enough for the kernel's first retry.
@@ -26,17 +26,17 @@ async fn is_answered(address: SocketAddr) -> bool {
 
 #[tokio::test]
 async fn a_call_that_hangs_is_answered_after_the_heal() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
-    crosses(&mut dialler, &mut target, b"known to the hub").await;
-    let before = lab.hub.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
+    crosses(&mut dialler, &mut target, b"known to the proxies").await;
+    let before = lab.proxies.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
     assert!(!is_answered(port(&lab)).await, "somebody answered");
     let caller = tokio::spawn(TcpStream::connect(port(&lab)));
     tokio::time::sleep(Duration::from_millis(100)).await;
     crosses(&mut dialler, &mut target, b"connected").await;
     crosses(&mut target, &mut dialler, b"before").await;
     assert!(!caller.is_finished());
-    let after = lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let passage = after.counters[&link(1, 2)].since(&before.counters[&link(1, 2)]);
     // One caller retried after a second, and the other has tried once.
     assert!(passage.unanswered >= 2, "{passage:?}");
@@ -55,31 +55,31 @@ async fn a_call_that_hangs_is_answered_after_the_heal() {
 
 #[tokio::test]
 async fn a_port_hangs_again_and_again() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     for _ in 0..20 {
-        lab.hub.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
+        lab.proxies.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
         let call = TcpStream::connect(port(&lab));
         let quick = tokio::time::timeout(Duration::from_millis(10), call).await;
         assert!(quick.is_err(), "somebody answered");
-        lab.hub.apply(NetworkPlan::default()).await.unwrap();
+        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         lab.pair(1, 2).await;
     }
     lab.emptied().await;
-    assert_eq!(lab.counters(1, 2).dialled, 20, "the hub's own connections are nobody's calls");
+    assert_eq!(lab.counters(1, 2).dialled, 20, "the proxy's own connections are nobody's calls");
 }
 
 #[tokio::test]
 async fn a_call_is_refused_and_the_port_comes_back() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
-    crosses(&mut dialler, &mut target, b"known to the hub").await;
-    let before = lab.hub.apply(calls_are(AcceptPolicy::Refuse)).await.unwrap();
+    crosses(&mut dialler, &mut target, b"known to the proxies").await;
+    let before = lab.proxies.apply(calls_are(AcceptPolicy::Refuse)).await.unwrap();
     for _ in 0..3 {
         let error = soon("an answer", TcpStream::connect(port(&lab))).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
     }
     crosses(&mut dialler, &mut target, b"connected").await;
-    let after = lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let passage = after.counters[&link(1, 2)].since(&before.counters[&link(1, 2)]);
     assert_eq!((passage.closed, passage.opened), (2, 0), "seen at both ends");
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
@@ -88,26 +88,26 @@ async fn a_call_is_refused_and_the_port_comes_back() {
 
 #[tokio::test]
 async fn a_call_is_accepted_and_reset() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
-    lab.hub.apply(calls_are(AcceptPolicy::Reset)).await.unwrap();
+    lab.proxies.apply(calls_are(AcceptPolicy::Reset)).await.unwrap();
     match soon("connect", TcpStream::connect(port(&lab))).await {
         Ok(mut stream) => is_reset(&mut stream).await,
         Err(error) => assert_eq!(error.kind(), ErrorKind::ConnectionReset),
     }
     crosses(&mut dialler, &mut target, b"connected").await;
     assert_eq!((lab.counters(1, 2).refused, lab.counters(1, 2).opened), (1, 1));
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     lab.pair(1, 2).await;
 }
 
 #[tokio::test]
 async fn policies_follow_each_other_and_other_ports_are_not_touched() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let all = [AcceptPolicy::Hang, AcceptPolicy::Refuse, AcceptPolicy::Reset, AcceptPolicy::Serve];
     for (before, after) in all.into_iter().flat_map(|a| all.map(|b| (a, b))) {
-        lab.hub.apply(calls_are(before)).await.unwrap();
-        lab.hub.apply(calls_are(after)).await.unwrap();
+        lab.proxies.apply(calls_are(before)).await.unwrap();
+        lab.proxies.apply(calls_are(after)).await.unwrap();
         let call = TcpStream::connect(port(&lab));
         let answer = tokio::time::timeout(Duration::from_millis(40), call).await;
         let is = match answer {
@@ -130,30 +130,30 @@ async fn policies_follow_each_other_and_other_ports_are_not_touched() {
 
 #[tokio::test]
 async fn who_had_connected_before_is_served() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     for accept in [AcceptPolicy::Hang, AcceptPolicy::Refuse] {
-        // The hub's thread may not have accepted these connections when the plan arrives.
+        // The proxy's thread may not have accepted these connections when the plan arrives.
         let mut early = Vec::new();
         for _ in 0..10 {
             early.push(lab.dial(1, 2).await);
         }
-        lab.hub.apply(calls_are(accept)).await.unwrap();
+        lab.proxies.apply(calls_are(accept)).await.unwrap();
         for mut dialler in early {
             let mut target = lab.accept(2).await;
             crosses(&mut dialler, &mut target, b"in time").await;
         }
-        lab.hub.apply(NetworkPlan::default()).await.unwrap();
+        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     }
 }
 
 #[tokio::test]
 async fn a_held_link_can_leave_calls_unanswered_whoever_dials() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let rule = LinkRule { accept: AcceptPolicy::Hang, ..LinkRule::hold(Heal::Deliver) };
     let plan = NetworkPlan { rules: [(link(1, 2), rule)].into(), ..NetworkPlan::default() };
-    lab.hub.apply(plan).await.unwrap();
+    lab.proxies.apply(plan).await.unwrap();
     for (dialler, target) in [(1, 2), (2, 1)] {
-        let port = lab.hub.peer_address(node(dialler), node(target)).unwrap();
+        let port = lab.proxies.peer_address(node(dialler), node(target)).unwrap();
         let call = tokio::time::timeout(Duration::from_millis(50), TcpStream::connect(port));
         assert!(call.await.is_err(), "{dialler} to {target}: a connection needs both directions");
     }
@@ -161,18 +161,18 @@ async fn a_held_link_can_leave_calls_unanswered_whoever_dials() {
 
 #[tokio::test]
 async fn the_port_of_the_clients_follows_too() {
-    let lab = HubFixture::new(1).await;
+    let lab = ProxyFixture::new(1).await;
     let rule = ClientRule {
         inward: LinkRule::accepting(AcceptPolicy::Refuse),
         outward: LinkRule::default(),
     };
-    lab.hub
+    lab.proxies
         .apply(NetworkPlan { clients: [(node(1), rule)].into(), ..NetworkPlan::default() })
         .await
         .unwrap();
-    let address = lab.hub.client_address(node(1)).unwrap();
+    let address = lab.proxies.client_address(node(1)).unwrap();
     let error = soon("an answer", TcpStream::connect(address)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     lab.dial_as_client(1).await;
 }

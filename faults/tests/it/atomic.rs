@@ -1,12 +1,12 @@
 //! Tests that a plan takes effect on all links at once, with a sender and a receiver that are
-//! independent of the hub.
+//! independent of the proxy.
 //!
 //! Every node sends to every other node over two connections, one dialled by each node of the pair.
 //! Each message contains the round in which it was sent. A round begins after `apply` has returned.
 //! Over a cut link, no message of the round may arrive before the heal is requested. Over every
 //! other link, at least one message must arrive.
 
-use crate::lab::{HubFixture, link, soon};
+use crate::lab::{ProxyFixture, link, soon};
 use faults::{Heal, Link, NetworkPlan, PartitionShape, Random};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -40,7 +40,7 @@ async fn receive(observed: Arc<Observed>, link: Link, dialled: bool, mut from: O
     }
 }
 
-async fn start(lab: &HubFixture, observed: &Arc<Observed>) -> Vec<tokio::task::JoinHandle<()>> {
+async fn start(lab: &ProxyFixture, observed: &Arc<Observed>) -> Vec<tokio::task::JoinHandle<()>> {
     let mut tasks = Vec::new();
     for (a, b) in (1..=5).flat_map(|a| (1..=5).map(move |b| (a, b))).filter(|(a, b)| a != b) {
         let pair = lab.pair(a, b).await;
@@ -66,7 +66,7 @@ fn all_open_links_speak(observed: &Observed, links: &[Link], cut: &[Link], round
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_sent_after_apply_crosses_a_cut_link() {
-    let lab = HubFixture::new(5).await;
+    let lab = ProxyFixture::new(5).await;
     let observed = Arc::new(Observed::default());
     let tasks = start(&lab, &observed).await;
     let links: Vec<Link> = (1..=5)
@@ -81,7 +81,7 @@ async fn nothing_sent_after_apply_crosses_a_cut_link() {
         let chosen = [lab.nodes[random.below(5) as usize]];
         let cut: Vec<Link> = shape.links(&lab.nodes, &chosen, &mut random).into_iter().collect();
         let begin = Instant::now();
-        lab.hub.apply(NetworkPlan::hold(cut.clone(), Heal::Deliver)).await.unwrap();
+        lab.proxies.apply(NetworkPlan::hold(cut.clone(), Heal::Deliver)).await.unwrap();
         slowest = slowest.max(begin.elapsed());
         observed.round.store(round, SeqCst);
         soon("all links to speak", async {
@@ -99,7 +99,7 @@ async fn nothing_sent_after_apply_crosses_a_cut_link() {
             let leak = cut.iter().find(|link| leaks(link));
             assert!(leak.is_none(), "{shape}: {} leaked", leak.unwrap());
         }
-        lab.hub.apply(NetworkPlan::default()).await.unwrap();
+        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     }
     observed.stop.store(true, SeqCst);
     for task in tasks {

@@ -18,7 +18,7 @@ use tonic::client::Grpc;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::codegen::{Service, http};
-use tonic::server::{ClientStreamingService, NamedService, StreamingService, UnaryService};
+use tonic::server::{ClientStreamingService, StreamingService, UnaryService};
 use tonic::transport::{Channel, Server};
 use tonic::{Code, Request, Response, Status, Streaming};
 
@@ -184,10 +184,6 @@ impl Service<http::Request<Body>> for Echo {
     }
 }
 
-impl NamedService for Echo {
-    const NAME: &'static str = "echo";
-}
-
 /// A relay and the service behind it.
 pub(crate) struct RelayedEcho {
     pub(crate) relays: Relays,
@@ -205,9 +201,9 @@ impl RelayedEcho {
     /// Starts a relay that connects to `upstream`. Connections to `upstream` must reach `listener`.
     pub(crate) fn in_front_of(upstream: SocketAddr, listener: tokio::net::TcpListener) -> Self {
         let echo = Echo::default();
-        let serving = Server::builder().add_service(echo.clone());
+        let (service, incoming) = (echo.clone(), TcpListenerStream::new(listener));
         let server = tokio::spawn(async move {
-            serving.serve_with_incoming(TcpListenerStream::new(listener)).await.unwrap();
+            Server::builder().serve_with_incoming(service, incoming).await.unwrap();
         });
         let relays = Relays::start(&BTreeMap::from([(LINK, upstream)])).unwrap();
         Self { relays, echo, server }

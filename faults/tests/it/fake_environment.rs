@@ -40,6 +40,8 @@ pub(crate) struct FakeState {
     /// The counters of each disk. Each disk fault increments a counter once, unless `idle_disks` is set.
     figures: BTreeMap<NodeId, DiskCounters>,
     pub(crate) idle_disks: bool,
+    /// Whether a kill of a node that is down returns an error, as for real processes, instead of failing the test.
+    pub(crate) refuses_second_kill: bool,
     /// How long the cluster takes to recover.
     pub(crate) recovery: Duration,
     pids: BTreeMap<NodeId, u32>,
@@ -114,6 +116,9 @@ impl FakeEnvironment {
                 && *first.get_or_insert(node) == node
             {
                 return Err(EnvironmentError(format!("{verb} of {node} fails here")));
+            }
+            if verb == "kill" && seen.refuses_second_kill && seen.down.contains(&node) {
+                return Err(EnvironmentError(format!("{node} has no process")));
             }
             let pid = seen.pids.get_mut(&node).unwrap();
             if verb == "restart" && seen.down.contains(&node) {

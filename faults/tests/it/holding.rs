@@ -1,7 +1,7 @@
 //! Tests that held bytes are neither lost nor leaked, and that a hold heals in the requested way.
 
 use crate::lab::{
-    ConnectionEnds, HubFixture, QUIET, crosses, is_reset, is_silent, link, node, reset, soon,
+    ConnectionEnds, ProxyFixture, QUIET, crosses, is_reset, is_silent, link, node, reset, soon,
 };
 use faults::{ClientRule, Heal, Link, LinkCounters, LinkRule, NetworkPlan, Random};
 use std::time::{Duration, Instant};
@@ -13,12 +13,12 @@ const BOTH: [Link; 2] = [
     Link::new(history::NodeId(2), history::NodeId(1)),
 ];
 
-async fn hold(lab: &HubFixture, links: impl IntoIterator<Item = Link>, heal: Heal) {
-    lab.hub.apply(NetworkPlan::hold(links, heal)).await.unwrap();
+async fn hold(lab: &ProxyFixture, links: impl IntoIterator<Item = Link>, heal: Heal) {
+    lab.proxies.apply(NetworkPlan::hold(links, heal)).await.unwrap();
 }
 
-async fn release(lab: &HubFixture) {
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+async fn release(lab: &ProxyFixture) {
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
 }
 
 /// Returns byte `n` of the test pattern. The pattern's period does not divide any buffer size.
@@ -58,7 +58,7 @@ async fn read_pattern(mut from: tokio::net::tcp::OwnedReadHalf) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { dialler, target } = lab.pair(1, 2).await;
     let (read_at_dialler, write_at_dialler) = dialler.into_split();
     let (read_at_target, write_at_target) = target.into_split();
@@ -71,11 +71,12 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
     let mut held_bytes = 0;
     for cycle in 0..1000 {
         let links = BOTH.into_iter().filter(|_| random.chance(60)).collect::<Vec<_>>();
-        let before = lab.hub.apply(NetworkPlan::hold(links.clone(), Heal::Deliver)).await.unwrap();
+        let before =
+            lab.proxies.apply(NetworkPlan::hold(links.clone(), Heal::Deliver)).await.unwrap();
         if random.chance(70) {
             tokio::time::sleep(Duration::from_micros(random.below(5000))).await;
         }
-        let after = lab.hub.apply(NetworkPlan::default()).await.unwrap();
+        let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         for link in links {
             let (before, after) = (before.counters[&link], after.counters[&link]);
             assert_eq!(before.forwarded_bytes, after.forwarded_bytes, "cycle {cycle}, {link}");
@@ -91,13 +92,13 @@ async fn nothing_is_lost_or_repeated_over_a_thousand_cycles() {
 
 #[tokio::test]
 async fn fin_and_rst_wait_behind_the_bytes() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     for ends_by_reset in [false, true] {
         let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
         hold(&lab, BOTH, Heal::Deliver).await;
         dialler.write_all(b"held").await.unwrap();
         if ends_by_reset {
-            // Let the hub read the bytes before the reset, which must not overtake them.
+            // Let the proxy read the bytes before the reset, which must not overtake them.
             tokio::time::sleep(QUIET).await;
             reset(dialler);
         } else {
@@ -118,7 +119,7 @@ async fn fin_and_rst_wait_behind_the_bytes() {
 
 #[tokio::test]
 async fn an_end_with_nothing_before_it_waits_too() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     for ends_by_reset in [false, true] {
         let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
         crosses(&mut dialler, &mut target, b"before").await;
@@ -143,7 +144,7 @@ async fn an_end_with_nothing_before_it_waits_too() {
 
 #[tokio::test]
 async fn a_death_does_not_show_through_the_link_that_is_held() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     reset(dialler);
@@ -161,13 +162,13 @@ async fn a_death_does_not_show_through_the_link_that_is_held() {
 
 #[tokio::test]
 async fn at_most_one_chunk_is_taken() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Deliver).await;
     let bytes = vec![7; 20_000_000];
     let write = tokio::time::timeout(QUIET, dialler.write_all(&bytes));
     assert!(write.await.is_err(), "somebody took it all");
-    let counters = soon("the hub to read", async {
+    let counters = soon("the proxies to read", async {
         loop {
             match lab.counters(1, 2) {
                 LinkCounters { read_bytes: 0, .. } => tokio::time::sleep(QUIET).await,
@@ -184,7 +185,7 @@ async fn at_most_one_chunk_is_taken() {
 
 #[tokio::test]
 async fn a_new_connection_hangs_until_the_heal() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     let mut dialler = lab.dial(1, 2).await;
     dialler.write_all(b"hello").await.unwrap();
@@ -200,7 +201,7 @@ async fn a_new_connection_hangs_until_the_heal() {
 
 #[tokio::test]
 async fn a_caller_that_gave_up_is_not_connected_later() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     reset(lab.dial(1, 2).await);
     tokio::time::sleep(QUIET).await;
@@ -211,7 +212,7 @@ async fn a_caller_that_gave_up_is_not_connected_later() {
 
 #[tokio::test]
 async fn a_cut_resets_both_ends_and_hung_callers_at_the_heal_and_not_before() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Cut).await;
     let mut hung = lab.dial(1, 2).await;
@@ -231,7 +232,7 @@ async fn a_cut_resets_both_ends_and_hung_callers_at_the_heal_and_not_before() {
 
 #[tokio::test]
 async fn a_link_heals_as_the_last_plan_that_held_it_says() {
-    let lab = HubFixture::new(3).await;
+    let lab = ProxyFixture::new(3).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Cut).await;
     dialler.write_all(b"kept").await.unwrap();
@@ -248,12 +249,12 @@ async fn a_link_heals_as_the_last_plan_that_held_it_says() {
 
 #[tokio::test]
 async fn a_cut_counts_even_if_the_link_is_held_again_at_once() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     hold(&lab, BOTH, Heal::Cut).await;
     let (healed, held) = tokio::join!(
-        lab.hub.apply(NetworkPlan::default()),
-        lab.hub.apply(NetworkPlan::hold(BOTH, Heal::Deliver))
+        lab.proxies.apply(NetworkPlan::default()),
+        lab.proxies.apply(NetworkPlan::hold(BOTH, Heal::Deliver))
     );
     assert_eq!(healed.unwrap().epoch + 1, held.unwrap().epoch);
     release(&lab).await;
@@ -263,23 +264,23 @@ async fn a_cut_counts_even_if_the_link_is_held_again_at_once() {
 
 #[tokio::test]
 async fn one_client_is_cut_off_by_its_connection() {
-    let lab = HubFixture::new(1).await;
+    let lab = ProxyFixture::new(1).await;
     let mut client = lab.dial_as_client(1).await;
     let mut target = lab.accept(1).await;
     let mut other = lab.dial_as_client(1).await;
     let mut target_of_other: TcpStream = lab.accept(1).await;
     let source = client.local_addr().unwrap();
-    let connections = lab.hub.client_connections();
+    let connections = lab.proxies.client_connections();
     let this = connections.iter().find(|connection| connection.source == source).unwrap();
     assert_eq!((connections.len(), this.node), (2, node(1)));
     let rule = ClientRule { inward: LinkRule::hold(Heal::Deliver), outward: LinkRule::default() };
     let plan = NetworkPlan { connections: [(this.id, rule)].into(), ..NetworkPlan::default() };
-    lab.hub.apply(plan).await.unwrap();
+    lab.proxies.apply(plan).await.unwrap();
     client.write_all(b"held").await.unwrap();
     is_silent(&mut target).await;
     crosses(&mut target, &mut client, b"answers pass").await;
     crosses(&mut other, &mut target_of_other, b"so do others").await;
     release(&lab).await;
     soon("bytes", target.read_exact(&mut [0; 4])).await.unwrap();
-    assert_eq!(lab.hub.client_counters(node(1)).unwrap().inward.held_bytes, 4);
+    assert_eq!(lab.proxies.client_counters(node(1)).unwrap().inward.held_bytes, 4);
 }

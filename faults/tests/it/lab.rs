@@ -1,6 +1,6 @@
-//! A test fixture: a hub with a listener for each node, and helpers that put a timeout on every wait.
+//! A test fixture: a proxy with a listener for each node, and helpers that put a timeout on every wait.
 
-use faults::proxy::{Hub, Upstream};
+use faults::proxy::{Proxies, Upstream};
 use faults::{Link, LinkCounters};
 use history::NodeId;
 use std::future::Future;
@@ -26,39 +26,39 @@ pub(crate) fn link(from: u16, to: u16) -> Link {
     Link::new(NodeId(from), NodeId(to))
 }
 
-/// Both ends of one connection through the hub.
+/// Both ends of one connection through the proxy.
 pub(crate) struct ConnectionEnds {
     pub(crate) dialler: TcpStream,
     pub(crate) target: TcpStream,
 }
 
-pub(crate) struct HubFixture {
-    pub(crate) hub: Hub,
+pub(crate) struct ProxyFixture {
+    pub(crate) proxies: Proxies,
     pub(crate) nodes: Vec<NodeId>,
     listeners: Vec<TcpListener>,
 }
 
-impl HubFixture {
+impl ProxyFixture {
     pub(crate) async fn new(count: u16) -> Self {
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
-        let hub = Hub::start(&nodes).unwrap();
+        let proxies = Proxies::start(&nodes).unwrap();
         let mut listeners = Vec::new();
         for &node in &nodes {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let at = listener.local_addr().unwrap();
-            hub.set_upstream(node, Some(Upstream { peer: at, client: at }));
+            proxies.set_upstream(node, Some(Upstream { peer: at, client: at }));
             listeners.push(listener);
         }
-        Self { hub, nodes, listeners }
+        Self { proxies, nodes, listeners }
     }
 
     pub(crate) async fn dial(&self, dialler: u16, target: u16) -> TcpStream {
-        let address = self.hub.peer_address(node(dialler), node(target)).unwrap();
+        let address = self.proxies.peer_address(node(dialler), node(target)).unwrap();
         soon("connect", TcpStream::connect(address)).await.unwrap()
     }
 
     pub(crate) async fn dial_as_client(&self, target: u16) -> TcpStream {
-        let address = self.hub.client_address(node(target)).unwrap();
+        let address = self.proxies.client_address(node(target)).unwrap();
         soon("connect", TcpStream::connect(address)).await.unwrap()
     }
 
@@ -79,13 +79,13 @@ impl HubFixture {
     }
 
     pub(crate) fn counters(&self, from: u16, to: u16) -> LinkCounters {
-        self.hub.counters(link(from, to)).unwrap()
+        self.proxies.counters(link(from, to)).unwrap()
     }
 
-    /// Waits until the hub has no connections left.
+    /// Waits until the proxy has no connections left.
     pub(crate) async fn emptied(&self) {
-        soon("the hub to let go of every connection", async {
-            while self.hub.connections() > 0 {
+        soon("the proxies to let go of every connection", async {
+            while self.proxies.connections() > 0 {
                 tokio::time::sleep(Duration::from_millis(2)).await;
             }
         })

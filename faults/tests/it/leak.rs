@@ -1,32 +1,43 @@
-//! Tests that ten thousand connections, ended by resets, leak no descriptors.
+//! Tests that thousands of connections, ended in every possible way, leak no descriptors.
 
-use crate::lab::{ConnectionEnds, HubFixture, crosses, link, reset};
-use faults::{AcceptPolicy, Heal, LinkRule, NetworkPlan};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, reset};
+use faults::proxy::{Proxies, Upstream};
+use faults::{AcceptPolicy, Heal, Link, LinkRule, NetworkPlan, Random};
+use history::NodeId;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+use tokio::io::AsyncWriteExt;
+use tokio::net::{TcpListener, TcpStream};
+
+const ROUNDS: u64 = 60;
+const EACH: u64 = 50;
 
 fn descriptors() -> usize {
     std::fs::read_dir("/proc/self/fd").unwrap().count()
 }
 
-/// Runs in its own process, because other tests would change the number of open descriptors.
-#[test]
-fn ten_thousand_connections_leave_nothing() {
-    const NAME: &str = "leak::ten_thousand_connections_leave_nothing";
-    if std::env::var_os("ALONE").is_none() {
-        let this = std::env::current_exe().unwrap();
-        let mut command = std::process::Command::new(this);
-        let alone = command.args(["--exact", NAME, "--nocapture"]).env("ALONE", "1");
-        let output = alone.output().unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success() && said.contains("1 passed"), "{said}{errors}");
-        return;
+/// Returns whether this process runs only the named test. If not, runs the test in such a process, because other tests
+/// would change the number of open descriptors.
+fn is_alone(test: &str) -> bool {
+    if std::env::var_os("ALONE").is_some() {
+        return true;
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(ten_thousand());
+    let mut command = std::process::Command::new(std::env::current_exe().unwrap());
+    let alone =
+        command.args(["--exact", &format!("leak::{test}"), "--nocapture"]).env("ALONE", "1");
+    let output = alone.output().unwrap();
+    let said = String::from_utf8_lossy(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && said.contains("1 passed"), "{said}{errors}");
+    false
 }
 
-async fn ten_thousand() {
-    let lab = HubFixture::new(2).await;
+#[tokio::test]
+async fn ten_thousand_connections_leave_nothing() {
+    if !is_alone("ten_thousand_connections_leave_nothing") {
+        return;
+    }
+    let lab = ProxyFixture::new(2).await;
     // Run a warm-up round before counting, because some descriptors stay open after their first use. The round uses
     // both directions, and closes and reopens a port.
     round(&lab, 0).await;
@@ -42,7 +53,7 @@ async fn ten_thousand() {
 }
 
 /// Opens fifty connections and ends them in different ways.
-async fn round(lab: &HubFixture, number: usize) {
+async fn round(lab: &ProxyFixture, number: usize) {
     let mut pairs: Vec<ConnectionEnds> = Vec::new();
     for place in 0..50 {
         pairs.push(if place & 1 == 0 { lab.pair(1, 2).await } else { lab.pair(2, 1).await });
@@ -52,7 +63,7 @@ async fn round(lab: &HubFixture, number: usize) {
     let heal = if number.is_multiple_of(2) { Heal::Cut } else { Heal::Deliver };
     let hang = LinkRule { accept: AcceptPolicy::Hang, ..LinkRule::hold(heal) };
     let rules = [(link(1, 2), hang), (link(2, 1), LinkRule::accepting(AcceptPolicy::Refuse))];
-    lab.hub.apply(NetworkPlan { rules: rules.into(), ..NetworkPlan::default() }).await.unwrap();
+    lab.proxies.apply(NetworkPlan { rules: rules.into(), ..NetworkPlan::default() }).await.unwrap();
     for (place, ConnectionEnds { dialler, target }) in pairs.into_iter().enumerate() {
         match (place + number) % 3 {
             0 => reset(dialler),
@@ -60,5 +71,75 @@ async fn round(lab: &HubFixture, number: usize) {
             _ => drop((dialler, target)),
         }
     }
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
+}
+
+/// Connects, sometimes writes, and closes the connection in one of several ways.
+async fn visit(address: SocketAddr, seed: u64) {
+    let mut random = Random::new(seed, 1);
+    let Ok(mut stream) = TcpStream::connect(address).await else { return };
+    if random.chance(60) {
+        let _ = stream.write_all(&vec![1; random.below(20_000) as usize]).await;
+    }
+    if random.chance(50) {
+        let linger = nix::libc::linger { l_onoff: 1, l_linger: 0 };
+        let _ = nix::sys::socket::setsockopt(&stream, nix::sys::socket::sockopt::Linger, &linger);
+    } else if random.chance(50) {
+        let _ = stream.shutdown().await;
+        tokio::time::sleep(Duration::from_millis(random.below(20))).await;
+    }
+}
+
+/// Accepts connections and closes them in one of several ways.
+async fn host(listener: TcpListener) {
+    let mut random = Random::new(5, 5);
+    while let Ok((mut stream, _)) = listener.accept().await {
+        let (answer, wait) = (random.chance(50), random.below(10));
+        tokio::spawn(async move {
+            if answer {
+                let _ = stream.write_all(b"hello").await;
+            }
+            tokio::time::sleep(Duration::from_millis(wait)).await;
+        });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_descriptor_is_left_behind() {
+    if !is_alone("no_descriptor_is_left_behind") {
+        return;
+    }
+    let nodes = [NodeId(1), NodeId(2)];
+    let proxies = Proxies::start(&nodes).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let at = listener.local_addr().unwrap();
+    let upstream = Some(Upstream { peer: at, client: at });
+    proxies.set_upstream(nodes[1], upstream);
+    tokio::spawn(host(listener));
+    let address = proxies.peer_address(nodes[0], nodes[1]).unwrap();
+    visit(address, 0).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    let base = descriptors();
+    let mut random = Random::new(9, 9);
+    for round in 0..ROUNDS {
+        let heal = if random.chance(50) { Heal::Deliver } else { Heal::Cut };
+        let links = [Link::new(nodes[0], nodes[1]), Link::new(nodes[1], nodes[0])];
+        let links: Vec<Link> = links.into_iter().filter(|_| random.chance(40)).collect();
+        proxies.apply(NetworkPlan::hold(links, heal)).await.unwrap();
+        proxies.set_upstream(nodes[1], upstream.filter(|_| round % 7 != 3));
+        let visits: Vec<_> =
+            (0..EACH).map(|i| tokio::spawn(visit(address, round * EACH + i))).collect();
+        for visit in visits {
+            tokio::time::timeout(Duration::from_secs(10), visit).await.unwrap().unwrap();
+        }
+        proxies.apply(NetworkPlan::default()).await.unwrap();
+    }
+    let deadline = Instant::now() + Duration::from_secs(10);
+    while (proxies.connections() > 0 || descriptors() > base) && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    assert_eq!((proxies.connections(), descriptors()), (0, base));
+    let counters = proxies.counters(Link::new(nodes[0], nodes[1])).unwrap();
+    assert_eq!((counters.dialled, counters.waiting_bytes), (ROUNDS * EACH + 1, 0));
+    assert!(counters.hung > 0 && counters.refused > 0 && counters.reset > 0, "{counters:?}");
 }

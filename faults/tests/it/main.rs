@@ -1,4 +1,4 @@
-//! Tests of the crate's public interface: the hub over real sockets, schedules over many seeds, and
+//! Tests of the crate's public interface: the proxy over real sockets, schedules over many seeds, and
 //! the nemesis against a fake environment.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking, in its helpers too")]
@@ -6,6 +6,7 @@
 mod accept;
 mod administration;
 mod atomic;
+mod classes;
 mod clock;
 mod disk;
 mod disk_classes;
@@ -17,6 +18,7 @@ mod leak;
 mod message;
 mod mounted_disk;
 mod nemesis;
+mod netns;
 mod network;
 mod one_way;
 mod order;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use faults::message::{MessageCounts, MessageRule, Messages};
 use faults::proxy::Upstream;
 use faults::{
-    Budget, Entry, Heal, Hub, Nemesis, NetworkPlan, Random, Receipt, Schedule, Settings, registry,
-    schedule,
+    Budget, Entry, Heal, Nemesis, NetworkPlan, Proxies, Random, Receipt, Schedule, Settings,
+    registry, schedule,
 };
 use history::NodeId;
 use std::collections::BTreeSet;
@@ -197,24 +197,24 @@ async fn old_messages_are_sent_again_into_streams_and_as_calls() {
 #[tokio::test]
 async fn a_held_link_holds_what_a_relay_kept_back() {
     let (one, two) = (NodeId(1), NodeId(2));
-    let hub = Hub::start(&[one, two]).unwrap();
+    let proxies = Proxies::start(&[one, two]).unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap();
-    hub.set_upstream(two, Some(Upstream { peer: at, client: at }));
-    let stand = RelayedEcho::in_front_of(hub.peer_address(one, two).unwrap(), listener);
+    proxies.set_upstream(two, Some(Upstream { peer: at, client: at }));
+    let stand = RelayedEcho::in_front_of(proxies.peer_address(one, two).unwrap(), listener);
     let mut caller = stand.caller().await;
     soon("an answer", caller.unary(b"first")).await.unwrap();
     begin(&stand, MessageRule { delay_ms: [40, 60], replay: true, ..NOTHING });
     let mut other = caller.clone();
     let late = tokio::spawn(async move { other.unary(b"late").await });
-    hub.apply(NetworkPlan::hold([link(1, 2), link(2, 1)], Heal::Deliver)).await.unwrap();
+    proxies.apply(NetworkPlan::hold([link(1, 2), link(2, 1)], Heal::Deliver)).await.unwrap();
     let seen = stand.seen();
     tokio::time::sleep(QUIET * 2).await;
     assert_eq!(stand.seen(), seen, "neither late nor old messages cross");
-    assert!(hub.counters(link(1, 2)).unwrap().held_bytes > 0, "they tried");
+    assert!(proxies.counters(link(1, 2)).unwrap().held_bytes > 0, "they tried");
     let dialled = tokio::time::timeout(QUIET, async { stand.caller().await.unary(b"new").await });
     assert!(dialled.await.is_err(), "a new connection hangs");
-    hub.apply(NetworkPlan::default()).await.unwrap();
+    proxies.apply(NetworkPlan::default()).await.unwrap();
     assert!(soon("an answer", late).await.unwrap().is_ok());
 }
 

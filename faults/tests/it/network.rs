@@ -1,8 +1,8 @@
-//! Tests the faults `slow`, `flap`, `unreachable` and `client-cut` with the real hub. Each must prove its effect or
+//! Tests the faults `slow`, `flap`, `unreachable` and `client-cut` with the real proxy. Each must prove its effect or
 //! report that it had none, and must restore the network.
 
-use crate::lab::{ConnectionEnds, HubFixture, crosses, is_reset, soon};
-use crate::proof::HubEnvironment;
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, soon};
+use crate::proof::ProxyEnvironment;
 use faults::{Heal, Link, NetworkPlan, Receipt};
 use history::NodeId;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ async fn beat(stream: &mut TcpStream) {
 }
 
 async fn during(
-    wires: &HubEnvironment,
+    wires: &ProxyEnvironment,
     (fault, heal, how): (&str, Option<Heal>, Value),
     meanwhile: impl Future<Output = ()>,
 ) -> Receipt {
@@ -33,7 +33,7 @@ async fn during(
 }
 
 /// Checks that a new connection works at once in both directions.
-async fn is_well(lab: &HubFixture, dialler: u16, target: u16) {
+async fn is_well(lab: &ProxyFixture, dialler: u16, target: u16) {
     let ConnectionEnds { mut dialler, mut target } = lab.pair(dialler, target).await;
     crosses(&mut dialler, &mut target, b"there").await;
     crosses(&mut target, &mut dialler, b"back").await;
@@ -41,7 +41,7 @@ async fn is_well(lab: &HubFixture, dialler: u16, target: u16) {
 
 #[tokio::test]
 async fn slow_is_proven_by_what_was_late() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, target: _target } = wires.lab.pair(2, 1).await;
     let latency = || ("slow", None, json!({"latency_ms": 20, "jitter_ms": 5}));
     let receipt = during(&wires, latency(), beat(&mut dialler)).await;
@@ -56,7 +56,7 @@ async fn slow_is_proven_by_what_was_late() {
 
 #[tokio::test]
 async fn a_flap_is_held_and_released_over_and_over() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
     let flap = || ("flap", Some(Heal::Deliver), json!({"held_ms": 40, "free_ms": 20}));
     let receipt = during(&wires, flap(), beat(&mut dialler)).await;
@@ -72,7 +72,7 @@ async fn a_flap_is_held_and_released_over_and_over() {
 
 #[tokio::test]
 async fn a_flap_may_reset_at_each_release() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
     let how = json!({"held_ms": 40, "free_ms": 20});
     let meanwhile = async {
@@ -84,13 +84,13 @@ async fn a_flap_may_reset_at_each_release() {
 
 #[tokio::test]
 async fn unreachable_counts_only_if_somebody_called_in_vain() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     for accept in ["hang", "refuse", "reset"] {
         let how = |established: &str| {
             ("unreachable", None, json!({"accept": accept, "established": established}))
         };
         let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
-        crosses(&mut dialler, &mut target, b"known to the hub").await;
+        crosses(&mut dialler, &mut target, b"known to the proxies").await;
         let kept = during(&wires, how("keep"), async {
             sleep(ms(100)).await;
             crosses(&mut dialler, &mut target, b"connected").await;
@@ -100,7 +100,7 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
         assert_eq!((kept.effective, &*kept.reason), (false, nobody), "{accept}");
         let call = async {
             is_reset(&mut dialler).await;
-            let port = wires.lab.hub.peer_address(NodeId(2), NodeId(1)).unwrap();
+            let port = wires.lab.proxies.peer_address(NodeId(2), NodeId(1)).unwrap();
             // The kind of failure does not matter, as long as the connection does not get through.
             let call = tokio::time::timeout(ms(100), TcpStream::connect(port)).await;
             drop(call);
@@ -114,7 +114,7 @@ async fn unreachable_counts_only_if_somebody_called_in_vain() {
 
 #[tokio::test]
 async fn clients_are_cut_off_and_peers_are_not() {
-    let wires = HubEnvironment::new(2).await;
+    let wires = ProxyEnvironment::new(2).await;
     let mut client = wires.lab.dial_as_client(1).await;
     let mut node = wires.lab.accept(1).await;
     let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
@@ -133,7 +133,7 @@ async fn clients_are_cut_off_and_peers_are_not() {
 
 #[tokio::test]
 async fn one_client_is_cut_off_and_others_are_not() {
-    let wires = HubEnvironment::new(1).await;
+    let wires = ProxyEnvironment::new(1).await;
     let cut = || ("client-cut", Some(Heal::Deliver), json!({"whom": "one", "held": "answers"}));
     let none = during(&wires, cut(), async {}).await;
     assert!(none.reason.contains("no client is connected to n1"), "{none:?}");
@@ -158,21 +158,21 @@ async fn one_client_is_cut_off_and_others_are_not() {
 
 /// Returns which of 24 connections survive a heal that resets a random subset.
 async fn survivors(seed: u64) -> Vec<bool> {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut pairs = Vec::new();
     for _ in 0..24 {
         pairs.push(lab.pair(1, 2).await);
     }
     let link = Link::new(NodeId(1), NodeId(2));
     let rule = faults::LinkRule::hold(Heal::Mixed).seeded(seed);
-    lab.hub
+    lab.proxies
         .apply(NetworkPlan { rules: [(link, rule)].into(), ..NetworkPlan::default() })
         .await
         .unwrap();
     for pair in &mut pairs {
         pair.dialler.write_all(b"held").await.unwrap();
     }
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let mut survivors = Vec::new();
     for pair in &mut pairs {
         let read = soon("bytes or a reset", pair.target.read_exact(&mut [0; 4])).await;

@@ -1,12 +1,12 @@
 //! Tests that a link is one direction between two nodes, on connections dialled by either node.
 
-use crate::lab::{ConnectionEnds, HubFixture, crosses, is_silent, link, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_silent, link, soon};
 use faults::{Heal, NetworkPlan};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 #[tokio::test]
 async fn a_one_way_cut_stops_one_way_whoever_dialled() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     // `one` is the end at n1, and `two` is the end at n2.
     let ConnectionEnds { dialler: one, target: two } = lab.pair(1, 2).await;
     let ConnectionEnds { dialler: two_dialled, target: one_dialled } = lab.pair(2, 1).await;
@@ -16,7 +16,7 @@ async fn a_one_way_cut_stops_one_way_whoever_dialled() {
         crosses(two, one, b"before").await;
     }
     let before =
-        lab.hub.apply(NetworkPlan::hold([link(1, 2)], Heal::Deliver)).await.unwrap().counters;
+        lab.proxies.apply(NetworkPlan::hold([link(1, 2)], Heal::Deliver)).await.unwrap().counters;
     for (one, two) in &mut connections {
         one.write_all(b"held").await.unwrap();
         is_silent(two).await;
@@ -27,7 +27,7 @@ async fn a_one_way_cut_stops_one_way_whoever_dialled() {
     crosses(&mut two, &mut one, b"open").await;
     one.write_all(b"held").await.unwrap();
     is_silent(&mut two).await;
-    let after = lab.hub.apply(NetworkPlan::default()).await.unwrap().counters;
+    let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let forwarded =
         |from, to| after[&link(from, to)].forwarded_bytes - before[&link(from, to)].forwarded_bytes;
     assert_eq!((forwarded(1, 2), forwarded(2, 1)), (0, 3 * 4));

@@ -1,11 +1,11 @@
 //! Holds a link a thousand times under load. Bytes sent after `apply` returns must not arrive before the heal.
 //!
-//! The sender and the receiver use two plain sockets and know nothing of the hub. The sender writes
+//! The sender and the receiver use two plain sockets and know nothing of the proxy. The sender writes
 //! the number of each call after the call has returned. Over a held link, the receiver must not see
-//! that number before the heal is requested. Other connections keep the hub busy during the whole
+//! that number before the heal is requested. Other connections keep the proxy busy during the whole
 //! test.
 
-use crate::lab::{ConnectionEnds, HubFixture, link, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, link, soon};
 use faults::{Heal, Link, NetworkPlan};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
@@ -50,7 +50,7 @@ fn keep_busy(pair: ConnectionEnds, stop: &Arc<AtomicBool>) -> [JoinHandle<()>; 2
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_sent_after_a_call_has_returned_arrives_before_the_heal() {
-    let lab = HubFixture::new(3).await;
+    let lab = ProxyFixture::new(3).await;
     let stop = Arc::new(AtomicBool::new(false));
     let mut tasks = Vec::new();
     for _ in 0..4 {
@@ -63,7 +63,7 @@ async fn nothing_sent_after_a_call_has_returned_arrives_before_the_heal() {
     let (at_far, second) = receive(far);
     let cut: [Link; 1] = [link(1, 2)];
     for call in 1..=CALLS {
-        lab.hub.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
+        lab.proxies.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
         dialler.write_u64(call).await.unwrap();
         near.write_u64(call).await.unwrap();
         if call.is_multiple_of(4) {
@@ -73,7 +73,7 @@ async fn nothing_sent_after_a_call_has_returned_arrives_before_the_heal() {
         }
         let seen = [&at_target, &at_far].map(|highest| highest.load(SeqCst));
         assert!(seen.iter().all(|&seen| seen < call), "call {call}: {seen:?} arrived");
-        lab.hub.apply(NetworkPlan::default()).await.unwrap();
+        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
         soon("what was held", async {
             while at_target.load(SeqCst) < call || at_far.load(SeqCst) < call {
                 tokio::task::yield_now().await;

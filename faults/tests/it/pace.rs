@@ -1,7 +1,7 @@
 //! Tests that a slow link has the requested pace, keeps the order, and is fast again as soon as it
 //! is healed.
 
-use crate::lab::{ConnectionEnds, HubFixture, crosses, link, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, soon};
 use faults::{LinkCounters, LinkRule, NetworkPlan, Pace};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -10,9 +10,9 @@ fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-async fn slow(lab: &HubFixture, rule: LinkRule) {
+async fn slow(lab: &ProxyFixture, rule: LinkRule) {
     let rules = [(link(1, 2), rule)].into();
-    lab.hub.apply(NetworkPlan { rules, ..NetworkPlan::default() }).await.unwrap();
+    lab.proxies.apply(NetworkPlan { rules, ..NetworkPlan::default() }).await.unwrap();
 }
 
 /// Sends messages one after the other and returns how long each takes to arrive.
@@ -30,12 +30,12 @@ async fn lateness(pair: &mut ConnectionEnds, messages: u32) -> Vec<Duration> {
 
 #[tokio::test]
 async fn latency_is_never_less_than_asked_and_is_counted() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut pair = lab.pair(1, 2).await;
     slow(&lab, LinkRule::delayed(ms(20))).await;
     let late = lateness(&mut pair, 21).await;
     assert!(late[0] >= ms(20), "{late:?}");
-    let counters = lab.hub.apply(NetworkPlan::default()).await.unwrap().counters;
+    let counters = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let LinkCounters { slowed, prompt, .. } = counters[&link(1, 2)];
     assert_eq!((slowed, prompt), (21, 0));
     assert_eq!(counters[&link(2, 1)].slowed, 0, "answers");
@@ -43,7 +43,7 @@ async fn latency_is_never_less_than_asked_and_is_counted() {
 
 #[tokio::test]
 async fn jitter_is_between_nothing_and_what_was_asked_and_keeps_the_order() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut pair = lab.pair(1, 2).await;
     let pace = Pace { jitter: ms(30), seed: 5, ..Pace::default() };
     slow(&lab, LinkRule { pace, ..LinkRule::delayed(ms(5)) }).await;
@@ -65,11 +65,11 @@ async fn jitter_is_between_nothing_and_what_was_asked_and_keeps_the_order() {
     tokio::join!(send, receive);
 }
 
-/// A slow machine may fall short of the rate limit, but must never exceed it. The benchmark measures how close the hub
+/// A slow machine may fall short of the rate limit, but must never exceed it. The benchmark measures how close the proxy
 /// gets.
 #[tokio::test]
 async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut pairs = [lab.pair(1, 2).await, lab.pair(1, 2).await];
     let pace = Pace { bytes_per_second: 400_000, ..Pace::default() };
     slow(&lab, LinkRule { pace, ..LinkRule::default() }).await;
@@ -89,7 +89,7 @@ async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
         .await;
     first.dialler.write_all(&bytes[..50_000]).await.unwrap();
     tokio::time::sleep(ms(30)).await;
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let healed = Instant::now();
     let mut got = vec![0; 50_000];
     soon("the rest", first.target.read_exact(&mut got)).await.unwrap();
@@ -98,7 +98,7 @@ async fn a_rate_is_not_exceeded_and_shared_by_all_connections_of_a_link() {
 
 #[tokio::test]
 async fn slices_arrive_one_by_one() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     let pace = Pace { slice_bytes: 100, slice_pause: ms(15), ..Pace::default() };
     slow(&lab, LinkRule { pace, ..LinkRule::default() }).await;
@@ -113,13 +113,13 @@ async fn slices_arrive_one_by_one() {
     }
     assert!(begin.elapsed() >= ms(9 * 15), "{:?}", begin.elapsed());
     assert!(first < 1000, "it came at once");
-    let counters = lab.hub.apply(NetworkPlan::default()).await.unwrap().counters[&link(1, 2)];
+    let counters = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters[&link(1, 2)];
     assert_eq!((counters.forwarded_bytes, counters.slowed), (1000, 9), "the first is in time");
 }
 
 #[tokio::test]
 async fn stalls_look_like_loss() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut pair = lab.pair(1, 2).await;
     // With stalls in every slot, each message is delayed by at least one retransmission timeout.
     let pace = Pace { stall_percent: 100, seed: 2, ..Pace::default() };
@@ -131,13 +131,13 @@ async fn stalls_look_like_loss() {
 
 #[tokio::test]
 async fn what_a_slow_link_has_queued_is_delivered_when_it_ends() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     slow(&lab, LinkRule::delayed(Duration::from_secs(60))).await;
     dialler.write_all(b"late").await.unwrap();
     dialler.shutdown().await.unwrap();
     tokio::time::sleep(ms(30)).await;
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let mut got = Vec::new();
     soon("the end", target.read_to_end(&mut got)).await.unwrap();
     assert_eq!(got, b"late");

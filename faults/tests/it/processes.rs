@@ -3,10 +3,11 @@
 
 use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
+use faults::disk::Disks;
 use faults::{
-    BoxFuture, Budget, Clocks, CpuShare, Entry, Environment, EnvironmentError, Load, Nemesis,
-    Network, ObservedProcess, PlayedSchedule, ProcessUsage, Processors, Receipt, Schedule,
-    Settings, Target, Trigger, registry, schedule,
+    Administration, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment, EnvironmentError,
+    Load, Messages, Nemesis, Network, ObservedProcess, PlayedSchedule, ProcessUsage, Processors,
+    Receipt, Schedule, Settings, Target, Trigger, registry, schedule,
 };
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
@@ -17,8 +18,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// A [`FakeEnvironment`] whose nodes have their own clocks and can be starved.
-struct FakeProcesses {
-    stage: FakeEnvironment,
+pub(crate) struct FakeProcesses {
+    pub(crate) stage: FakeEnvironment,
     start: Instant,
     deeds: Mutex<Vec<String>>,
     readings: Mutex<BTreeMap<NodeId, ClockReading>>,
@@ -31,7 +32,7 @@ struct FakeProcesses {
 }
 
 impl FakeProcesses {
-    fn new(nodes: u16, obedient: bool) -> Self {
+    pub(crate) fn new(nodes: u16, obedient: bool) -> Self {
         let stage = FakeEnvironment::new(nodes);
         stage.lead(2);
         Self {
@@ -92,6 +93,15 @@ impl Environment for FakeProcesses {
     }
     fn resume(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         self.stage.resume(node)
+    }
+    fn administration(&self) -> Option<&dyn Administration> {
+        self.stage.administration()
+    }
+    fn disks(&self) -> Option<&dyn Disks> {
+        self.stage.disks()
+    }
+    fn messages(&self) -> Option<&dyn Messages> {
+        self.stage.messages()
     }
     fn clocks(&self) -> Option<&dyn Clocks> {
         Some(self)

@@ -1,6 +1,6 @@
-//! Tests that partitions through the real hub prove their effect, or report that they had none.
+//! Tests that partitions through the real proxy prove their effect, or report that they had none.
 
-use crate::lab::{ConnectionEnds, HubFixture, node};
+use crate::lab::{ConnectionEnds, ProxyFixture, node};
 use faults::{
     BoxFuture, Entry, Environment, EnvironmentError, Heal, Nemesis, Network, ObservedProcess,
     PartitionShape, Receipt, Schedule, Target, Trigger,
@@ -11,15 +11,15 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 use tokio::io::AsyncWriteExt;
 
-/// An environment with a real hub and nothing else.
-pub(crate) struct HubEnvironment {
-    pub(crate) lab: HubFixture,
+/// An environment with a real proxy and nothing else.
+pub(crate) struct ProxyEnvironment {
+    pub(crate) lab: ProxyFixture,
     start: Instant,
 }
 
-impl HubEnvironment {
+impl ProxyEnvironment {
     pub(crate) async fn new(nodes: u16) -> Self {
-        Self { lab: HubFixture::new(nodes).await, start: Instant::now() }
+        Self { lab: ProxyFixture::new(nodes).await, start: Instant::now() }
     }
 
     /// Plays one entry from 20 ms to 320 ms against the leader, which is n1.
@@ -47,7 +47,7 @@ fn none<'a>() -> BoxFuture<'a, Result<ObservedProcess, EnvironmentError>> {
     Box::pin(async { Err(EnvironmentError("there are no processes here".to_owned())) })
 }
 
-impl Environment for HubEnvironment {
+impl Environment for ProxyEnvironment {
     fn nodes(&self) -> Vec<NodeId> {
         self.lab.nodes.clone()
     }
@@ -61,7 +61,7 @@ impl Environment for HubEnvironment {
         Nanos(u64::try_from(self.start.elapsed().as_nanos()).unwrap())
     }
     fn network(&self) -> &dyn Network {
-        &self.lab.hub
+        &self.lab.proxies
     }
     fn kill(&self, _: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
         none()
@@ -78,17 +78,17 @@ impl Environment for HubEnvironment {
     fn record(&self, _: &str, _: Value) {}
     fn receipt(&self, _: &Receipt) {}
     fn release(&self, _: &[NodeId]) {
-        self.lab.hub.release();
+        self.lab.proxies.release();
     }
 }
 
-async fn isolate(wires: &HubEnvironment) -> Receipt {
+async fn isolate(wires: &ProxyEnvironment) -> Receipt {
     wires.play("partition", Some(Heal::Deliver), Value::Null).await
 }
 
 #[tokio::test]
 async fn a_partition_that_was_tried_is_effective() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     let ConnectionEnds { mut dialler, target: _kept } = wires.lab.pair(1, 2).await;
     let write = async {
         for _ in 0..60 {
@@ -105,7 +105,7 @@ async fn a_partition_that_was_tried_is_effective() {
 
 #[tokio::test]
 async fn a_caller_alone_is_a_try() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     let dial = async {
         tokio::time::sleep(Duration::from_millis(150)).await;
         wires.lab.dial(2, 1).await
@@ -116,7 +116,7 @@ async fn a_caller_alone_is_a_try() {
 
 #[tokio::test]
 async fn a_partition_that_nobody_tried_does_not_count() {
-    let wires = HubEnvironment::new(3).await;
+    let wires = ProxyEnvironment::new(3).await;
     let _idle = wires.lab.pair(1, 2).await;
     // Traffic on another link does not count as an attempt to cross a held link.
     let ConnectionEnds { mut dialler, target: _kept } = wires.lab.pair(2, 3).await;

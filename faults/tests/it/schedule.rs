@@ -8,6 +8,7 @@ use history::NodeId;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 const ALL: [&str; 3] = ["partition", "kill", "pause"];
@@ -34,24 +35,29 @@ fn drawn(classes: &[&str], nodes: usize, work: u64, seed: u64) -> (Settings, Sch
     (settings, schedule)
 }
 
-/// Checks many seeds for each relevant combination of settings.
+/// Checks many seeds for each relevant combination of settings. The schedules are drawn once for all tests.
 fn each(mut check: impl FnMut(&Settings, &Schedule)) {
+    static DRAWN: LazyLock<Vec<(Settings, Schedule)>> = LazyLock::new(many);
+    DRAWN.iter().for_each(|(settings, schedule)| check(settings, schedule));
+}
+
+fn many() -> Vec<(Settings, Schedule)> {
+    let mut all = Vec::new();
     let sets: [&[&str]; 6] =
         [&ALL, &["partition"], &["kill"], &["pause"], &["kill", "pause"], &["pause", "partition"]];
     for seed in 0..200 {
-        let (settings, schedule) = drawn(&EVERY, [3, 4, 5, 7][seed as usize % 4], 60, seed);
-        check(&settings, &schedule);
+        all.push(drawn(&EVERY, [3, 4, 5, 7][seed as usize % 4], 60, seed));
     }
     for nodes in [2, 3, 4, 5, 7] {
         for work in [5, 10, 20, 30, 60] {
             for classes in sets {
                 for seed in 0..25 {
-                    let (settings, schedule) = drawn(classes, nodes, work, seed);
-                    check(&settings, &schedule);
+                    all.push(drawn(classes, nodes, work, seed));
                 }
             }
         }
     }
+    all
 }
 
 /// Returns how much of the system an entry disables.
@@ -468,13 +474,9 @@ fn what_cannot_bite_is_refused() {
 }
 
 #[test]
-fn every_class_says_what_it_does() {
+fn classes_keep_their_places_and_are_found_by_name() {
     let names: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
     assert!(names.starts_with(&EVERY), "they keep their streams: {names:?}");
-    for fault in registry::all() {
-        assert!(fault.about().len() > 40 && !fault.about().ends_with('.'), "{}", fault.name());
-        assert_eq!(registry::by_name(fault.name()).unwrap().name(), fault.name());
-    }
     assert!(registry::by_name("kill").unwrap().about().contains("does not test fsync"));
     assert!(registry::by_name("latency").is_none());
 }

@@ -2,7 +2,7 @@
 //! identifies who opened a connection.
 
 use crate::lab::{QUIET, crosses, is_reset, is_silent, link, node, soon};
-use faults::proxy::{AcceptedConnection, AddressBlock, Callers, Hub, Upstream};
+use faults::proxy::{AcceptedConnection, AddressBlock, Callers, Proxies, Upstream};
 use faults::{AcceptPolicy, BoxFuture, Heal, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;
 use std::collections::BTreeMap;
@@ -39,27 +39,27 @@ impl Callers for KnownCallers {
     }
 }
 
-struct HubFixture {
-    hub: Hub,
+struct ProxyFixture {
+    proxies: Proxies,
     book: Arc<KnownCallers>,
     listeners: Vec<TcpListener>,
     block: AddressBlock,
 }
 
-impl HubFixture {
+impl ProxyFixture {
     async fn new(count: u16) -> Self {
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let (block, book) = (AddressBlock::reserve().unwrap(), Arc::new(KnownCallers::default()));
         let callers: Arc<dyn Callers> = book.clone();
-        let hub = Hub::start_shared(&nodes, &block, &[PORT], &callers).unwrap();
+        let proxies = Proxies::start_shared(&nodes, &block, &[PORT], &callers).unwrap();
         let mut listeners = Vec::new();
         for &node in &nodes {
             let at = (block.own(node).unwrap(), PORT);
             listeners.push(TcpListener::bind(at).await.unwrap());
             let at = at.into();
-            hub.set_upstream(node, Some(Upstream { peer: at, client: at }));
+            proxies.set_upstream(node, Some(Upstream { peer: at, client: at }));
         }
-        Self { hub, book, listeners, block }
+        Self { proxies, book, listeners, block }
     }
 
     /// Connects to the address that peers dial for a node, without registering the caller.
@@ -91,20 +91,23 @@ impl HubFixture {
     }
 
     fn counters(&self, from: u16, to: u16) -> LinkCounters {
-        self.hub.counters(link(from, to)).unwrap()
+        self.proxies.counters(link(from, to)).unwrap()
     }
 }
 
 #[tokio::test]
 async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
-    let lab = HubFixture::new(3).await;
-    assert_eq!(lab.hub.peer_address(node(1), node(3)), lab.hub.peer_address(node(2), node(3)));
+    let lab = ProxyFixture::new(3).await;
+    assert_eq!(
+        lab.proxies.peer_address(node(1), node(3)),
+        lab.proxies.peer_address(node(2), node(3))
+    );
     let (mut one, mut from_one) = lab.pair(1, 3).await;
     let (mut two, mut from_two) = lab.pair(2, 3).await;
     crosses(&mut one, &mut from_one, b"one").await;
     crosses(&mut two, &mut from_two, b"two").await;
     let cut = NetworkPlan::hold([link(1, 3)], Heal::Deliver);
-    let before = lab.hub.apply(cut).await.unwrap().counters;
+    let before = lab.proxies.apply(cut).await.unwrap().counters;
     tokio::io::AsyncWriteExt::write_all(&mut one, b"held").await.unwrap();
     let mut late = lab.dial(1, 3).await;
     tokio::io::AsyncWriteExt::write_all(&mut late, b"late").await.unwrap();
@@ -114,7 +117,7 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
     is_silent(&mut from_one).await;
     crosses(&mut from_one, &mut one, b"the way back is open").await;
     assert!(!lab.is_reached(3).await, "a call over a link that is cut");
-    let after = lab.hub.apply(NetworkPlan::default()).await.unwrap().counters;
+    let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let passed = |from| after[&link(from, 3)].since(&before[&link(from, 3)]);
     assert_eq!((passed(1).forwarded_bytes, passed(1).hung), (0, 1), "{:?}", passed(1));
     assert_eq!(passed(2).forwarded_bytes, 19, "{:?}", passed(2));
@@ -128,12 +131,12 @@ async fn a_cut_of_one_caller_is_none_of_another_at_the_same_address() {
         .await
         .unwrap();
     assert_eq!(&got, b"late");
-    assert_eq!(lab.hub.unknown_callers(), 0);
+    assert_eq!(lab.proxies.unknown_callers(), 0);
 }
 
 #[tokio::test]
 async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut slow = lab.call(2).await;
     tokio::io::AsyncWriteExt::write_all(&mut slow, b"slow").await.unwrap();
     assert!(!lab.is_reached(2).await);
@@ -145,40 +148,40 @@ async fn nothing_passes_before_it_is_known_whose_it_is_and_nobody_waits_for_that
     let mut got = [0; 4];
     soon("bytes", tokio::io::AsyncReadExt::read_exact(&mut reached, &mut got)).await.unwrap();
     assert_eq!(&got, b"slow");
-    // One connection comes from a node unknown to this hub, and the other from no node at all.
+    // One connection comes from a node unknown to this proxy, and the other from no node at all.
     for whose in [Some(3), None] {
         let mut stranger = lab.call(2).await;
         lab.book.tell(&stranger, whose);
         is_reset(&mut stranger).await;
     }
-    assert_eq!((lab.hub.unknown_callers(), lab.counters(1, 2).dialled), (2, 2));
+    assert_eq!((lab.proxies.unknown_callers(), lab.counters(1, 2).dialled), (2, 2));
 }
 
 #[tokio::test]
 async fn a_node_that_calls_itself_is_never_cut_off() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let (mut itself, mut reached) = lab.pair(1, 1).await;
     let all = NetworkPlan::hold([link(1, 2), link(2, 1)], Heal::Cut);
-    lab.hub.apply(all).await.unwrap();
+    lab.proxies.apply(all).await.unwrap();
     crosses(&mut itself, &mut reached, b"me").await;
     crosses(&mut reached, &mut itself, b"you").await;
     let (mut again, mut reached) = lab.pair(1, 1).await;
     crosses(&mut again, &mut reached, b"still me").await;
-    lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     crosses(&mut again, &mut reached, b"not reset").await;
-    assert_eq!(lab.hub.counters(link(1, 1)), None, "it is no link");
+    assert_eq!(lab.proxies.counters(link(1, 1)), None, "it is no link");
     assert_eq!(lab.counters(2, 1).dialled + lab.counters(1, 2).dialled, 0);
 }
 
 #[tokio::test]
 async fn each_caller_is_treated_as_the_plan_says() {
-    let lab = HubFixture::new(3).await;
+    let lab = ProxyFixture::new(3).await;
     let treat = |accept| NetworkPlan {
         rules: [(link(1, 3), LinkRule::accepting(accept))].into(),
         ..NetworkPlan::default()
     };
     for accept in [AcceptPolicy::Reset, AcceptPolicy::Refuse, AcceptPolicy::Hang] {
-        let before = lab.hub.apply(treat(accept)).await.unwrap().counters[&link(1, 3)];
+        let before = lab.proxies.apply(treat(accept)).await.unwrap().counters[&link(1, 3)];
         let mut treated = lab.dial(1, 3).await;
         if accept == AcceptPolicy::Hang {
             assert!(!lab.is_reached(3).await, "it got through");
@@ -186,7 +189,7 @@ async fn each_caller_is_treated_as_the_plan_says() {
             is_reset(&mut treated).await;
         }
         lab.pair(2, 3).await;
-        let after = lab.hub.apply(NetworkPlan::default()).await.unwrap().counters[&link(1, 3)];
+        let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters[&link(1, 3)];
         let seen = after.since(&before);
         assert_eq!((seen.dialled, seen.opened), (1, 0), "{accept:?} {seen:?}");
         let taken = u64::from(accept != AcceptPolicy::Reset);

@@ -1,6 +1,6 @@
-//! Tests that a hub without a plan does not change the traffic.
+//! Tests that a proxy without a plan does not change the traffic.
 
-use crate::lab::{ConnectionEnds, HubFixture, crosses, is_reset, node, reset, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, node, reset, soon};
 use faults::proxy::Upstream;
 use faults::{NetworkPlan, Random};
 use std::time::Duration;
@@ -46,7 +46,7 @@ async fn exchange(pair: ConnectionEnds, seed: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_arrive_as_they_were_sent() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let mut bytes = 0;
     for seed in 0..60 {
         bytes += exchange(lab.pair(1, 2).await, seed).await;
@@ -59,9 +59,9 @@ async fn streams_arrive_as_they_were_sent() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_arrive_as_they_were_sent_when_delayed() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let delay = Duration::from_millis(40);
-    lab.hub.set_base(NetworkPlan::slow_node(node(2), &lab.nodes, delay)).await.unwrap();
+    lab.proxies.set_base(NetworkPlan::slow_node(node(2), &lab.nodes, delay)).await.unwrap();
     let mut pair = lab.pair(1, 2).await;
     let begin = std::time::Instant::now();
     crosses(&mut pair.dialler, &mut pair.target, b"ping").await;
@@ -74,7 +74,7 @@ async fn streams_arrive_as_they_were_sent_when_delayed() {
 
 #[tokio::test]
 async fn half_a_close_stays_half() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     dialler.write_all(b"last").await.unwrap();
     dialler.shutdown().await.unwrap();
@@ -89,7 +89,7 @@ async fn half_a_close_stays_half() {
 
 #[tokio::test]
 async fn a_reset_is_passed_on_both_ways() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { dialler, mut target } = lab.pair(1, 2).await;
     reset(dialler);
     is_reset(&mut target).await;
@@ -101,7 +101,7 @@ async fn a_reset_is_passed_on_both_ways() {
 
 #[tokio::test]
 async fn a_sender_learns_that_its_receiver_is_gone() {
-    let lab = HubFixture::new(2).await;
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { dialler, mut target } = lab.pair(1, 2).await;
     drop(dialler);
     assert_eq!(soon("the end", target.read(&mut [0])).await.unwrap(), 0, "it ended well");
@@ -111,10 +111,10 @@ async fn a_sender_learns_that_its_receiver_is_gone() {
 
 #[tokio::test]
 async fn a_node_that_is_down_resets_and_comes_back_elsewhere() {
-    let lab = HubFixture::new(2).await;
-    lab.hub.set_upstream(node(2), None);
+    let lab = ProxyFixture::new(2).await;
+    lab.proxies.set_upstream(node(2), None);
     // The reset may arrive before the connect call has returned.
-    let address = lab.hub.peer_address(node(1), node(2)).unwrap();
+    let address = lab.proxies.peer_address(node(1), node(2)).unwrap();
     match soon("connect", TcpStream::connect(address)).await {
         Ok(mut refused) => is_reset(&mut refused).await,
         Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
@@ -122,18 +122,18 @@ async fn a_node_that_is_down_resets_and_comes_back_elsewhere() {
     assert_eq!(lab.counters(1, 2).refused, 1);
     let elsewhere = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = elsewhere.local_addr().unwrap();
-    lab.hub.set_upstream(node(2), Some(Upstream { peer: at, client: at }));
+    lab.proxies.set_upstream(node(2), Some(Upstream { peer: at, client: at }));
     let mut dialler = lab.dial(1, 2).await;
     let mut target = soon("accept", elsewhere.accept()).await.unwrap().0;
     crosses(&mut dialler, &mut target, b"again").await;
 }
 
 #[tokio::test]
-async fn a_hub_that_is_dropped_resets_what_it_carried() {
-    let lab = HubFixture::new(2).await;
+async fn a_proxy_that_is_dropped_resets_what_it_carried() {
+    let lab = ProxyFixture::new(2).await;
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     crosses(&mut dialler, &mut target, b"before").await;
-    let address = lab.hub.client_address(node(1)).unwrap();
+    let address = lab.proxies.client_address(node(1)).unwrap();
     drop(lab);
     is_reset(&mut dialler).await;
     is_reset(&mut target).await;

@@ -1,11 +1,9 @@
-//! Tests nodes in their own network namespaces. The hub identifies callers although each node has one address for all
+//! Tests nodes in their own network namespaces. The proxy identifies callers although each node has one address for all
 //! peers, and nothing crosses a cut link. Each node is another instance of this test program, which enters its
-//! namespace and runs [`program`]. These tests are therefore a separate program.
-
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking, in its helpers too")]
+//! namespace and runs [`program`].
 
 use faults::netns::{Namespaces, address, probe};
-use faults::proxy::{Hub, Upstream};
+use faults::proxy::{Proxies, Upstream};
 use faults::{AcceptPolicy, Heal, Link, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;
 use nix::sys::signal::Signal;
@@ -53,7 +51,8 @@ fn place(node: NodeId) -> SocketAddr {
 /// Returns a command that re-executes this test binary to run one normally ignored test.
 fn again(executable: &Path, test: &str) -> Command {
     let mut command = Command::new(executable);
-    command.args(["--exact", test, "--include-ignored", "--nocapture", "--test-threads=1"]);
+    let test = format!("netns::{test}");
+    command.args(["--exact", &test, "--include-ignored", "--nocapture", "--test-threads=1"]);
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
     command
 }
@@ -133,7 +132,7 @@ fn is_missing() -> bool {
 
 struct NamespaceFixture {
     programs: BTreeMap<u16, Program>,
-    hub: Hub,
+    proxies: Proxies,
     namespaces: Namespaces,
 }
 
@@ -145,7 +144,7 @@ impl NamespaceFixture {
         }
         let nodes: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let namespaces = Namespaces::start(&nodes).unwrap();
-        let hub = Hub::start_within(&namespaces, &[PORT]).unwrap();
+        let proxies = Proxies::start_within(&namespaces, &[PORT]).unwrap();
         let mut programs = BTreeMap::new();
         for &node in &nodes {
             let mut command = again(&std::env::current_exe().unwrap(), "program");
@@ -161,9 +160,9 @@ impl NamespaceFixture {
             let program = Program::start(command);
             assert_eq!(program.hear(), "listening");
             programs.insert(node.0, program);
-            hub.set_upstream(node, Some(Upstream { peer: place(node), client: place(node) }));
+            proxies.set_upstream(node, Some(Upstream { peer: place(node), client: place(node) }));
         }
-        Some(Self { programs, hub, namespaces })
+        Some(Self { programs, proxies, namespaces })
     }
 
     fn call(&mut self, dialler: u16, target: u16, count: usize, wait: Duration) -> String {
@@ -171,7 +170,7 @@ impl NamespaceFixture {
     }
 
     fn counters(&self, from: u16, to: u16) -> LinkCounters {
-        self.hub.counters(link(from, to)).unwrap()
+        self.proxies.counters(link(from, to)).unwrap()
     }
 }
 
@@ -192,14 +191,14 @@ async fn a_cut_between_namespaces_stops_every_byte() {
         let heard = lab.call(dialler, target, 1, PATIENCE);
         assert_eq!(heard, answered(1, own(dialler)), "{dialler} calls {target}");
     }
-    // Each link carried exactly one request and one answer, so no bytes bypassed the hub or used
+    // Each link carried exactly one request and one answer, so no bytes bypassed the proxy or used
     // another link.
-    let settled = lab.hub.apply(NetworkPlan::default()).await.unwrap().counters;
+    let settled = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     for (from, to) in pairs {
         assert_eq!(settled[&link(from, to)].forwarded_bytes, 8 + 12, "{from} to {to}");
     }
     let cut = [link(1, 2), link(2, 1)];
-    let before = lab.hub.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
+    let before = lab.proxies.apply(NetworkPlan::hold(cut, Heal::Deliver)).await.unwrap();
     let program = lab.programs.get_mut(&1).unwrap();
     let heard = program.ask(&format!("again {} 500", place(node(2))));
     assert_eq!(heard, "silent 1", "the connection that there was");
@@ -208,7 +207,7 @@ async fn a_cut_between_namespaces_stops_every_byte() {
     for (dialler, target) in [(1, 3), (3, 2)] {
         assert_eq!(lab.call(dialler, target, 1, PATIENCE), answered(1, own(dialler)));
     }
-    let after = lab.hub.apply(NetworkPlan::default()).await.unwrap();
+    let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     let passed = |link: Link| after.counters[&link].since(&before.counters[&link]);
     for link in cut {
         let passed = passed(link);
@@ -235,23 +234,23 @@ async fn a_port_in_a_namespace_treats_callers_as_the_plan_says() {
         (AcceptPolicy::Refuse, "refused 1"),
         (AcceptPolicy::Reset, "reset 1"),
     ] {
-        lab.hub.apply(calls_are(accept)).await.unwrap();
+        lab.proxies.apply(calls_are(accept)).await.unwrap();
         assert_eq!(lab.call(1, 2, 1, QUIET), heard);
         assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)), "not called so");
-        lab.hub.apply(NetworkPlan::default()).await.unwrap();
+        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     }
     // Change the plan many times, which needs more sockets than the holder creates in one batch.
     for round in 1..20 {
         for accept in
             [AcceptPolicy::Hang, AcceptPolicy::Refuse, AcceptPolicy::Reset, AcceptPolicy::Serve]
         {
-            if let Err(error) = lab.hub.apply(calls_are(accept)).await {
+            if let Err(error) = lab.proxies.apply(calls_are(accept)).await {
                 panic!("{accept:?} in round {round}: {error}");
             }
         }
     }
     assert_eq!(lab.call(1, 2, 1, PATIENCE), answered(1, own(1)));
-    // The hub checks that the port is closed at the start and at the end of each of the twenty refusals.
+    // The proxy checks that the port is closed at the start and at the end of each of the twenty refusals.
     assert_eq!(lab.counters(1, 2).closed, 40);
 }
 
@@ -264,20 +263,20 @@ async fn of_500_connections_each_is_known_by_its_caller() {
         let counters = lab.counters(dialler, 1);
         assert_eq!((counters.opened, counters.forwarded_bytes), (count as u64, count as u64 * 8));
     }
-    assert_eq!(lab.hub.connections(), 500);
+    assert_eq!(lab.proxies.connections(), 500);
 }
 
 #[tokio::test]
 async fn a_client_reaches_a_node_in_a_namespace_and_is_no_node() {
     let Some(lab) = NamespaceFixture::new(2) else { return };
-    let at = lab.hub.client_address(node(2)).unwrap();
+    let at = lab.proxies.client_address(node(2)).unwrap();
     let mut stream = soon("connect", TcpStream::connect(at)).await.unwrap();
     stream.write_all(REQUEST).await.unwrap();
     let mut answer = [0; 12];
     soon("an answer", stream.read_exact(&mut answer)).await.unwrap();
     assert_eq!((&answer[..4], &answer[4..]), (&[127, 0, 0, 1][..], &REQUEST[..]));
-    assert_eq!(lab.hub.client_counters(node(2)).unwrap().inward.forwarded_bytes, 8);
-    lab.hub.set_upstream(node(2), None);
+    assert_eq!(lab.proxies.client_counters(node(2)).unwrap().inward.forwarded_bytes, 8);
+    lab.proxies.set_upstream(node(2), None);
     // The reset may arrive before the connect call has returned.
     let calling = async { TcpStream::connect(at).await?.read(&mut answer).await };
     let end = soon("an end", calling).await;
@@ -285,10 +284,10 @@ async fn a_client_reaches_a_node_in_a_namespace_and_is_no_node() {
 }
 
 #[test]
-fn a_hub_without_a_port_to_call_at_is_refused() {
+fn a_proxy_without_a_port_to_call_at_is_refused() {
     let Some(lab) = NamespaceFixture::new(1) else { return };
     for ports in [&[][..], &[PORT, 0]] {
-        let error = Hub::start_within(&lab.namespaces, ports).unwrap_err().to_string();
+        let error = Proxies::start_within(&lab.namespaces, ports).unwrap_err().to_string();
         assert!(error.contains("peers need a nonzero port"), "{error}");
     }
 }
@@ -303,7 +302,9 @@ fn somebody_who_is_not_root_has_namespaces_too() {
     let open = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(folder.path(), open).unwrap();
     let executable = folder.path().join("tests");
-    std::fs::copy(std::env::current_exe().unwrap(), &executable).unwrap();
+    // A file that is open for writing cannot be executed, and the child of another test could inherit it from this process.
+    let copied = Command::new("cp").arg(std::env::current_exe().unwrap()).arg(&executable).status();
+    assert!(copied.unwrap().success());
     let mut command = again(&executable, "a_cut_between_namespaces_stops_every_byte");
     command.current_dir("/").uid(NOBODY).gid(NOBODY).stderr(Stdio::piped());
     let run = command.output().unwrap();
