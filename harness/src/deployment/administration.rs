@@ -8,11 +8,11 @@
 
 use super::environment::{RealEnvironment, RunObserver};
 use super::evidence::sighting;
+use super::launcher::NodeSignal;
 use super::process_log::Intent;
-use super::{DeployError, Deployment, Inner, KILL_LIMIT, lock};
-use crate::deployment::supervisor::NodeSignal;
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
 use crate::records::MEMBERS_UNCHANGED;
-use crate::systems::{Administrator, AdministratorView, Change};
+use crate::systems::{Administrator, AdministratorView, Change, INCARNATIONS};
 use faults::{
     Administration, BoxFuture, EnvironmentError, Handover, Member, Members, ObservedProcess,
     ProcessState, SnapshotTaken,
@@ -25,8 +25,6 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// How many times a node can be replaced.
-const INCARNATIONS: u32 = crate::systems::INCARNATIONS;
 /// The timeout for reading a node's status.
 const VIEW_LIMIT: Duration = Duration::from_millis(300);
 /// The timeout of a call that changes something.
@@ -47,7 +45,7 @@ impl Deployment {
     /// Returns the node's current identity as a member. Each replacement of a node is a new member.
     #[must_use]
     pub fn member(&self, node: NodeId) -> Member {
-        Member { node, life: self.inner.life(node) }
+        Member { node, life: self.inner.incarnation(node) }
     }
 
     /// Records that the node is about to be removed. The node may exit on its own once it learns of
@@ -56,7 +54,7 @@ impl Deployment {
     /// # Errors
     /// The node cannot be replaced again, so it must not be removed.
     fn record_removal(&self, node: NodeId) -> Result<(), DeployError> {
-        self.inner.next_life(node)?;
+        self.inner.next_incarnation(node)?;
         lock(&self.inner.process_log).record_intent(node, Intent::Remove);
         Ok(())
     }
@@ -72,10 +70,10 @@ impl Deployment {
         lock(&self.inner.removed).insert(node);
     }
 
-    /// Returns a proxy address for `node`, for members that were started without an address for it.
+    /// Returns an address for `node`, for members that were started without an address for it.
     fn joining_address(&self, node: NodeId) -> Option<SocketAddr> {
         let other = self.nodes().into_iter().find(|other| *other != node)?;
-        self.inner.hub.peer_address(other, node)
+        self.traffic().joining_address(other, node)
     }
 
     /// Replaces a removed node: ends its process, deletes its data, and starts it as a new member.
@@ -91,29 +89,30 @@ impl Deployment {
 
 impl Inner {
     /// Returns the number of the node's next replacement.
-    fn next_life(&self, node: NodeId) -> Result<u32, DeployError> {
-        life_after(node, self.life(node))
+    fn next_incarnation(&self, node: NodeId) -> Result<u32, DeployError> {
+        incarnation_after(node, self.incarnation(node))
     }
 
     fn reset_for_replacement(&self, node: NodeId) -> Result<(), DeployError> {
-        let life = self.next_life(node)?;
+        let incarnation = self.next_incarnation(node)?;
         let running = lock(&self.process_log).pid(node);
         if let Some(pid) = running {
             lock(&self.process_log).record_intent(node, Intent::Kill);
-            self.supervisor.signal(node, NodeSignal::Kill)?;
-            self.supervisor.await_exit(pid, KILL_LIMIT)?;
+            self.signal(node, NodeSignal::Kill)?;
+            self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         }
-        let wiped = self.disks.wipe(node);
-        wiped.map_err(|e| DeployError::NotWiped { node, reason: e.to_string() })?;
+        let not_wiped = |reason: String| DeployError::NotWiped { node, reason };
+        let disks = self.disks().map_err(|error| not_wiped(error.to_string()))?;
+        disks.wipe(node).map_err(|error| not_wiped(error.to_string()))?;
         lock(&self.process_log).set_damaged(node, false);
-        lock(&self.lives).insert(node, life);
+        lock(&self.incarnations).insert(node, incarnation);
         Ok(())
     }
 }
 
-fn life_after(node: NodeId, life: u32) -> Result<u32, DeployError> {
-    if life < INCARNATIONS {
-        Ok(life + 1)
+fn incarnation_after(node: NodeId, incarnation: u32) -> Result<u32, DeployError> {
+    if incarnation < INCARNATIONS {
+        Ok(incarnation + 1)
     } else {
         Err(DeployError::NoMoreLives { node, lives: INCARNATIONS })
     }
@@ -298,7 +297,7 @@ impl<W: RunObserver> RealEnvironment<W> {
 
 impl<W: RunObserver> Administration for RealEnvironment<W> {
     fn may_leave(&self, node: NodeId) -> Result<(), EnvironmentError> {
-        let next = self.deployment.inner.next_life(node);
+        let next = self.deployment.inner.next_incarnation(node);
         next.map(drop).map_err(|error| failed(error.to_string()))
     }
 
@@ -414,9 +413,9 @@ mod tests {
     }
 
     #[test]
-    fn after_the_last_life_there_is_none() {
-        assert_eq!(super::life_after(NodeId(1), 39).unwrap(), 40);
-        let none = super::life_after(NodeId(1), 40).unwrap_err();
+    fn after_the_last_incarnation_there_is_none() {
+        assert_eq!(super::incarnation_after(NodeId(1), 39).unwrap(), 40);
+        let none = super::incarnation_after(NodeId(1), 40).unwrap_err();
         assert!(none.to_string().starts_with("n1 was replaced 40 times"), "{none}");
     }
 

@@ -1,7 +1,7 @@
-//! The environment that faults act on, made of real processes and proxies.
+//! The environment that faults act on, made of a deployment's launcher and traffic.
 //!
-//! Actions on processes block while they wait for the supervisor and read `/proc`. They therefore run
-//! on the runtime's blocking threads and never delay the clients.
+//! Actions on processes block while they wait for the launcher. They therefore run on the
+//! runtime's blocking threads and never delay the clients.
 
 use super::{DeployError, Deployment};
 use crate::systems::Administrator;
@@ -93,7 +93,7 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
     }
 
     fn network(&self) -> &dyn Network {
-        self.deployment.hub()
+        self.deployment.traffic().network()
     }
 
     fn administration(&self) -> Option<&dyn Administration> {
@@ -101,11 +101,11 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
     }
 
     fn disks(&self) -> Option<&dyn Disks> {
-        Some(self)
+        self.deployment.launcher().disks().is_some().then_some(self as &dyn Disks)
     }
 
     fn messages(&self) -> Option<&dyn Messages> {
-        self.deployment.relays().map(|relays| -> &dyn Messages { relays })
+        self.deployment.traffic().messages()
     }
 
     fn kill(&self, node: NodeId) -> BoxFuture<'_, Result<ObservedProcess, EnvironmentError>> {
@@ -125,7 +125,7 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
     }
 
     fn clocks(&self) -> Option<&dyn Clocks> {
-        self.deployment.clocks()
+        self.deployment.launcher().clocks()
     }
 
     fn processors(&self) -> Option<&dyn Processors> {
@@ -142,9 +142,9 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn release(&self, paused: &[NodeId]) {
         self.deployment.release(paused);
-        self.deployment.hub().release();
+        self.deployment.traffic().network().release();
         self.deployment.release_disks();
-        if let Some(relays) = self.deployment.relays() {
+        if let Some(relays) = self.deployment.traffic().messages() {
             relays.release();
         }
     }

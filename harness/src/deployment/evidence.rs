@@ -1,9 +1,10 @@
-//! Kills, restarts, pauses and resumes real processes, and returns evidence of the effect: the
+//! Kills, restarts, pauses and resumes nodes, and returns evidence of the effect: the
 //! state of the process afterwards, and not just that a signal was sent.
 
+use super::launcher::{LaunchError, NodeDisks, NodeSignal};
 use super::process_log::Intent;
-use super::{DeployError, Deployment, Inner, KILL_LIMIT, READY_LIMIT, lock};
-use crate::deployment::supervisor::{NodeSignal, SupervisorError, evidence};
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
+use faults::clock::Skew;
 use faults::disk::{DiskCommand, DiskReply, FlippedBit};
 use faults::{CpuShare, ObservedProcess, ProcessState, ProcessUsage};
 use history::NodeId;
@@ -33,7 +34,7 @@ impl Deployment {
         self.inner.restart(node)
     }
 
-    /// Stops the node with SIGSTOP, and returns once `/proc` shows all its threads as stopped.
+    /// Stops the node with SIGSTOP, and returns once all its threads are seen to be stopped.
     ///
     /// # Errors
     /// The node is not running, or did not stop in time.
@@ -61,7 +62,7 @@ impl Deployment {
         ) {
             lock(&self.inner.process_log).record_intent(node, Intent::PermitExit);
         }
-        self.inner.disks.request(node, order).map_err(DeployError::Disk)
+        self.inner.disks()?.request(node, order).map_err(DeployError::Disk)
     }
 
     /// Flips one bit in one of a dead node's older files. The node may then refuse to start.
@@ -70,7 +71,7 @@ impl Deployment {
     /// The files cannot be read or written.
     pub fn flip(&self, node: NodeId, seed: u64) -> Result<Option<FlippedBit>, DeployError> {
         lock(&self.inner.process_log).set_damaged(node, true);
-        self.inner.disks.flip(node, seed).map_err(|e| DeployError::Disk(e.to_string()))
+        self.inner.disks()?.flip(node, seed).map_err(|e| DeployError::Disk(e.to_string()))
     }
 
     /// Restores the flipped bit of a dead node. Returns `false` if no bit had to be restored.
@@ -78,21 +79,17 @@ impl Deployment {
     /// # Errors
     /// The files cannot be read or written.
     pub fn flip_back(&self, node: NodeId) -> Result<bool, DeployError> {
-        let turned = self.inner.disks.flip_back(node);
+        let turned = self.inner.disks()?.flip_back(node);
         let turned = turned.map_err(|error| DeployError::Disk(error.to_string()))?;
         lock(&self.inner.process_log).set_damaged(node, false);
         Ok(turned)
     }
 
-    /// Returns whether the nodes' data is on simulated disks.
-    #[must_use]
-    pub fn has_disks(&self) -> bool {
-        self.inner.disks.are_mounted()
-    }
-
     /// Heals all faults of every disk.
     pub fn release_disks(&self) {
-        self.inner.disks.release();
+        if let Some(disks) = self.launcher().disks() {
+            disks.release();
+        }
     }
 
     /// Throttles the node's CPU by alternately stopping and resuming it. `None` removes the limit,
@@ -102,7 +99,7 @@ impl Deployment {
     /// The node is not running, or did not resume in time.
     pub fn ration(&self, node: NodeId, share: Option<CpuShare>) -> Result<(), DeployError> {
         match share {
-            Some(_) => self.inner.supervisor.ration(node, share).map(drop).map_err(Into::into),
+            Some(share) => Ok(self.launcher().throttle(node, share)?),
             // SIGCONT also removes the CPU limit.
             None => self.inner.signal_and_confirm(node, NodeSignal::Continue).map(drop),
         }
@@ -114,49 +111,44 @@ impl Deployment {
     /// The node is not running.
     pub fn processor_use(&self, node: NodeId) -> Result<ProcessUsage, DeployError> {
         let pid = lock(&self.inner.process_log).pid(node);
-        let look = |pid: i32| {
-            let (stopped, cpu) = evidence::stopped_and_cpu(pid)?;
-            let cpu_ms = u64::try_from(cpu.as_millis()).unwrap_or(u64::MAX);
-            Some(ProcessUsage { pid: pid.unsigned_abs(), cpu_ms, stopped })
-        };
-        pid.and_then(look).ok_or(DeployError::NotRunning(node))
+        let usage = pid.and_then(|pid| self.launcher().usage(NodeProcess { node, pid }));
+        usage.ok_or(DeployError::NotRunning(node))
     }
 
     /// Sends SIGCONT to these nodes, whatever their state, and resets all nodes to the machine's
     /// clocks. Does not check the effect.
     pub fn release(&self, paused: &[NodeId]) {
         for node in paused {
-            if self.inner.supervisor.signal(*node, NodeSignal::Continue).is_ok() {
+            if self.inner.signal(*node, NodeSignal::Continue).is_ok() {
                 lock(&self.inner.process_log).paused(*node, false);
             }
         }
-        if let Some(clocks) = &self.inner.clocks {
-            clocks.release();
+        let Some(clocks) = self.launcher().clocks() else { return };
+        for node in self.nodes() {
+            // Errors are ignored: there is nobody to report them to, and the nodes end soon.
+            let _ = clocks.set(node, Skew::default());
         }
     }
 }
 
 impl Inner {
-    pub(super) fn ready_limit(&self) -> Duration {
-        self.settings.system.profile().nodes.ready_limit.unwrap_or(READY_LIMIT)
-    }
-
-    pub(super) fn not_ready_in_time(&self) -> String {
-        format!("did not become ready in {} s", self.ready_limit().as_secs())
+    pub(super) fn disks(&self) -> Result<&dyn NodeDisks, DeployError> {
+        let missing = || DeployError::Disk("the launcher cannot reach the nodes' data".to_owned());
+        self.launcher.disks().ok_or_else(missing)
     }
 
     fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
         let pid = lock(&self.process_log)
             .record_intent(node, Intent::Kill)
             .ok_or(DeployError::NotRunning(node))?;
-        if let Err(error) = self.supervisor.signal(node, NodeSignal::Kill) {
+        if let Err(error) = self.signal(node, NodeSignal::Kill) {
             // After a timeout the signal may still be sent, so keep the intent.
-            if matches!(error, SupervisorError::Refused(_)) {
+            if matches!(error, LaunchError::Refused(_)) {
                 lock(&self.process_log).forget_intent(node, Intent::Kill);
             }
             return Err(error.into());
         }
-        self.supervisor.await_exit(pid, KILL_LIMIT)?;
+        self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         self.await_closed_ports(node)?;
         Ok(sighting(node, pid, ProcessState::Gone))
     }
@@ -165,9 +157,10 @@ impl Inner {
     /// that a process outside the node's process group has survived the kill. Nodes without fixed
     /// addresses get new ports with each start, so there is nothing to wait for.
     fn await_closed_ports(&self, node: NodeId) -> Result<(), DeployError> {
-        let Some(networks) = &self.networks else { return Ok(()) };
+        let Some(fixed) = self.traffic.fixed_addresses(node) else { return Ok(()) };
+        let ports = [fixed.own.peer, fixed.own.client];
         let deadline = Instant::now() + KILL_LIMIT;
-        while networks.has_open_port(node) {
+        while ports.iter().any(|at| self.traffic.is_listening(node, *at)) {
             if Instant::now() >= deadline {
                 let seen = "a process still accepts connections at its address, and must have left its process group";
                 let (signal, wanted, seen) = ("SIGKILL", "gone", seen.to_owned());
@@ -184,20 +177,15 @@ impl Inner {
             Some(pid) => pid,
             None => {
                 self.await_closed_ports(node)?;
-                let pid = self.spawn(node)?;
-                if let Err(error) = self.connect(node, pid, Instant::now() + self.ready_limit()) {
-                    self.kill_unready(node, pid);
+                let process = self.spawn(node)?;
+                if let Err(error) = self.connect(process, Instant::now() + self.ready_limit()) {
+                    self.kill_unready(node, process.pid);
                     return Err(error);
                 }
-                pid
+                process.pid
             }
         };
-        let state = match evidence::thread_states(pid).as_slice() {
-            [] => ProcessState::Gone,
-            states if states.contains(&'T') => ProcessState::Stopped,
-            _ => ProcessState::Running,
-        };
-        Ok(sighting(node, pid, state))
+        Ok(sighting(node, pid, self.launcher.state(NodeProcess { node, pid })))
     }
 
     /// Kills a node that hangs during its start, so that the next restart really starts it. Errors
@@ -207,8 +195,8 @@ impl Inner {
         if process_log.pid(node) == Some(pid) {
             process_log.record_intent(node, Intent::KillUnready);
             drop(process_log);
-            let _ = self.supervisor.signal(node, NodeSignal::Kill);
-            let _ = self.supervisor.await_exit(pid, KILL_LIMIT);
+            let _ = self.signal(node, NodeSignal::Kill);
+            let _ = self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT);
         }
     }
 
@@ -218,26 +206,16 @@ impl Inner {
         signal: NodeSignal,
     ) -> Result<ObservedProcess, DeployError> {
         let pause = signal == NodeSignal::Stop;
-        let pid = self.supervisor.signal(node, signal)?;
+        let pid = self.signal(node, signal)?;
         lock(&self.process_log).paused(node, pause);
-        let (name, wanted, state, seen) = if pause {
-            let seen = evidence::await_stopped(pid, STATE_LIMIT);
-            ("SIGSTOP", "stopped", ProcessState::Stopped, seen)
+        let (signal, wanted, state) = if pause {
+            ("SIGSTOP", "stopped", ProcessState::Stopped)
         } else {
-            let seen = evidence::await_running(pid, STATE_LIMIT);
-            ("SIGCONT", "running", ProcessState::Running, seen)
+            ("SIGCONT", "running", ProcessState::Running)
         };
-        match seen {
-            Ok(_) => Ok(sighting(node, pid, state)),
-            Err(states) => Err(DeployError::NotSeen {
-                node,
-                signal: name,
-                wanted,
-                seen: match states.as_slice() {
-                    [] => "it is gone".to_owned(),
-                    states => format!("its threads are {states:?}"),
-                },
-            }),
+        match self.launcher.await_paused(NodeProcess { node, pid }, pause, STATE_LIMIT) {
+            Ok(()) => Ok(sighting(node, pid, state)),
+            Err(seen) => Err(DeployError::NotSeen { node, signal, wanted, seen }),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Searches the nodes' logs for the cause of an exit, and for the panics and protocol violations
 //! that affect the verdict.
 
-use super::{Deployment, NodePaths};
+use super::Deployment;
 use crate::records::ExitCause;
 use crate::records::fatal_error::{self, is_rust_panic};
 use crate::records::lost_output::{LostOutput, OutputTotals};
@@ -66,11 +66,8 @@ impl Deployment {
         let Some(marks) = (self.under_test().profile().nodes.protocol_marks)(token) else {
             return Vec::new();
         };
-        let logs = self.inner.settings.nodes.iter();
-        logs.map(|(node, paths): (&NodeId, &NodePaths)| {
-            (*node, protocol_report(&paths.log, &marks))
-        })
-        .collect()
+        let logs = self.launcher().logs().iter();
+        logs.map(|(node, log)| (*node, protocol_report(log, &marks))).collect()
     }
 
     /// Returns whether any node has exited unexpectedly, or has panicked since the last call with
@@ -78,10 +75,10 @@ impl Deployment {
     #[must_use]
     pub fn has_crashed(&self, search: &mut PanicSearch) -> bool {
         let marks = &self.under_test().profile().nodes.crash_marks;
-        let panicked = self.inner.settings.nodes.iter().filter(|(node, paths)| {
+        let panicked = self.launcher().logs().iter().filter(|(node, log)| {
             let searched = search.0.entry(**node).or_default();
             // A log that cannot be read is searched again later.
-            has_new_panic(&paths.log, searched, marks).unwrap_or(false)
+            has_new_panic(log, searched, marks).unwrap_or(false)
         });
         panicked.count() > 0 || self.exits().iter().any(|exit| exit.cause == ExitCause::Unexplained)
     }
@@ -249,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn who_did_not_read_to_the_end_of_the_last_life_may_have_missed_something() {
+    fn who_did_not_read_to_the_end_of_the_last_process_may_have_missed_something() {
         let marks = ["broken", "begun", "ended"].map(|word| format!("[7] {word}"));
         let [broken, begun, ended] = marks;
         let marks = ProtocolMarks { broken, begun, ended };

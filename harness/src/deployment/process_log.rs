@@ -2,13 +2,13 @@
 //! caused.
 
 use super::Clock;
+use super::launcher::{ExitStatus, ProcessExit};
 use super::logs::{ProcessOutput, exit_lines};
-use crate::deployment::supervisor::{ExitStatus, ProcessExit};
 use crate::records::ExitCause;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The exit codes with which a node may react to its removal from the cluster: EX_CONFIG, or this
 /// program's own error code.
@@ -88,28 +88,25 @@ pub type EventListener = Box<dyn Fn(&NodeEvent) + Send>;
 /// The processes of one deployment.
 pub(super) struct ProcessLog {
     nodes: BTreeMap<NodeId, NodeState>,
-    logs: BTreeMap<NodeId, PathBuf>,
-    /// The length of each log when the node's last process was started.
-    output_starts: BTreeMap<NodeId, u64>,
+    /// Each node's log, and its length when the node's last process was started.
+    outputs: BTreeMap<NodeId, (PathBuf, u64)>,
     /// The token of the run, which marks the harness's own lines in the logs.
     token: String,
     events: Vec<NodeEvent>,
     listener: Option<EventListener>,
-    /// Exits of processes that are not registered yet, by process ID. If a process ends at once,
+    /// Exits of processes that are not registered yet. If a process ends at once,
     /// its exit is reported before the reply to the request that started it.
-    early_exits: BTreeMap<i32, ProcessExit>,
+    early_exits: BTreeMap<(NodeId, i32), ProcessExit>,
     /// Nodes with damaged files. Their processes may refuse to start.
     damaged: BTreeSet<NodeId>,
     clock: Clock,
 }
 
 impl ProcessLog {
-    pub(super) fn new(logs: BTreeMap<NodeId, PathBuf>, token: String, clock: Clock) -> Self {
-        let nodes = logs.keys().map(|node| (*node, NodeState::default())).collect();
+    pub(super) fn new(token: String, clock: Clock) -> Self {
         Self {
-            nodes,
-            logs,
-            output_starts: BTreeMap::new(),
+            nodes: BTreeMap::new(),
+            outputs: BTreeMap::new(),
             token,
             events: Vec::new(),
             listener: None,
@@ -121,23 +118,22 @@ impl ProcessLog {
 
     /// Records that a process is about to be started. Its output will begin at the current end of
     /// the log.
-    pub(super) fn starting(&mut self, node: NodeId) {
-        let log = self.logs.get(&node).and_then(|path| std::fs::metadata(path).ok());
-        self.output_starts.insert(node, log.map_or(0, |log| log.len()));
+    pub(super) fn starting(&mut self, node: NodeId, log: &Path) {
+        let length = std::fs::metadata(log).map_or(0, |log| log.len());
+        self.outputs.insert(node, (log.to_owned(), length));
     }
 
     /// Returns up to `count` lines that best explain why the node's last process ended.
     pub(super) fn exit_lines(&self, node: NodeId, count: usize) -> Vec<String> {
-        let Some(log) = self.logs.get(&node) else { return Vec::new() };
-        let start = self.output_starts.get(&node).copied().unwrap_or(0);
-        exit_lines(ProcessOutput { log, start, token: &self.token }, count)
+        let Some((log, start)) = self.outputs.get(&node) else { return Vec::new() };
+        exit_lines(ProcessOutput { log, start: *start, token: &self.token }, count)
     }
 
     pub(super) fn spawned(&mut self, node: NodeId, pid: i32) {
         let intents =
             if self.damaged.contains(&node) { vec![Intent::PermitExit] } else { Vec::new() };
         self.nodes.insert(node, NodeState { pid: Some(pid), intents, ..NodeState::default() });
-        if let Some(exit) = self.early_exits.remove(&pid) {
+        if let Some(exit) = self.early_exits.remove(&(node, pid)) {
             self.exited(exit);
         }
     }
@@ -216,10 +212,11 @@ impl ProcessLog {
         let at = (self.clock)();
         let ProcessExit { node, pid, status } = exit;
         let Some(state) = self.nodes.get_mut(&node).filter(|state| state.pid == Some(pid)) else {
-            self.early_exits.insert(pid, exit);
+            self.early_exits.insert((node, pid), exit);
             return false;
         };
         let cause = cause(&state.intents, status);
+        tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
         *state = NodeState::default();
         let log = match cause {
             ExitCause::Unexplained | ExitCause::Permitted => self.exit_lines(node, LOG_LINES),
@@ -296,11 +293,7 @@ mod tests {
     const NODE: NodeId = NodeId(1);
 
     fn process_log() -> ProcessLog {
-        let mut process_log = ProcessLog::new(
-            BTreeMap::from([(NODE, PathBuf::from("/nonexistent"))]),
-            String::new(),
-            Arc::new(|| Nanos(7)),
-        );
+        let mut process_log = ProcessLog::new(String::new(), Arc::new(|| Nanos(7)));
         process_log.spawned(NODE, 42);
         process_log
     }
@@ -437,9 +430,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
         std::fs::write(&log, "panic: in an earlier process\n").unwrap();
-        let logs = BTreeMap::from([(NODE, log.clone())]);
-        let mut process_log = ProcessLog::new(logs, "[7]".to_owned(), Arc::new(|| Nanos(7)));
-        process_log.starting(NODE);
+        let mut process_log = ProcessLog::new("[7]".to_owned(), Arc::new(|| Nanos(7)));
+        process_log.starting(NODE, &log);
         std::fs::write(&log, "panic: in an earlier process\nno space\n[7] of the harness\n")
             .unwrap();
         process_log.spawned(NODE, 42);

@@ -1,8 +1,8 @@
 //! The content of `deployment.json`: ports, process IDs and paths, which differ between deployments
 //! of the same plan. They are not part of the plan, so that a seed always gives the same plan.
 
+use super::Inner;
 use super::process_log::ProcessLog;
-use super::{Inner, text};
 use crate::systems::NodeAddresses;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,7 @@ pub struct NodeRecord {
 }
 
 pub(super) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
-    let (settings, hub, supervisor) = (&inner.settings, &inner.hub, &inner.supervisor);
+    let settings = &inner.settings;
     let peers = |node: NodeId| {
         inner.peers(node).into_iter().map(|(peer, at)| (peer.to_string(), at)).collect()
     };
@@ -56,10 +56,10 @@ pub(super) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
         let record = NodeRecord {
             pid: process_log.pid(*node),
             addresses: process_log.addresses(*node),
-            client_proxy: hub.client_address(*node),
+            client_proxy: inner.traffic.client_address(*node),
             peer_proxies: peers(*node),
-            log: text(&paths.log),
-            data: text(&paths.data),
+            log: paths.log.display().to_string(),
+            data: paths.data.display().to_string(),
         };
         (node.to_string(), record)
     });
@@ -69,7 +69,7 @@ pub(super) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
         version: settings.system.version(),
         directory: None,
         harness_pid: std::process::id(),
-        guardian_pid: supervisor.pid(),
+        guardian_pid: inner.launcher.owner_pid(),
         nodes: nodes.collect(),
     }
 }

@@ -2,9 +2,9 @@
 //! have not stopped in time are killed. Afterwards nothing is left running, or the error says what
 //! is.
 
+use super::launcher::{LaunchError, NodeSignal};
 use super::process_log::Intent;
-use super::{DeployError, Deployment, Inner, KILL_LIMIT, lock};
-use crate::deployment::supervisor::{NodeSignal, SupervisorError};
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
 use history::NodeId;
 use std::time::{Duration, Instant};
 
@@ -16,8 +16,8 @@ pub struct Stopped {
 }
 
 impl Deployment {
-    /// Stops every node, kills those that have not stopped after `grace`, ends the supervisor, and checks that nothing is
-    /// left. If the system asks for it (`NodeProgram::is_killed_at_the_end`), the nodes are killed at once. Blocks for
+    /// Stops every node, kills those that have not stopped after `grace`, closes the launcher, and checks that nothing is
+    /// left. If the system asks for it (`NodeProfile::is_killed_at_the_end`), the nodes are killed at once. Blocks for
     /// up to `grace` plus a few seconds.
     ///
     /// # Errors
@@ -35,13 +35,13 @@ impl Deployment {
         let deployment = self.clone();
         match tokio::task::spawn_blocking(move || deployment.stop_blocking(grace)).await {
             Ok(stopped) => stopped,
-            Err(error) => Err(SupervisorError::LeftRunning(error.to_string()).into()),
+            Err(error) => Err(LaunchError::LeftRunning(error.to_string()).into()),
         }
     }
 
     /// Lets the system prepare all running nodes for shutdown, in parallel and for at most `limit`
     /// each. A node that exits in the meantime counts as stopped.
-    pub(super) fn prepare_stop(&self, limit: Duration) {
+    fn prepare_stop(&self, limit: Duration) {
         let system = self.under_test();
         let running = lock(&self.inner.process_log).running();
         std::thread::scope(|scope| {
@@ -53,7 +53,7 @@ impl Deployment {
                 lock(&self.inner.process_log).record_intent(node, Intent::Stop);
                 // A paused node cannot answer, so resume it first. The signal may fail if the node
                 // has just exited.
-                let _ = self.inner.supervisor.signal(node, NodeSignal::Continue);
+                let _ = self.inner.signal(node, NodeSignal::Continue);
                 scope.spawn(move || system.stop(&spec, probe_address, pid, limit));
             }
         });
@@ -71,25 +71,23 @@ impl Inner {
             lock(&self.process_log).record_intent(*node, intent);
             // A paused process handles SIGTERM only after SIGCONT. Both signals may fail if the
             // node has just exited, which the process log records.
-            let _ = self.supervisor.signal(*node, NodeSignal::Continue);
-            let _ = self.supervisor.signal(*node, signal);
+            let _ = self.signal(*node, NodeSignal::Continue);
+            let _ = self.signal(*node, signal);
         }
         let deadline = Instant::now() + grace;
         let mut forced = Vec::new();
         for (node, pid) in &running {
             let left = deadline.saturating_duration_since(Instant::now());
-            if self.supervisor.await_exit(*pid, left).is_err() {
+            if self.launcher.await_exit(NodeProcess { node: *node, pid: *pid }, left).is_err() {
                 lock(&self.process_log).record_intent(*node, Intent::Force);
-                let _ = self.supervisor.signal(*node, NodeSignal::Kill);
+                let _ = self.signal(*node, NodeSignal::Kill);
                 forced.push(*node);
             }
         }
-        for (_, pid) in running {
-            self.supervisor.await_exit(pid, KILL_LIMIT)?;
+        for (node, pid) in running {
+            self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         }
-        let kept = self.disks.copy_files().map_err(DeployError::Disk);
-        self.supervisor.close()?;
-        kept?;
+        self.launcher.close()?;
         Ok(Stopped { forced })
     }
 }

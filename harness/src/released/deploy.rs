@@ -1,9 +1,14 @@
-//! The released settings of a deployment, which name a system by the released traits.
+//! The released settings of a deployment, which name a system by the released traits, and the released methods that
+//! show its proxies and disks.
 
 use super::system::{self, NodeSettings, System};
+use crate::deployment::traffic::{FixedNetwork, Proxies};
 pub use crate::deployment::*;
 pub use crate::records::CallerStats;
+use faults::Hub;
+use faults::message::Relays;
 use history::NodeId;
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -30,5 +35,33 @@ impl Deployment {
     #[must_use]
     pub fn system(&self) -> &'static dyn System {
         system::released(self.under_test())
+    }
+
+    /// # Panics
+    /// The traffic does not go through proxies. It does in every deployment that `start` returns.
+    #[must_use]
+    pub fn hub(&self) -> &Hub {
+        &self.proxies().expect("`Deployment::start` always starts proxies").hub
+    }
+
+    #[must_use]
+    pub fn relays(&self) -> Option<&Relays> {
+        self.proxies()?.relays.as_ref()
+    }
+
+    #[must_use]
+    pub fn has_disks(&self) -> bool {
+        self.launcher().disks().is_some_and(|disks| disks.are_mounted())
+    }
+
+    #[must_use]
+    pub fn is_running(&self, node: NodeId) -> bool {
+        self.live().contains(&node)
+    }
+
+    fn proxies(&self) -> Option<&Proxies> {
+        let traffic: &dyn Any = self.traffic();
+        let fixed = traffic.downcast_ref::<FixedNetwork>().map(|network| &network.proxies);
+        fixed.or_else(|| traffic.downcast_ref())
     }
 }

@@ -120,9 +120,9 @@ pub(super) fn read(
     let harness_network = network_of("self").ok().flatten().unwrap_or_default();
     let mut snapshot = SocketSnapshot { harness_network, ..SocketSnapshot::default() };
     for node in namespaces.into_iter().flat_map(Namespaces::nodes) {
-        let door = namespaces.and_then(|namespaces| namespaces.handle(node));
-        let home = door.and_then(|door| fstat(door.descriptors().1).ok());
-        snapshot.node_networks.insert(node, home.ok_or("a namespace is gone")?.st_ino);
+        let handle = namespaces.and_then(|namespaces| namespaces.handle(node));
+        let network = handle.and_then(|handle| fstat(handle.descriptors().1).ok());
+        snapshot.node_networks.insert(node, network.ok_or("a namespace is gone")?.st_ino);
     }
     // Read the tables before the holders. A socket without a holder must then have been closed
     // between the two reads. In the opposite order, it could also be a new socket.
@@ -130,14 +130,14 @@ pub(super) fn read(
         snapshot.tables.push((snapshot.harness_network, sockets("self")?.unwrap_or_default()));
     }
     for (&node, &process) in nodes {
-        let Some(&home) = snapshot.node_networks.get(&node) else { continue };
+        let Some(&network) = snapshot.node_networks.get(&node) else { continue };
         let process = process.to_string();
         // Skip processes outside the node's network. They are reported as a leak anyway.
-        if network_of(&process)? == Some(home)
+        if network_of(&process)? == Some(network)
             && let Some(table) = sockets(&process)?
             && let Some(devices) = devices(&process)?
         {
-            snapshot.tables.push((home, table));
+            snapshot.tables.push((network, table));
             snapshot.devices.insert(node, devices);
         }
     }
@@ -211,16 +211,16 @@ fn find_node_processes(
         let mut kin = ancestors.flat_map(|one| [one.pid, one.group]);
         kin.find_map(|one| leaders.get(&one).copied())
     };
-    let at_home = |pid: i32| {
+    let by_network = |pid: i32| {
         // Processes of other users may be unreadable, so errors are ignored.
         let network = network_of(&pid.to_string()).ok().flatten()?;
-        node_networks.iter().find(|(_, home)| **home == network).map(|(node, _)| *node)
+        node_networks.iter().find(|(_, own)| **own == network).map(|(node, _)| *node)
     };
     let strangers = [i32::try_from(std::process::id()).ok(), holder];
     let others = processes.iter().filter(|one| !strangers.contains(&Some(one.pid)));
     let node_process = |one: &ProcessInfo| {
         let pid = one.pid;
-        let node = by_kin(pid).or_else(|| at_home(pid))?;
+        let node = by_kin(pid).or_else(|| by_network(pid))?;
         Some(NodeProcess { node, pid })
     };
     others.filter_map(node_process).collect()
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_node_are_its_group_its_descendants_and_who_lives_at_its_home() {
+    fn a_node_has_its_group_its_descendants_and_the_processes_in_its_network() {
         let found = |family: &Family, node_networks: &BTreeMap<NodeId, u64>| {
             let nodes = BTreeMap::from([(NODE, family.leader())]);
             let node_processes =
@@ -415,20 +415,24 @@ mod tests {
             return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
         }
         let namespaces = Namespaces::start(&[NODE]).unwrap();
-        let door = namespaces.handle(NODE).unwrap();
+        let handle = namespaces.handle(NODE).unwrap();
         let mut command = Command::new("/bin/sh");
         // SAFETY: the closure only makes system calls between fork and exec.
-        unsafe { command.pre_exec(move || Ok(door.enter()?)) };
+        unsafe { command.pre_exec(move || Ok(handle.enter()?)) };
         let family = Family::start(command);
-        let home = network_of(&family.leader().to_string()).unwrap().unwrap();
+        let network = network_of(&family.leader().to_string()).unwrap().unwrap();
         // The process that creates the namespace is also in it, but does not belong to the node.
-        let all = found(&family, &BTreeMap::from([(NODE, home)]));
+        let all = found(&family, &BTreeMap::from([(NODE, network)]));
         let wanted = family.others.iter().copied().chain([family.leader(), namespaces.holder()]);
         assert_eq!(all, wanted.collect());
         let nodes = BTreeMap::from([(NODE, family.leader())]);
         let holder = Some(namespaces.holder());
-        let node_processes =
-            find_node_processes(&nodes, &[(NODE, home)].into(), &all_processes().unwrap(), holder);
+        let node_processes = find_node_processes(
+            &nodes,
+            &[(NODE, network)].into(),
+            &all_processes().unwrap(),
+            holder,
+        );
         assert_eq!(node_processes.len(), 5);
     }
 }

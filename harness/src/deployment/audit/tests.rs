@@ -80,9 +80,9 @@ fn what_goes_through_the_hub_is_no_leak() {
 fn an_end_of_another_node_is_a_leak_wherever_it_is() {
     let mut snapshot = clean();
     snapshot.holders.insert(2, vec![Holder::Harness, Holder::Node(process(2, 201))]);
-    let in_home = "10.77.0.2:50 to 10.77.0.2:2380 in the network of n1";
+    let in_network = "10.77.0.2:50 to 10.77.0.2:2380 in the network of n1";
     let wanted = [
-        format!("n1 (process 100) is connected to n2 (process 201) past the proxies, {in_home}"),
+        format!("n1 (process 100) is connected to n2 (process 201) past the proxies, {in_network}"),
         "n2 (process 201) holds a socket in the network of n1, 10.77.0.2:2380 to 10.77.0.2:50"
             .to_owned(),
     ];
@@ -148,7 +148,7 @@ fn in_a_network_that_all_share_no_socket_has_two_nodes_and_nobody_is_elsewhere()
 }
 
 #[test]
-fn a_home_has_its_own_people_and_leads_nowhere() {
+fn a_network_has_only_processes_of_its_node_and_no_way_out() {
     let mut snapshot = clean();
     snapshot.process_networks.extend([
         (process(1, 101), 12),
@@ -185,7 +185,7 @@ struct Node(Child);
 impl Node {
     /// Starts a node, and waits until it has carried out `order`.
     fn start(mut command: Command, order: &str) -> Self {
-        command.args(["--exact", "deploy::audit::tests::stand_in", "--ignored", "--nocapture"]);
+        command.args(["--exact", "deployment::audit::tests::stand_in", "--ignored", "--nocapture"]);
         command.env(ORDER, order).stdin(Stdio::piped()).stdout(Stdio::piped()).process_group(0);
         let mut child = command.stderr(Stdio::null()).spawn().unwrap();
         let lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();
@@ -320,7 +320,7 @@ fn a_process_that_has_left_its_node_is_seen_by_its_sockets() {
 }
 
 #[test]
-fn a_node_outside_of_its_home_or_with_a_socket_of_another_is_seen() {
+fn a_node_outside_of_its_network_or_with_a_socket_of_another_is_seen() {
     if let Err(why) = netns::probe() {
         return writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
     }

@@ -22,7 +22,8 @@
 
 mod sock_diag;
 
-use super::audit::snapshot;
+use crate::deployment::audit::snapshot;
+use crate::deployment::lock::lock;
 use crate::records::CallerStats;
 use faults::BoxFuture;
 use faults::proxy::{AcceptedConnection, AddressBlock, Callers};
@@ -32,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4, TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -46,7 +47,7 @@ const MAX_PENDING: usize = 4096;
 const MAX_TIMES: usize = 65_536;
 
 /// Returns the running nodes, each with the ID of its process group leader.
-pub(super) type Running = Box<dyn Fn() -> BTreeMap<NodeId, i32> + Send>;
+pub(in crate::deployment) type Running = Box<dyn Fn() -> BTreeMap<NodeId, i32> + Send>;
 
 /// Finds the nodes that open connections. See the [module](self).
 pub(super) struct CallerFinder {
@@ -305,10 +306,6 @@ fn find_self(from: SocketAddrV4, to: SocketAddrV4) -> Result<(), String> {
         Some(inode) if held.contains(&inode) => Ok(()),
         _ => Err("the kernel does not report who owns a connection".to_owned()),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

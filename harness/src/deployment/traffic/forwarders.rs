@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn so_many_at_a_time_and_not_one_more() {
-        let Some((namespaces, _doors, at)) = lab() else { return };
+        let Some((namespaces, _forwarders, at)) = lab() else { return };
         let node = node(&namespaces);
         let mut callers: Vec<TcpStream> = (0..MAX_CONNECTIONS + 6).map(|_| call(at)).collect();
         let mut inside = arrivals(&node);

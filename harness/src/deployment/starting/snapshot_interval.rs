@@ -13,7 +13,7 @@ const PERCENTS: [u64; 6] = [6, 15, 40, 100, 1000, 1000];
 
 /// The random stream of each node that has started.
 #[derive(Default)]
-pub(super) struct SnapshotIntervals(BTreeMap<NodeId, Random>);
+pub(in crate::deployment) struct SnapshotIntervals(BTreeMap<NodeId, Random>);
 
 impl SnapshotIntervals {
     /// Returns the interval for the node's next start. It depends only on the settings and on the number of that

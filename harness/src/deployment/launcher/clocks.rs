@@ -8,7 +8,8 @@
 //! The files are created only if the plan has clock faults. Otherwise the nodes start without the
 //! library.
 
-use super::{DeployError, NodePaths};
+use crate::deployment::error::DeployError;
+use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::Supervisor;
 use faults::clock::{ClockPage, ClockReading, PAGE_VARIABLE, SHIM, Skew};
 use faults::{Clocks, EnvironmentError};
@@ -75,14 +76,6 @@ impl NodeClocks {
             "did not take the clocks it was given: {} was not loaded before libc",
             self.shim
         ))
-    }
-
-    /// Resets every node to the machine's clocks, as far as possible.
-    pub(super) fn release(&self) {
-        for page in self.pages.values() {
-            // Errors are ignored: there is nobody to report them to, and the nodes end soon.
-            let _ = page.page.set(Skew::default());
-        }
     }
 
     fn page(&self, node: NodeId) -> Result<&ClockPage, EnvironmentError> {

@@ -13,8 +13,10 @@
 //! Without simulated disks, a node's files are ordinary files. Bits can be flipped in them, and no
 //! other disk fault is possible.
 
-use super::{NodePaths, lock};
-use crate::deployment::disk_server::{MountRequest, mount};
+use super::NodeDisks;
+use super::disk_server::{MountRequest, mount};
+use crate::deployment::lock::lock;
+use crate::deployment::settings::NodePaths;
 use faults::Random;
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Image, Promises};
 use history::NodeId;
@@ -92,44 +94,6 @@ impl DiskSet {
         Ok(disks)
     }
 
-    /// Sends a command to a disk. If the command simulates data loss, also reads the files back as
-    /// an independent check.
-    pub(super) fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
-        let fail = |why: String| format!("the disk of {node}: {why}");
-        let Some(connection) = self.connections.get(&node) else {
-            return Err(fail("it is not a simulated disk".to_owned()));
-        };
-        let mut connection = lock(connection);
-        let mut answer = connection.request(order).map_err(fail)?;
-        if answer.lost.is_some()
-            && let Some(folder) = self.folders.get(&node)
-        {
-            let image = Image::of(folder).map_err(|error| fail(error.to_string()))?;
-            answer.read_back = Some(image.digest());
-        }
-        Ok(answer)
-    }
-
-    /// Returns whether the nodes' data is on simulated disks.
-    pub(super) fn are_mounted(&self) -> bool {
-        !self.connections.is_empty()
-    }
-
-    /// Tells every disk to heal, without waiting for the answers. Disks with a command in progress
-    /// are skipped: that command has a timeout, and the end of the run removes the disk.
-    pub(super) fn release(&self) {
-        for connection in self.connections.values() {
-            let connection = match connection.try_lock() {
-                Ok(connection) => Some(connection),
-                Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
-                Err(TryLockError::WouldBlock) => None,
-            };
-            if let Some(mut connection) = connection {
-                let _ = connection.send(DiskCommand::Heal);
-            }
-        }
-    }
-
     /// Copies the files of each node to its real data folder, for inspection after the mounts are
     /// gone.
     ///
@@ -147,10 +111,46 @@ impl DiskSet {
         }
         Ok(())
     }
+}
 
-    /// Flips one bit in a file that the node no longer writes to. Returns `None` if there is no
-    /// such file.
-    pub(super) fn flip(&self, node: NodeId, seed: u64) -> std::io::Result<Option<FlippedBit>> {
+impl NodeDisks for DiskSet {
+    /// If the command simulates data loss, also reads the files back as an independent check.
+    fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
+        let fail = |why: String| format!("the disk of {node}: {why}");
+        let Some(connection) = self.connections.get(&node) else {
+            return Err(fail("it is not a simulated disk".to_owned()));
+        };
+        let mut connection = lock(connection);
+        let mut answer = connection.request(order).map_err(fail)?;
+        if answer.lost.is_some()
+            && let Some(folder) = self.folders.get(&node)
+        {
+            let image = Image::of(folder).map_err(|error| fail(error.to_string()))?;
+            answer.read_back = Some(image.digest());
+        }
+        Ok(answer)
+    }
+
+    fn are_mounted(&self) -> bool {
+        !self.connections.is_empty()
+    }
+
+    /// Disks with a command in progress are skipped: that command has a timeout, and the end of the
+    /// run removes the disk.
+    fn release(&self) {
+        for connection in self.connections.values() {
+            let connection = match connection.try_lock() {
+                Ok(connection) => Some(connection),
+                Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+                Err(TryLockError::WouldBlock) => None,
+            };
+            if let Some(mut connection) = connection {
+                let _ = connection.send(DiskCommand::Heal);
+            }
+        }
+    }
+
+    fn flip(&self, node: NodeId, seed: u64) -> std::io::Result<Option<FlippedBit>> {
         let Some(folder) = self.folders.get(&node) else { return Ok(None) };
         let mut random = Random::new(seed, FLIP_STREAM);
         let mut candidates = older_files(folder)?;
@@ -175,10 +175,9 @@ impl DiskSet {
         Ok(None)
     }
 
-    /// Restores the flipped bit of a node. Does nothing if the file is gone or too short, or if the
-    /// byte has changed, because the node has then rewritten it. After an error, the flip stays
-    /// recorded, so the call can be repeated.
-    pub(super) fn flip_back(&self, node: NodeId) -> std::io::Result<bool> {
+    /// Does nothing if the file is gone or too short, or if the byte has changed, because the node
+    /// has then rewritten it. After an error, the flip stays recorded, so the call can be repeated.
+    fn flip_back(&self, node: NodeId) -> std::io::Result<bool> {
         let mut all = lock(&self.flipped);
         let (Some(flip), Some(folder)) = (all.get(&node), self.folders.get(&node)) else {
             return Ok(false);
@@ -193,9 +192,8 @@ impl DiskSet {
         Ok(still)
     }
 
-    /// Deletes the contents of a dead node's data folder, syncs the folder, and forgets its flipped
-    /// bit. The folder itself stays, because a disk may be mounted there.
-    pub(super) fn wipe(&self, node: NodeId) -> std::io::Result<()> {
+    /// The data folder itself stays, because a disk may be mounted there.
+    fn wipe(&self, node: NodeId) -> std::io::Result<()> {
         let Some(folder) = self.folders.get(&node) else { return Ok(()) };
         for entry in std::fs::read_dir(folder)? {
             let entry = entry?;
@@ -392,7 +390,7 @@ mod tests {
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
         let byte = b'x' ^ (1 << flipped.bit);
         std::fs::write(folder.path().join(flipped.file), [byte]).unwrap();
-        assert!(!disks.flip_back(NodeId(1)).unwrap(), "the next life's file is its own");
+        assert!(!disks.flip_back(NodeId(1)).unwrap(), "the next incarnation's file is its own");
     }
 
     /// Creates a set with one fake disk. Also returns the disk's end of the connection, for the

@@ -1,0 +1,158 @@
+//! Launches nodes as processes of this machine, under a [`Supervisor`]. Their states and sockets are
+//! read from `/proc`.
+
+use super::clocks::NodeClocks;
+use super::disks::DiskSet;
+use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal};
+use crate::deployment::audit::audit;
+use crate::deployment::error::DeployError;
+use crate::deployment::leak::NodeProcess;
+use crate::deployment::settings::Settings;
+use crate::deployment::supervisor::{NamespacePaths, Spawn, Supervisor, evidence};
+use crate::systems::NodeCommand;
+use faults::netns::Namespaces;
+use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::os::fd::{AsRawFd, BorrowedFd};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The launcher of local processes.
+pub(in crate::deployment) struct LocalLauncher {
+    disks: DiskSet,
+    supervisor: Supervisor,
+    clocks: Option<NodeClocks>,
+    logs: BTreeMap<NodeId, PathBuf>,
+}
+
+impl LocalLauncher {
+    /// Mounts the nodes' disks if the supervisor serves disks, and creates their clocks if the
+    /// settings ask for them.
+    pub(in crate::deployment) fn new(
+        supervisor: Supervisor,
+        settings: &Settings,
+    ) -> Result<Self, DeployError> {
+        let nodes = &settings.nodes;
+        let disks = match (supervisor.disks(), supervisor.pid()) {
+            (Some(socket), Some(pid)) => {
+                let promises = settings.system.profile().faults.disk_promises;
+                tracing::debug!(?promises, "mounting simulated disks");
+                DiskSet::with_mounts(nodes, promises, (socket, pid)).map_err(DeployError::Disk)?
+            }
+            _ => DiskSet::without_mounts(nodes),
+        };
+        let shim = settings.clock_shim.as_deref();
+        let clocks = shim.map(|shim| NodeClocks::create(shim, nodes, &supervisor)).transpose()?;
+        let logs = nodes.iter().map(|(node, paths)| (*node, paths.log.clone())).collect();
+        Ok(Self { disks, supervisor, clocks, logs })
+    }
+}
+
+impl Launcher for LocalLauncher {
+    fn on_exit(&self, hook: ExitHook) {
+        self.supervisor.on_exit(hook);
+    }
+
+    fn start(
+        &self,
+        node: NodeId,
+        command: NodeCommand,
+        namespaces: Option<&Namespaces>,
+    ) -> Result<i32, LaunchError> {
+        let missing = || LaunchError::Refused(DeployError::NoSuchNode(node).to_string());
+        let log = self.logs.get(&node).ok_or_else(missing)?.clone();
+        let NodeCommand { program, args, mut env } = command;
+        env.extend(self.clocks.iter().flat_map(|clocks| clocks.variables(node)));
+        let network = namespaces.and_then(|namespaces| namespace_paths(namespaces, node));
+        self.supervisor.spawn(Spawn { node, program, args, env, log, network })
+    }
+
+    fn await_ready(&self, process: NodeProcess, limit: Duration) -> Result<String, LaunchError> {
+        self.supervisor.await_ready(process.pid, limit)
+    }
+
+    fn check_ready(&self, process: NodeProcess) -> Result<(), String> {
+        self.clocks.as_ref().map_or(Ok(()), |clocks| clocks.check_loaded(process.node, process.pid))
+    }
+
+    fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
+        self.supervisor.signal(node, signal)
+    }
+
+    fn state(&self, process: NodeProcess) -> ProcessState {
+        match evidence::thread_states(process.pid).as_slice() {
+            [] => ProcessState::Gone,
+            states if states.contains(&'T') => ProcessState::Stopped,
+            _ => ProcessState::Running,
+        }
+    }
+
+    fn await_paused(
+        &self,
+        process: NodeProcess,
+        is_paused: bool,
+        limit: Duration,
+    ) -> Result<(), String> {
+        let wait = if is_paused { evidence::await_stopped } else { evidence::await_running };
+        wait(process.pid, limit).map(drop).map_err(|states| match states.as_slice() {
+            [] => "it is gone".to_owned(),
+            states => format!("its threads are {states:?}"),
+        })
+    }
+
+    fn await_exit(&self, process: NodeProcess, limit: Duration) -> Result<ExitStatus, LaunchError> {
+        self.supervisor.await_exit(process.pid, limit).map(|exit| exit.status)
+    }
+
+    fn throttle(&self, node: NodeId, share: CpuShare) -> Result<(), LaunchError> {
+        self.supervisor.ration(node, Some(share)).map(drop)
+    }
+
+    fn usage(&self, process: NodeProcess) -> Option<ProcessUsage> {
+        let (stopped, cpu) = evidence::stopped_and_cpu(process.pid)?;
+        let cpu_ms = u64::try_from(cpu.as_millis()).unwrap_or(u64::MAX);
+        Some(ProcessUsage { pid: process.pid.unsigned_abs(), cpu_ms, stopped })
+    }
+
+    fn logs(&self) -> &BTreeMap<NodeId, PathBuf> {
+        &self.logs
+    }
+
+    fn close(&self) -> Result<(), DeployError> {
+        let kept = self.disks.copy_files().map_err(DeployError::Disk);
+        self.supervisor.close()?;
+        kept
+    }
+
+    fn owner_pid(&self) -> Option<u32> {
+        self.supervisor.pid()
+    }
+
+    fn disks(&self) -> Option<&dyn NodeDisks> {
+        Some(&self.disks)
+    }
+
+    fn clocks(&self) -> Option<&dyn Clocks> {
+        self.clocks.as_ref().map(|clocks| clocks as &dyn Clocks)
+    }
+
+    fn audit(
+        &self,
+        running: &dyn Fn() -> BTreeMap<NodeId, i32>,
+        namespaces: Option<&Namespaces>,
+    ) -> Result<usize, DeployError> {
+        audit(running, namespaces, self.supervisor.pid().and_then(|pid| i32::try_from(pid).ok()))
+    }
+}
+
+/// Returns the paths by which the supervisor opens a node's namespaces. The paths are links below
+/// `/proc` to descriptors that this process holds open.
+fn namespace_paths(namespaces: &Namespaces, node: NodeId) -> Option<NamespacePaths> {
+    let handle = namespaces.handle(node)?;
+    let (user, net) = handle.descriptors();
+    let link = |fd: BorrowedFd<'_>| {
+        PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), fd.as_raw_fd()))
+    };
+    Some(NamespacePaths { user: user.map(link), net: link(net) })
+}

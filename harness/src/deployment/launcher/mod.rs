@@ -1,0 +1,138 @@
+//! How nodes are launched: the [`Launcher`] trait, and its implementation for local processes.
+//!
+//! Read `local` next. `clocks` and `disks` are two of its optional abilities, and [`disk_server`] is
+//! the process behind the disks.
+//!
+//! A launcher only does what it is told. It never restarts a node, and does not decide whether an
+//! exit was expected; the deployment does both.
+
+mod clocks;
+pub mod disk_server;
+mod disks;
+mod local;
+
+// All launchers share the supervisor's words for signals, exits and errors.
+pub(crate) use super::supervisor::{
+    ExitHook, ExitStatus, NodeSignal, ProcessExit, SupervisorError as LaunchError,
+};
+pub(super) use local::LocalLauncher;
+
+use super::error::DeployError;
+use super::leak::NodeProcess;
+use crate::systems::NodeCommand;
+use faults::disk::{DiskCommand, DiskReply, FlippedBit};
+use faults::netns::Namespaces;
+use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Runs the nodes of one deployment. Dropping a launcher ends every node.
+///
+/// Every call blocks, for a limited time. A process ID must be positive, and has to be unique only
+/// among the processes of one node. [`LaunchError::Refused`] means that a request had no effect.
+/// After any other error, the request may still take effect.
+pub(crate) trait Launcher: Send + Sync {
+    /// Sets the callback for exits, before the first start. It is called once per exit, before
+    /// [`await_exit`](Self::await_exit) returns, and possibly before [`start`](Self::start) does.
+    fn on_exit(&self, hook: ExitHook);
+
+    /// Starts a node, in its own one of `namespaces` if there are any. Returns its process ID.
+    fn start(
+        &self,
+        node: NodeId,
+        command: NodeCommand,
+        namespaces: Option<&Namespaces>,
+    ) -> Result<i32, LaunchError>;
+
+    /// Waits for a process's ready line. If the process ends first, the error is
+    /// [`LaunchError::Refused`] with a sentence fragment that says how.
+    fn await_ready(&self, process: NodeProcess, limit: Duration) -> Result<String, LaunchError>;
+
+    /// Checks that a ready process has accepted what the launcher gave it, such as its clocks. The
+    /// error is a sentence fragment.
+    fn check_ready(&self, _process: NodeProcess) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Sends a signal to all processes of a node, and removes its CPU limit. Returns its process ID.
+    fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError>;
+
+    /// Returns the state in which a process is seen now.
+    fn state(&self, process: NodeProcess) -> ProcessState;
+
+    /// Waits until a process is seen to be stopped, or to be running if not `is_paused`. The error
+    /// says what was seen instead.
+    fn await_paused(
+        &self,
+        process: NodeProcess,
+        is_paused: bool,
+        limit: Duration,
+    ) -> Result<(), String>;
+
+    /// Waits until a process has ended.
+    fn await_exit(&self, process: NodeProcess, limit: Duration) -> Result<ExitStatus, LaunchError>;
+
+    /// Limits the CPU time of a node, until the next signal.
+    fn throttle(&self, node: NodeId, share: CpuShare) -> Result<(), LaunchError>;
+
+    /// Returns the CPU time that a process has used. `None` if it has ended.
+    fn usage(&self, process: NodeProcess) -> Option<ProcessUsage>;
+
+    /// Returns the file on this machine from which each node's log is read. The launcher appends
+    /// the node's output as it is written, and all of it before it reports an exit.
+    fn logs(&self) -> &BTreeMap<NodeId, PathBuf>;
+
+    /// Leaves the nodes' data in their data folders, ends everything that still runs, and removes
+    /// what the launcher has created. The error says what is left.
+    fn close(&self) -> Result<(), DeployError>;
+
+    /// Returns the ID of the process on this machine that owns the nodes, while there is one.
+    fn owner_pid(&self) -> Option<u32> {
+        None
+    }
+
+    /// Returns the nodes' disks, if the launcher can reach their data.
+    fn disks(&self) -> Option<&dyn NodeDisks> {
+        None
+    }
+
+    /// Returns the nodes' own clocks, if they have any.
+    fn clocks(&self) -> Option<&dyn Clocks> {
+        None
+    }
+
+    /// Checks that the `running` nodes have no connections that faults cannot reach, if the
+    /// launcher can see their sockets. Returns how many sockets they hold.
+    fn audit(
+        &self,
+        _running: &dyn Fn() -> BTreeMap<NodeId, i32>,
+        _namespaces: Option<&Namespaces>,
+    ) -> Result<usize, DeployError> {
+        Err(DeployError::Unaudited("the launcher cannot see their sockets".to_owned()))
+    }
+}
+
+/// The data of the nodes: ordinary files, or files on simulated disks.
+pub(crate) trait NodeDisks {
+    /// Returns whether the nodes' data is on simulated disks.
+    fn are_mounted(&self) -> bool;
+
+    /// Sends a command to a simulated disk, and waits for its answer.
+    fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String>;
+
+    /// Tells every disk to heal, without waiting for the answers.
+    fn release(&self);
+
+    /// Flips one bit in a file that the node no longer writes to. Returns `None` if there is no
+    /// such file.
+    fn flip(&self, node: NodeId, seed: u64) -> io::Result<Option<FlippedBit>>;
+
+    /// Restores the flipped bit of a node. Returns `false` if no bit had to be restored.
+    fn flip_back(&self, node: NodeId) -> io::Result<bool>;
+
+    /// Deletes the data of a dead node durably, and forgets its flipped bit.
+    fn wipe(&self, node: NodeId) -> io::Result<()>;
+}

@@ -1,0 +1,62 @@
+//! What a deployment is started from.
+
+use crate::records::RunFolder;
+use crate::systems::{NodeSettings, System};
+use history::{Nanos, NodeId};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Returns the time since the start of the run, on the recorder's clock.
+pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
+
+/// The settings of a deployment.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Settings {
+    /// The system under test.
+    pub system: &'static dyn System,
+    /// The nodes and the paths of their files. The folders must exist.
+    pub nodes: BTreeMap<NodeId, NodePaths>,
+    /// The settings that all nodes share.
+    pub node: NodeSettings,
+    /// A node whose connections are slow for the whole run, without any fault.
+    pub slow_node: Option<NodeId>,
+    /// Where to write the library that gives each node its own clocks. If `None`, the nodes use the
+    /// machine's clocks.
+    pub clock_shim: Option<PathBuf>,
+    /// Whether messages between nodes pass through relays, which can act on individual messages.
+    pub relays: bool,
+    /// Whether the nodes share this machine's network because namespaces are unavailable. Applies
+    /// only to nodes with one address for all peers.
+    pub shared_network: bool,
+}
+
+/// The paths of a node's files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodePaths {
+    /// The node's standard output and standard error, across restarts.
+    pub log: PathBuf,
+    /// The node's data directory.
+    pub data: PathBuf,
+    /// The file in which the node counts how often the code of a seeded bug ran.
+    pub marks: PathBuf,
+    /// The file with the settings of the node's clocks, if the node has clocks of its own.
+    pub clock: PathBuf,
+}
+
+impl NodePaths {
+    /// Returns the paths of `node` in a run folder. They are absolute, because a node may run in
+    /// another working directory.
+    ///
+    /// # Errors
+    /// The working directory of this process cannot be read.
+    pub fn of(folder: &RunFolder, node: NodeId) -> std::io::Result<Self> {
+        Ok(Self {
+            log: std::path::absolute(folder.node_log(node))?,
+            data: std::path::absolute(folder.node_data(node))?,
+            marks: std::path::absolute(folder.node_marks(node))?,
+            clock: std::path::absolute(folder.node_clock(node))?,
+        })
+    }
+}
