@@ -9,3 +9,13 @@ pub(crate) mod export;
 pub(crate) mod junit;
 pub mod report;
 pub mod terminal;
+
+/// Compares `text` with `testdata/snapshots/NAME.snap`. `INSTA_UPDATE=always` rewrites that file.
+#[cfg(test)]
+fn assert_snapshot(name: &str, text: &str) {
+    insta::with_settings!({
+        snapshot_path => "../../testdata/snapshots",
+        prepend_module_to_snapshot => false,
+        omit_expression => true,
+    }, { insta::assert_snapshot!(name, text) });
+}

@@ -21,18 +21,17 @@ fn document(left: &Left) -> Value {
     serde_json::from_str(&left.stdout).unwrap_or_else(|error| panic!("{error}: {left:?}"))
 }
 
-/// `UPDATE_GOLDEN=1` updates the file.
 #[test]
 fn the_levels_and_the_cycle_are_shown() {
     let place = Place::new();
     place.file("h.jsonl", WRITE_SKEW);
     let left = place.harness("check h.jsonl");
     assert_eq!(left.code, 1, "{left:?}");
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/check/write-skew.txt");
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        std::fs::write(&golden, &left.stdout).unwrap();
-    }
-    assert_eq!(left.stdout, std::fs::read_to_string(golden).unwrap());
+    insta::with_settings!({
+        snapshot_path => "../../testdata/snapshots",
+        prepend_module_to_snapshot => false,
+        omit_expression => true,
+    }, { insta::assert_snapshot!("write-skew", left.stdout) });
 }
 
 #[test]

@@ -5,10 +5,11 @@
 use crate::output::report::{self, markup};
 use crate::output::terminal::status::thousands;
 use crate::records::{RunFolder, list_runs};
-use crate::values::text::escape;
+use crate::values::text::printable;
 use crate::verdicts::judging::read_verdict;
 use crate::verdicts::{VerdictDocument, explanation};
 use hyper::StatusCode;
+use maud::{Markup, PreEscaped, html};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 use std::fs;
@@ -75,16 +76,19 @@ fn of_run(runs: &[RunFolder], path: &str) -> Option<Reply> {
 fn index(results: &Path, runs: &[RunFolder]) -> String {
     let title = format!("Runs in {}", results.display());
     let heads = ["run", "verdict", "finding", "settings", "operations"];
-    let body = format!(
-        "<main><section id=\"runs\">\n<h1>{}</h1>\n{}{}</section></main>\n",
-        escape(&title),
-        include_str!("filter.html"),
-        markup::table(heads, runs.iter().rev().map(row))
-    );
-    markup::document(&title, &body, include_str!("filter.js"))
+    let body = html! {
+        main {
+            section id="runs" {
+                h1 { (printable(&title)) }
+                (PreEscaped(include_str!("filter.html")))
+                (markup::table(&heads, html! { @for run in runs.iter().rev() { (row(run)) } }))
+            }
+        }
+    };
+    markup::document(&title, body, None, include_str!("filter.js"))
 }
 
-fn row(run: &RunFolder) -> [String; 5] {
+fn row(run: &RunFolder) -> Markup {
     let name = run.name();
     let verdict = read_verdict(run).unwrap_or_else(|| VerdictDocument::provisional(&name));
     // The plan is read as plain JSON, because it may be of any version.
@@ -92,15 +96,14 @@ fn row(run: &RunFolder) -> [String; 5] {
     let plan: Value = serde_json::from_slice(&plan).unwrap_or_default();
     let faults = plan["faults"].as_array().into_iter().flatten();
     let settings = [&plan["system"], &plan["workload"], &plan["bug"]].into_iter().chain(faults);
-    [
-        format!(
-            "<a href=\"{}/\">{}</a>",
-            utf8_percent_encode(&name, NON_ALPHANUMERIC),
-            escape(&name)
-        ),
-        markup::badge(verdict.verdict),
-        escape(&explanation::headline(&verdict)),
-        escape(&settings.filter_map(Value::as_str).collect::<Vec<_>>().join(", ")),
-        thousands(verdict.totals().total()),
-    ]
+    let link = format!("{}/", utf8_percent_encode(&name, NON_ALPHANUMERIC));
+    html! {
+        tr {
+            td { a href=(link) { (printable(&name)) } }
+            td { (markup::badge(verdict.verdict)) }
+            td { (printable(&explanation::headline(&verdict))) }
+            td { (printable(&settings.filter_map(Value::as_str).collect::<Vec<_>>().join(", "))) }
+            td { (thousands(verdict.totals().total())) }
+        }
+    }
 }

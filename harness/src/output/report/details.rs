@@ -1,67 +1,80 @@
 //! The last sections of the page: what was tested, the settings, and the files of the run.
 
 use super::markup::{facts, paragraphs, position, table};
-use super::page::{FaultBand, Page};
+use super::page::Page;
 use crate::output::terminal::status::thousands;
-use crate::values::text::escape;
+use crate::values::text::printable;
+use maud::{Markup, html};
 
-/// Suggested commands for a run folder. They use the placeholder `RUN`, because the folder may have
-/// been moved.
-const NEXT_STEPS: &str = "<p class=\"note\">With this folder as RUN, <code>harness check RUN</code> judges the run again, \
-    and <code>harness run --replay RUN</code> repeats its plan with other timing.</p>\n";
-
-pub(super) fn sections(page: &Page) -> String {
-    let reasons = page.fault_coverage.values().flat_map(|class| &class.ineffective);
-    format!(
-        "<section id=\"coverage\">\n<h2>What was tested</h2>\n{}<div class=\"columns\">\n{}</div>\n{}{}{}</section>\n{}",
-        facts(&page.facts),
-        counts(page),
-        paragraphs("note", reasons),
-        facts(&page.coverage),
-        faults(page),
-        files(page)
-    )
-}
-
-fn counts(page: &Page) -> String {
-    let functions = page.counts.iter().map(|(f, count)| {
-        [escape(f), thousands(count.ok), thousands(count.fail), thousands(count.info)]
-    });
-    let classes = page.fault_coverage.iter().map(|(class, count)| {
-        let [injected, effective, healed, ok] =
-            [count.injected, count.effective, count.healed, count.overlapped].map(thousands);
-        [escape(class), injected, effective, healed, ok]
-    });
-    table(["function", "ok", "failed", "unknown"], functions)
-        + &table(["fault", "injected", "had an effect", "healed", "ok meanwhile"], classes)
-}
-
-fn faults(page: &Page) -> String {
-    if page.faults.is_empty() {
-        return String::new();
+pub(super) fn sections(page: &Page) -> Markup {
+    html! {
+        section id="coverage" {
+            h2 { "What was tested" }
+            (facts(&page.facts))
+            div class="columns" { (counts(page)) }
+            (paragraphs("note", page.fault_coverage.values().flat_map(|class| &class.ineffective)))
+            (facts(&page.coverage))
+            @if !page.faults.is_empty() { (faults(page)) }
+        }
+        @if !page.files.is_empty() { (files(page)) }
     }
-    let row = |fault: &FaultBand| {
-        let effect = fault.effective.map_or("unknown", |had| if had { "yes" } else { "no" });
-        [
-            escape(&format!("{} {}", fault.fault, fault.detail)),
-            escape(&fault.planned),
-            position(fault.start, page.unit),
-            fault.end.map_or_else(|| "never healed".to_owned(), |end| position(end, page.unit)),
-            format!("{effect}: {}", escape(&fault.reason)),
-        ]
+}
+
+fn counts(page: &Page) -> Markup {
+    let row = |name: &str, counts: &[u64]| {
+        html! { tr { td { (printable(name)) } @for count in counts { td { (thousands(*count)) } } } }
     };
-    let table = table(["fault", "planned", "from", "to", "effect"], page.faults.iter().map(row));
-    format!("<details><summary>Every fault and its effect</summary>\n{table}</details>\n")
+    let functions = html! {
+        @for (f, count) in &page.counts { (row(f, &[count.ok, count.fail, count.info])) }
+    };
+    let classes = html! {
+        @for (class, count) in &page.fault_coverage {
+            (row(class, &[count.injected, count.effective, count.healed, count.overlapped]))
+        }
+    };
+    html! {
+        (table(&["function", "ok", "failed", "unknown"], functions))
+        (table(&["fault", "injected", "had an effect", "healed", "ok meanwhile"], classes))
+    }
 }
 
-fn files(page: &Page) -> String {
-    if page.files.is_empty() {
-        return String::new();
+fn faults(page: &Page) -> Markup {
+    let rows = html! {
+        @for fault in &page.faults {
+            @let effect = fault.effective.map_or("unknown", |had| if had { "yes" } else { "no" });
+            tr {
+                td { (printable(&format!("{} {}", fault.fault, fault.detail))) }
+                td { (printable(&fault.planned)) }
+                td { (position(fault.start, page.unit)) }
+                td { @if let Some(end) = fault.end { (position(end, page.unit)) } @else { "never healed" } }
+                td { (effect) ": " (printable(&fault.reason)) }
+            }
+        }
+    };
+    html! {
+        details {
+            summary { "Every fault and its effect" }
+            (table(&["fault", "planned", "from", "to", "effect"], rows))
+        }
     }
-    let rows = page
-        .files
-        .iter()
-        .map(|file| [format!("<a href=\"{0}\">{0}</a>", escape(&file.path)), escape(&file.about)]);
-    let table = table(["file", "contents"], rows);
-    format!("<section id=\"files\">\n<h2>Files</h2>\n{table}{NEXT_STEPS}</section>\n")
+}
+
+fn files(page: &Page) -> Markup {
+    let rows = html! {
+        @for file in &page.files {
+            @let path = printable(&file.path);
+            tr { td { a href=(path) { (path) } } td { (printable(&file.about)) } }
+        }
+    };
+    html! {
+        section id="files" {
+            h2 { "Files" }
+            (table(&["file", "contents"], rows))
+            // The commands use a placeholder, because the folder may have been moved.
+            p class="note" {
+                "With this folder as RUN, " code { "harness check RUN" } " judges the run again, and "
+                code { "harness run --replay RUN" } " repeats its plan with other timing."
+            }
+        }
+    }
 }

@@ -4,80 +4,77 @@ use super::markup::{badge, paragraphs, position, table};
 use super::page::{Page, ProofOperation, ViolationPanel};
 use crate::output::drawing::Unit;
 use crate::output::terminal::status::count;
-use crate::values::text::escape;
+use crate::values::text::printable;
+use crate::verdicts::Explanation;
+use maud::{Markup, html};
 
-pub(super) fn first_screen(page: &Page) -> String {
+pub(super) fn first_screen(page: &Page) -> Markup {
     let named = page
         .facts
         .iter()
         .filter(|fact| ["workload", "system", "nodes"].contains(&fact.name.as_str()));
     let settings: String = named.map(|fact| format!("{}: {} · ", fact.name, fact.value)).collect();
-    let promise = page.promise.as_ref().map_or(String::new(), |promise| {
-        format!("<p class=\"promise\"><b>Broken promise:</b> {}</p>\n", escape(promise))
-    });
     let (id, content) = match page.violations.first() {
-        Some(violation) => ("violation", proof(0, violation, page)),
+        Some(violation) => ("violation", proof(0, violation, page.unit)),
         None => ("verdict", paragraphs("summary", &page.paragraph)),
     };
-    format!(
-        "<section id=\"{id}\" class=\"top {}\" tabindex=\"-1\">\n<p class=\"run\">{} {}</p>\n<h1>{}</h1>\n{promise}{content}{}{}</section>\n",
-        page.verdict,
-        badge(page.verdict),
-        escape(&(settings + &page.run)),
-        escape(&page.headline),
-        actions(page),
-        paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))),
-    )
+    html! {
+        section id=(id) class={ "top " (page.verdict.to_string()) } tabindex="-1" {
+            p class="run" { (badge(page.verdict)) " " (printable(&(settings + &page.run))) }
+            h1 { (printable(&page.headline)) }
+            @if let Some(promise) = &page.promise {
+                p class="promise" { b { "Broken promise:" } " " (printable(promise)) }
+            }
+            (content)
+            (actions(page))
+            (paragraphs("note", page.notes.iter().map(|note| format!("Note: {note}"))))
+        }
+    }
 }
 
 /// Renders the remaining violations. They are collapsed, because they often have the same cause as the first.
-pub(super) fn others(page: &Page) -> String {
-    if page.violations.len() < 2 {
-        return String::new();
+pub(super) fn others(page: &Page) -> Markup {
+    html! {
+        @if page.violations.len() > 1 {
+            section id="others" {
+                h2 { (count(page.violations.len() as u64 - 1, "more violation")) }
+                @for (number, violation) in page.violations.iter().enumerate().skip(1) {
+                    details id={ "violation-" (number + 1) } {
+                        summary { (printable(&violation.explanation.headline)) }
+                        (proof(number, violation, page.unit))
+                    }
+                }
+            }
+        }
     }
-    let folded = page.violations.iter().enumerate().skip(1).map(|(number, violation)| {
-        let (headline, proof) =
-            (escape(&violation.explanation.headline), proof(number, violation, page));
-        format!(
-            "<details id=\"violation-{}\"><summary>{headline}</summary>\n{proof}</details>\n",
-            number + 1
-        )
-    });
-    let title = count(page.violations.len() as u64 - 1, "more violation");
-    format!("<section id=\"others\">\n<h2>{title}</h2>\n{}</section>\n", folded.collect::<String>())
 }
 
-fn proof(number: usize, violation: &ViolationPanel, page: &Page) -> String {
-    let explanation = &violation.explanation;
+fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
+    let Explanation { reasons, circumstances, .. } = &violation.explanation;
     // The first sentences explain the edges of the cycle, and are numbered to match its arrows.
-    let (arrows, rest) =
-        explanation.reasons.split_at(violation.cycle.len().min(explanation.reasons.len()));
-    let arrows: String =
-        arrows.iter().map(|reason| format!("<li>{}</li>\n", escape(reason))).collect();
-    let arrows = if arrows.is_empty() { arrows } else { format!("<ol>\n{arrows}</ol>\n") };
-    let level = if number == 0 { 2 } else { 3 };
-    let titled = |title, html: String| match html.is_empty() {
-        true => html,
-        false => format!("<h{level}>{title}</h{level}>\n{html}"),
-    };
-    format!(
-        r#"<div class="proof">
-<figure><div class="drawing" data-violation="{number}"></div>
-<figcaption>{}</figcaption></figure>
-<div class="reasons">
-{}{}</div>
-</div>
-<details><summary>The operations as a table</summary>
-{}</details>
-"#,
-        caption(violation),
-        titled("Why this is wrong", arrows + &paragraphs("reason", rest)),
-        titled("The cluster at that time", paragraphs("reason", &explanation.circumstances)),
-        table(
-            ["client", "operation", "from", "to", "state, counting only these operations"],
-            violation.operations.iter().map(|operation| row(operation, page.unit))
-        ),
-    )
+    let (arrows, rest) = reasons.split_at(violation.cycle.len().min(reasons.len()));
+    let heading =
+        |title: &str| html! { @if number == 0 { h2 { (title) } } @else { h3 { (title) } } };
+    let heads = ["client", "operation", "from", "to", "state, counting only these operations"];
+    html! {
+        div class="proof" {
+            figure {
+                div class="drawing" data-violation=(number) {}
+                figcaption { (caption(violation)) }
+            }
+            div class="reasons" {
+                @if !reasons.is_empty() { (heading("Why this is wrong")) }
+                @if !arrows.is_empty() { ol { @for reason in arrows { li { (printable(reason)) } } } }
+                (paragraphs("reason", rest))
+                @if !circumstances.is_empty() { (heading("The cluster at that time")) }
+                (paragraphs("reason", circumstances))
+            }
+        }
+        details {
+            summary { "The operations as a table" }
+            (table(&heads, html! { @for operation in &violation.operations { (row(operation, unit)) } }))
+        }
+    }
 }
 
 fn caption(violation: &ViolationPanel) -> String {
@@ -103,28 +100,25 @@ fn caption(violation: &ViolationPanel) -> String {
     parts.join(" ")
 }
 
-fn row(operation: &ProofOperation, unit: Unit) -> [String; 5] {
+fn row(operation: &ProofOperation, unit: Unit) -> Markup {
     let node = operation.node.map_or_else(String::new, |node| format!(" → {node}"));
     let state = match (&operation.blocked, operation.place, &operation.states) {
         (Some(why), _, _) => format!("cannot come next: {why}"),
         (None, Some(place), Some((before, after))) => format!("step {place}: {before} ⇒ {after}"),
         _ => "–".to_owned(),
     };
-    [
-        escape(&operation.process) + &node,
-        format!(
-            "<a href=\"#op-{}\">{}</a> {}",
-            operation.index,
-            escape(&operation.text),
-            operation.outcome
-        ),
-        position(operation.start, unit),
-        operation.end.map_or_else(|| "unknown".to_owned(), |end| position(end, unit)),
-        escape(&state),
-    ]
+    html! {
+        tr {
+            td { (printable(&operation.process)) (node) }
+            td { a href={ "#op-" (operation.index) } { (printable(&operation.text)) } " " (operation.outcome) }
+            td { (position(operation.start, unit)) }
+            td { @if let Some(end) = operation.end { (position(end, unit)) } @else { "unknown" } }
+            td { (printable(&state)) }
+        }
+    }
 }
 
-fn actions(page: &Page) -> String {
+fn actions(page: &Page) -> Markup {
     let has_drawing = !page.violations.is_empty();
     let buttons = [
         (has_drawing, "in-run", "Show in the whole run"),
@@ -133,9 +127,12 @@ fn actions(page: &Page) -> String {
         (has_drawing, "save-svg", "Save SVG"),
         (page.counterexample.is_some(), "save-counterexample", "Save counterexample"),
     ];
-    let buttons = buttons.iter().filter(|(applies, ..)| *applies);
-    let buttons: String = buttons
-        .map(|(_, id, text)| format!("<button type=\"button\" id=\"{id}\">{text}</button>\n"))
-        .collect();
-    format!("<div class=\"actions\">\n{buttons}<span id=\"done\" role=\"status\"></span>\n</div>\n")
+    html! {
+        div class="actions" {
+            @for (applies, id, text) in buttons {
+                @if applies { button type="button" id=(id) { (text) } }
+            }
+            span id="done" role="status" {}
+        }
+    }
 }

@@ -8,8 +8,9 @@ use super::markup::{badge, document, paragraphs, table};
 use super::page::Page;
 use super::{details, failure};
 use crate::output::terminal::status::thousands;
-use crate::values::text::{escape, printable};
+use crate::values::text::printable;
 use crate::verdicts::Check;
+use maud::{Markup, PreEscaped, html};
 use serde_json::{Value, json};
 
 /// The scripts, in dependency order.
@@ -31,30 +32,25 @@ const UNDECIDED_LIMIT: usize = 20;
 
 /// Renders the whole document.
 pub(crate) fn html(page: &Page) -> String {
-    let body = format!(
-        "{}<script type=\"application/json\" id=\"data\">{}</script>\n",
-        body(page),
-        data(page).to_string().replace('<', "\\u003c")
-    );
-    document(&format!("{} · {}", page.title, page.run), &body, &SCRIPTS.concat())
+    let title = format!("{} · {}", page.title, page.run);
+    document(&title, body(page), Some(data(page)), &SCRIPTS.concat())
 }
 
 /// Renders everything that can be read without scripts.
-pub(super) fn body(page: &Page) -> String {
-    let sampled = Some(&page.operations.sampled).filter(|note| !note.is_empty());
-    [
-        "<main>\n",
-        &failure::first_screen(page),
-        &checks(&page.checks),
-        &failure::others(page),
-        include_str!("assets/timeline.html"),
-        &paragraphs("note", sampled),
-        "</section>\n",
-        &details::sections(page),
-        include_str!("assets/legend.html"),
-        "</main>\n",
-    ]
-    .concat()
+pub(super) fn body(page: &Page) -> Markup {
+    html! {
+        main {
+            (failure::first_screen(page))
+            (checks(&page.checks))
+            (failure::others(page))
+            section id="timeline" tabindex="-1" {
+                (PreEscaped(include_str!("assets/timeline.html")))
+                (paragraphs("note", Some(&page.operations.sampled).filter(|note| !note.is_empty())))
+            }
+            (details::sections(page))
+            (PreEscaped(include_str!("assets/legend.html")))
+        }
+    }
 }
 
 /// Returns the data for the scripts. All text is made printable, except the Markdown and the counterexample
@@ -76,17 +72,20 @@ fn make_printable(value: &mut Value) {
     }
 }
 
-fn checks(checks: &[Check]) -> String {
-    if checks.is_empty() {
-        return String::new();
+fn checks(checks: &[Check]) -> Markup {
+    let rows = html! {
+        @for check in checks {
+            tr { td { (printable(&check.name)) } td { (badge(check.verdict)) } td { (finding(check)) } }
+        }
+    };
+    html! {
+        @if !checks.is_empty() {
+            section id="checks" { h2 { "Checks" } (table(&["check", "verdict", "finding"], rows)) }
+        }
     }
-    let rows =
-        checks.iter().map(|check| [escape(&check.name), badge(check.verdict), finding(check)]);
-    let table = table(["check", "verdict", "finding"], rows);
-    format!("<section id=\"checks\">\n<h2>Checks</h2>\n{table}</section>\n")
 }
 
-fn finding(check: &Check) -> String {
+fn finding(check: &Check) -> Markup {
     let warnings = check.warnings.iter().map(|warning| format!("Warning: {warning}"));
     let undecided = check.unknown.iter().take(UNDECIDED_LIMIT).map(|one| {
         let key = one.key.as_ref().map_or_else(String::new, |key| format!("key {key}: "));
@@ -94,5 +93,6 @@ fn finding(check: &Check) -> String {
     });
     let strongest = check.facts.get("strongest_level").and_then(Value::as_str);
     let strongest = strongest.map(|level| format!("The strongest level that holds is {level}."));
-    escape(&check.message) + &paragraphs("note", warnings.chain(undecided).chain(strongest))
+    let notes = warnings.chain(undecided).chain(strongest);
+    html! { (printable(&check.message)) (paragraphs("note", notes)) }
 }

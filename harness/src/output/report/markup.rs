@@ -1,74 +1,91 @@
-//! HTML building blocks shared by the report and the list of runs.
+//! HTML building blocks shared by the report, the page of a night and the list of runs.
+//!
+//! `maud` escapes markup. Recorded text must also pass through [`printable`], which escapes control characters and
+//! limits its length.
 
 use super::page::Fact;
 use crate::output::drawing::Unit;
-use crate::values::text::escape;
+use crate::values::text::printable;
 use crate::verdicts::Verdict;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
+use serde_json::Value;
 
-/// Returns a document with the style sheet. `body` is HTML.
-pub(crate) fn document(title: &str, body: &str, script: &str) -> String {
-    format!(
-        r#"<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'">
-<title>{}</title>
-<style>
-{}</style>
-</head>
-<body>
-{body}<script>
-"use strict";
-{script}</script>
-</body>
-</html>
-"#,
-        escape(title),
-        include_str!("assets/page.css")
-    )
+const SECURITY_POLICY: &str =
+    "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
+
+/// Returns a document with the style sheet. The script finds `data` as JSON in the element with the id `data`.
+pub(crate) fn document(title: &str, body: Markup, data: Option<Value>, script: &str) -> String {
+    // In a printed document, `##[` would start a workflow command of GitHub.
+    let inert = |markup: Markup| PreEscaped(markup.0.replace("##[", "##&#91;"));
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta http-equiv="Content-Security-Policy" content=(SECURITY_POLICY);
+                (inert(html! { title { (printable(title)) } }))
+                style { (PreEscaped(include_str!("assets/page.css"))) }
+            }
+            body {
+                (inert(body))
+                @if let Some(data) = data {
+                    // A script knows no entities. Without `<`, the JSON cannot close its element.
+                    script type="application/json" id="data" {
+                        (PreEscaped(data.to_string().replace('<', "\\u003c")))
+                    }
+                }
+                script { (PreEscaped("\"use strict\";\n")) (PreEscaped(script)) }
+            }
+        }
+    };
+    document.0 + "\n"
 }
 
-/// Renders a verdict with a symbol, so that colour is not the only cue.
-pub(crate) fn badge(ruling: Verdict) -> String {
-    let sign = match ruling {
+/// Returns the symbol of a verdict, so that colour is not the only cue.
+pub(crate) fn sign(verdict: Verdict) -> char {
+    match verdict {
         Verdict::Valid => '✓',
         Verdict::Unknown => '?',
         Verdict::Error => '!',
         Verdict::Invalid => '✗',
-    };
-    let word = ruling.to_string().to_uppercase();
-    format!("<b class=\"badge {ruling}\"><span aria-hidden=\"true\">{sign}</span> {word}</b>")
+    }
 }
 
-/// Returns a table, or nothing if there are no rows. The cells are HTML.
-pub(crate) fn table<const N: usize>(
-    heads: [&str; N],
-    rows: impl Iterator<Item = [String; N]>,
-) -> String {
-    let rows: Vec<String> =
-        rows.map(|row| format!("<tr><td>{}</td></tr>\n", row.join("</td><td>"))).collect();
-    if rows.is_empty() {
-        return String::new();
+pub(crate) fn badge(verdict: Verdict) -> Markup {
+    let word = verdict.to_string();
+    html! {
+        b class={ "badge " (word) } {
+            span aria-hidden="true" { (sign(verdict)) } " " (word.to_uppercase())
+        }
     }
-    let heads = heads.map(|head| format!("<th scope=\"col\">{head}</th>")).concat();
-    format!("<table>\n<thead><tr>{heads}</tr></thead>\n{}</table>\n", rows.concat())
+}
+
+/// Returns a table, or nothing if there are no rows.
+pub(crate) fn table(heads: &[&str], rows: Markup) -> Markup {
+    html! {
+        @if !rows.0.is_empty() {
+            table {
+                thead { tr { @for head in heads { th scope="col" { (head) } } } }
+                (rows)
+            }
+        }
+    }
 }
 
 /// Returns a paragraph for each text.
-pub(crate) fn paragraphs(class: &str, texts: impl IntoIterator<Item = impl AsRef<str>>) -> String {
-    texts
-        .into_iter()
-        .map(|text| format!("<p class=\"{class}\">{}</p>\n", escape(text.as_ref())))
-        .collect()
+pub(crate) fn paragraphs(class: &str, texts: impl IntoIterator<Item = impl AsRef<str>>) -> Markup {
+    html! { @for text in texts { p class=(class) { (printable(text.as_ref())) } } }
 }
 
-pub(super) fn facts(facts: &[Fact]) -> String {
-    let fact = |Fact { name, value }: &Fact| {
-        format!("<div><dt>{}</dt><dd>{}</dd></div>\n", escape(name), escape(value))
-    };
-    format!("<dl class=\"facts\">\n{}</dl>\n", facts.iter().map(fact).collect::<String>())
+pub(super) fn facts(facts: &[Fact]) -> Markup {
+    html! {
+        dl class="facts" {
+            @for fact in facts {
+                div { dt { (printable(&fact.name)) } dd { (printable(&fact.value)) } }
+            }
+        }
+    }
 }
 
 /// Formats a position on the axis of the page.

@@ -1,6 +1,7 @@
-//! Golden tests for the report text of two small recorded runs. `UPDATE_GOLDEN=1` updates the golden files.
+//! Tests of the page, with snapshots of its text for two small recorded runs.
 
 use super::{render, write};
+use crate::output::assert_snapshot;
 use crate::records::RunFolder;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,33 +14,25 @@ fn drawn(name: &str) -> String {
     render(&RunFolder::open(&testdata(name)).unwrap())
 }
 
-fn is_golden(name: &str) {
-    let (path, html) = (
-        testdata(name).join("expected.html"),
-        super::html::body(&super::page(&RunFolder::open(&testdata(name)).unwrap())),
-    );
+fn matches_snapshot(name: &str) {
     assert_eq!(drawn(name), drawn(name), "the same files give the same page");
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        fs::write(&path, &html).unwrap();
+    let page = super::page(&RunFolder::open(&testdata(name)).unwrap());
+    // One block on each line keeps a diff readable.
+    let mut html = super::html::body(&page).0.replace('\n', "");
+    for tag in ["<section", "<h", "<p", "<tr", "<div", "<li", "<button", "<fig"] {
+        html = html.replace(tag, &format!("\n{tag}"));
     }
-    let expected = fs::read_to_string(&path).unwrap_or_default();
-    let line = html.lines().zip(expected.lines()).position(|(new, old)| new != old);
-    assert!(
-        html == expected,
-        "{name}: the page differs from {} from line {} on; look at it, then UPDATE_GOLDEN=1",
-        path.display(),
-        line.unwrap_or_default() + 1,
-    );
+    assert_snapshot(&format!("report-{name}"), &html);
 }
 
 #[test]
 fn a_valid_run_is_drawn() {
-    is_golden("valid");
+    matches_snapshot("valid");
 }
 
 #[test]
 fn an_invalid_run_is_drawn() {
-    is_golden("invalid");
+    matches_snapshot("invalid");
     let html = drawn("invalid");
     for told in ["INVALID", "id=\"violation\"", "<h1>n1 returned 9001 for", "local-read"] {
         assert!(html.contains(told), "{told}");

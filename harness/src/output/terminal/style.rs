@@ -168,7 +168,7 @@ impl Style {
 }
 
 /// Escapes all control characters but the colours of a [`Style`], so that the text has a known width.
-fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     let (mut shown, mut controls) = (String::new(), Controls::default());
     for (at, c) in text.char_indices() {
         if controls.is_unsafe(c) && split_colour(&text[at..]).is_none() {

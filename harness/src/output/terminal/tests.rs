@@ -1,8 +1,8 @@
-//! Compares every line that the terminal can print with golden files, so that a change in the
-//! output shows as one diff. `UPDATE_GOLDEN=1 cargo test -p harness golden` updates the files.
+//! Compares every line that the terminal can print with snapshots, so that a change in the output shows as one diff.
 
 use super::style::Style;
 use super::{files, render_failure, status, summary, wrap};
+use crate::output::assert_snapshot;
 use crate::records::event::{Event, Phase, WorkProgress};
 use crate::values::exit::Failure;
 use crate::verdicts::{
@@ -10,17 +10,7 @@ use crate::verdicts::{
     OutcomeKind, Overlap, Seconds, UnknownKey, Verdict, VerdictDocument, Violation,
 };
 use history::{Nanos, NodeId};
-use std::path::Path;
 use std::time::Duration;
-
-fn golden(name: &str, actual: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name);
-    if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        std::fs::write(&path, actual).unwrap();
-    }
-    let expected = std::fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(actual, expected, "{name} differs; UPDATE_GOLDEN=1 accepts");
-}
 
 fn beat() -> WorkProgress {
     WorkProgress {
@@ -109,7 +99,7 @@ fn golden_status_lines() {
             }
         }
     }
-    golden("status_lines.txt", &text);
+    assert_snapshot("status_lines", &text);
 }
 
 fn document(verdict: Verdict, check: Check) -> VerdictDocument {
@@ -231,12 +221,12 @@ fn explained_violation() -> Violation {
 
 #[test]
 fn golden_summaries() {
-    for (name, columns) in [("summaries.txt", 80), ("summaries-120.txt", 120)] {
+    for (name, columns) in [("summaries", 80), ("summaries-120", 120)] {
         let style = Style { columns: Some(columns), ..Style::default() };
         let text = summaries(style);
         assert_fits(&text, columns);
         assert_fits(&summaries(Style { dumb: true, ..style }), columns);
-        golden(name, &text);
+        assert_snapshot(name, &text);
     }
 }
 
