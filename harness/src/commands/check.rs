@@ -117,6 +117,7 @@ fn json_line(document: &VerdictDocument) -> String {
 fn judge(path: &Path, args: &CheckArgs) -> Result<(CheckOutput, summary::Context), Failure> {
     let options = check_options(args);
     let path = judging::locate(path)?;
+    tracing::debug!(?options, "judging {}", path.display());
     let progress = Progress::start(args.output.quiet, busy("Reading", judging::input_name(&path)));
     let (judged, mut context) = if path.is_dir() {
         judge_and_save(&resolve_link(&path), &options, &progress)?
@@ -149,6 +150,7 @@ fn report_arguments(path: &Path, args: &CheckArgs) -> String {
 /// Shows how many operations are being checked.
 fn show_size(recorded: &CheckInput, progress: &Progress) {
     let with = status::count(recorded.history.operations.len() as u64, "operation");
+    tracing::debug!(workload = recorded.history.header.workload, "read {with}");
     progress.show(busy("Checking", with));
 }
 

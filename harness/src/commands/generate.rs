@@ -16,7 +16,8 @@ pub fn execute(args: &GenerateArgs) -> Result<Exit, Failure> {
     let all = Cli::command();
     // Completions would otherwise offer the hidden commands too.
     let verbs = all.get_subcommands().filter(|verb| !verb.is_hide_set()).cloned();
-    let mut shown = Command::new("harness").disable_help_subcommand(true).subcommands(verbs);
+    let shown = Command::new("harness").args(all.get_arguments());
+    let mut shown = shown.disable_help_subcommand(true).subcommands(verbs);
     let mut bytes = Vec::new();
     let mut complete = |shell| clap_complete::generate(shell, &mut shown, "harness", &mut bytes);
     match args.what {

@@ -25,7 +25,7 @@ use crate::deployment::{disk_server, supervisor};
 use crate::output::terminal;
 use crate::systems::{maelstrom, postgres};
 use crate::values::exit::{Exit, Failure};
-use cli::Command;
+use cli::{Cli, Command};
 
 /// Executes the command line of this process, and prints the failure if there is one.
 #[must_use]
@@ -33,7 +33,7 @@ pub fn main() -> Exit {
     terminal::protect_colours();
     terminal::install_panic_hook();
     let outcome = std::panic::catch_unwind(|| match cli::parse(std::env::args_os())? {
-        Ok(cli) => execute(cli.command),
+        Ok(cli) => execute(cli),
         Err(text) => terminal::to_stdout(&text).map(|()| Exit::Valid),
     });
     match outcome {
@@ -46,8 +46,12 @@ pub fn main() -> Exit {
     }
 }
 
-fn execute(command: Command) -> Result<Exit, Failure> {
-    match command {
+fn execute(cli: Cli) -> Result<Exit, Failure> {
+    if cli.verbose {
+        terminal::show_log();
+    }
+    tracing::debug!("harness {}", env!("CARGO_PKG_VERSION"));
+    match cli.command {
         Command::Run(args) => run::execute(&args),
         Command::Check(args) => check::execute(&args),
         Command::List(args) => list::execute(&args),

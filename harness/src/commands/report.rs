@@ -134,8 +134,10 @@ fn load(path: &Path, args: &ReportArgs) -> Result<Inputs, Failure> {
     let has_verdict = judging::read_verdict(&folder).is_some_and(|verdict| !verdict.provisional);
     // Only judging the run marks its final reads and the reads of replicas, which the exported history needs.
     Ok(if has_verdict && !changes_promise && args.kind != ReportKind::Edn {
+        tracing::debug!("using the stored verdict of {}", path.display());
         Inputs::load(&folder)
     } else {
+        tracing::debug!(?options, "judging {}", path.display());
         Inputs::judge_run(&folder, &options)
     })
 }

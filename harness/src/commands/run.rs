@@ -40,6 +40,7 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
         let folder = RunFolder::open(path).map_err(|e| {
             Failure::usage(e.to_string()).hint("`harness list runs` lists the existing runs")
         })?;
+        tracing::debug!("reading the plan of {}", folder.root().display());
         let mut plan = read_plan(&folder)?;
         plan.base_directory = judging::original_directory(&folder);
         plan.check()
@@ -177,6 +178,15 @@ fn execute_one(
     let folder = create_folder(args, plan).inspect_err(|failure| {
         show_failed(args, &judging::error_document("", failure));
     })?;
+    tracing::debug!(
+        system = plan.system,
+        workload = plan.workload,
+        faults = ?plan.faults,
+        time = ?plan.time,
+        seed = %plan.seed,
+        "executing a plan in {}",
+        folder.root().display()
+    );
     let options = engine::Options {
         fail_fast: args.fail_fast,
         prove: args.prove,

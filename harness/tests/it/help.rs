@@ -57,3 +57,18 @@ fn completions_and_the_man_page_have_the_flags_of_the_visible_commands() {
         );
     }
 }
+
+#[test]
+fn verbose_adds_a_log_on_stderr_and_changes_nothing_else() {
+    let place = Place::new();
+    place.file("h\x1b[2J", "{\"history\":1,\"workload\":\"kv\"}\n");
+    let plain = place.harness("check -q h\x1b[2J");
+    assert_eq!(plain.stderr, "");
+    for words in ["check -q h\x1b[2J --verbose", "-v check -q h\x1b[2J"] {
+        let left = place.harness(words);
+        assert_eq!((left.code, &left.stdout), (plain.code, &plain.stdout));
+        let logged = "s harness::commands::check] judging h\\u{1b}[2J";
+        assert!(left.stderr.contains(logged), "{}", left.stderr);
+        assert!(left.stderr.lines().all(|line| line.starts_with('[')), "{}", left.stderr);
+    }
+}

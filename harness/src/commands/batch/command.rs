@@ -54,7 +54,7 @@ impl RunCommand {
     pub(crate) fn parse(&self) -> Result<RunArgs, Failure> {
         let words = std::iter::once("harness".to_owned()).chain(self.words());
         match cli::parse(words.map(Into::into))? {
-            Ok(Cli { command: Command::Run(args) }) => Ok(*args),
+            Ok(Cli { command: Command::Run(args), .. }) => Ok(*args),
             _ => Err(Failure::usage(format!("`{self}` starts no run"))),
         }
     }

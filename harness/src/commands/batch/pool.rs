@@ -82,10 +82,12 @@ async fn execute(run: &RunCommand, limit: Duration) -> Result<VerdictDocument, S
     };
     // SAFETY: the closure only makes system calls, and allocates nothing.
     unsafe { command.pre_exec(die_with_parent) };
+    tracing::debug!("starting `{run}`");
     let output = tokio::time::timeout(limit, command.output())
         .await
         .map_err(|_| format!("the run did not end within {}", duration::text(limit)))?
         .map_err(|e| format!("the run cannot start: {e}"))?;
+    tracing::debug!("`{run}` ended ({})", output.status);
     let document = serde_json::from_slice::<VerdictDocument>(&output.stdout).ok();
     document.filter(|document| !document.provisional).ok_or_else(|| {
         let errors = String::from_utf8_lossy(&output.stderr);

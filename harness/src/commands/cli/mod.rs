@@ -6,6 +6,8 @@
 
 mod batch;
 mod parse;
+#[cfg(test)]
+mod reference;
 mod report;
 mod text;
 mod values;
@@ -39,6 +41,9 @@ pub(crate) struct Cli {
     /// What to do.
     #[command(subcommand)]
     pub(crate) command: Command,
+    /// Log each step of the harness on stderr
+    #[arg(long, short, global = true, display_order = 900)]
+    pub(crate) verbose: bool,
 }
 
 /// What to do.

@@ -36,22 +36,35 @@ pub(super) enum ClientCommand {
     /// Show the role, term and commit index of each node
     Status,
     /// Print the value of a key
-    Get { key: String },
+    Get {
+        /// The key to read
+        key: String,
+    },
     /// Print all keys that start with a prefix
     List {
+        /// The start of the keys [default: all keys]
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
     },
     /// Set a key
     #[command(allow_negative_numbers = true)]
-    Put { key: String, value: String },
+    Put {
+        /// The key to set
+        key: String,
+        /// Its new value
+        value: String,
+    },
     /// Remove a key
-    Delete { key: String },
+    Delete {
+        /// The key to remove
+        key: String,
+    },
     /// Execute several steps atomically, if conditions hold
     #[command(allow_negative_numbers = true)]
     Txn(TxnArgs),
     /// Print the changes of all keys that start with a prefix, until Ctrl-C
     Watch {
+        /// The start of the keys [default: all keys]
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
         /// The first revision to print [default: the next one]
@@ -60,6 +73,7 @@ pub(super) enum ClientCommand {
     },
     /// Wait for a lock, print its fencing token, and hold it until Ctrl-C
     Lock {
+        /// The name of the lock
         name: String,
         /// How long the lock outlasts this process if it is killed or paused
         #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = period)]

@@ -93,6 +93,7 @@ async fn respond(
                 Reply::refusal(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string())
             })
         };
+    tracing::debug!("{} {}: {}", request.method(), request.uri(), reply.status);
     Response::builder()
         .status(reply.status)
         .header(header::CONTENT_TYPE, reply.content_type)

@@ -10,6 +10,7 @@ mod counterexample;
 pub mod files;
 mod levels;
 pub mod listing;
+mod log;
 mod output;
 pub mod progress;
 pub mod status;
@@ -29,6 +30,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use style::Style;
 
+pub(crate) use log::show_log;
 pub(crate) use output::print_value;
 pub use output::{annotate, protect_colours, to_stderr, to_stdout};
 
