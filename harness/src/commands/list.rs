@@ -6,7 +6,7 @@ use crate::output::terminal::{self, listing, status};
 use crate::records::{RunFolder, list_runs};
 use crate::systems;
 use crate::values::exit::{Exit, Failure};
-use crate::verdicts::VerdictDocument;
+use crate::verdicts::judging::read_verdict;
 use faults::Fault;
 use std::path::Path;
 
@@ -68,9 +68,7 @@ fn about_fault(fault: &dyn Fault) -> String {
 
 /// Describes a run: its verdict and the number of its operations.
 fn about(run: &RunFolder) -> String {
-    let read = std::fs::read(run.verdict()).ok();
-    let document = read.and_then(|bytes| serde_json::from_slice::<VerdictDocument>(&bytes).ok());
-    match document {
+    match read_verdict(run) {
         None => "no verdict".to_owned(),
         Some(document) if document.provisional => "not finished".to_owned(),
         Some(document) => {

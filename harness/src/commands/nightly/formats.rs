@@ -25,9 +25,6 @@ pub(super) fn terminal(
     page: &str,
     style: &Style,
 ) -> String {
-    let verdict = |ruling: Verdict| {
-        style.ruling(ruling, &format!("{:>12}", ruling.to_string().to_uppercase()))
-    };
     let mut lines = vec![style.plain("────────────")];
     for row in summary.causes.iter().take(SHOWN) {
         let (cause, example) = (row.cause, row.runs[0]);
@@ -38,7 +35,7 @@ pub(super) fn terminal(
             cause.symptom.kind,
             row.age()
         );
-        lines.push(style.labelled(&verdict(cause.verdict), &printable(&text)));
+        lines.push(style.labelled(&style.verdict(cause.verdict), &printable(&text)));
         lines.push(style.labelled("Example", &printable(&example.headline)));
         if !example.folder.is_empty() {
             let path = folder.join(RUNS).join(&example.folder);
@@ -48,7 +45,7 @@ pub(super) fn terminal(
     }
     lines.extend(omitted(summary));
     lines.extend(summary.gaps.iter().map(|gap| style.labelled("Not tested", &printable(gap))));
-    lines.push(style.labelled(&verdict(summary.verdict), &summary.headline()));
+    lines.push(style.labelled(&style.verdict(summary.verdict), &summary.headline()));
     lines.push(style.labelled("", &summary.counts()));
     lines.push(style.labelled("Page", &style.path(&folder.join(page).to_string_lossy())));
     lines.join("\n") + "\n"

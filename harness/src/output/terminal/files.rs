@@ -20,8 +20,7 @@ pub enum FileResult {
 /// Returns the lines for a file that was judged: verdict, name, size, violations and warnings.
 #[must_use]
 pub fn judged(name: &str, workload: &str, document: &VerdictDocument, style: &Style) -> String {
-    let word = document.verdict.to_string().to_uppercase();
-    let word = style.ruling(document.verdict, &format!("{word:>12}"));
+    let word = style.verdict(document.verdict);
     let operations = count(document.totals().total(), "operation");
     let style = style.unbroken_in_pipes();
     let mut lines =

@@ -115,6 +115,11 @@ impl Style {
         }
     }
 
+    /// Returns a verdict as a status word, in its colour.
+    pub(crate) fn verdict(&self, verdict: Verdict) -> String {
+        self.ruling(verdict, &format!("{:>12}", verdict.to_string().to_uppercase()))
+    }
+
     /// Returns a status line with its first word highlighted. The word is right-aligned in twelve
     /// columns.
     #[must_use]

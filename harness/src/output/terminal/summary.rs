@@ -106,7 +106,7 @@ pub fn one_line(
     place: &str,
     style: &Style,
 ) -> String {
-    let word = word(document.verdict, style);
+    let word = style.verdict(document.verdict);
     let operations = count(document.totals().total(), "operation");
     let reason = match document.checks.iter().find(|check| check.verdict == document.verdict) {
         Some(check) if document.verdict != Verdict::Valid => {
@@ -163,10 +163,6 @@ fn unwritable(error: serde_json::Error) -> Failure {
     Failure::environment(format!("cannot write the verdict: {error}"))
 }
 
-fn word(ruling: Verdict, style: &Style) -> String {
-    style.ruling(ruling, &format!("{:>12}", ruling.to_string().to_uppercase()))
-}
-
 fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) -> String {
     let total = document.totals();
     let mut parts = vec![context.workload.clone()];
@@ -176,7 +172,7 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
     parts.push(count(total.total(), "operation"));
     let [ok, fail, info] = [total.ok, total.fail, total.info].map(thousands);
     let outcomes = format!("({ok} ok, {fail} fail, {info} info)");
-    let line = style.labelled(&word(document.verdict, style), &parts.join(" · "));
+    let line = style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
     let fits = wrap::width(&line) + outcomes.len() < style.width();
     if fits {
         format!("{line} {outcomes}")
