@@ -15,18 +15,21 @@ struct Page {
 /// Builds the list of pages from file names and short descriptions.
 macro_rules! pages {
     ($($name:literal: $about:literal;)+) => {
-        [$(Page { name: $name, about: $about, text: include_str!(concat!("../../../docs/", $name, ".md")) }),+]
+        &[$(Page { name: $name, about: $about, text: include_str!(concat!("../../../docs/", $name, ".md")) }),+]
     };
 }
 
 /// All pages, in reading order for a new user.
-const PAGES: [Page; 10] = pages! {
+const PAGES: &[Page] = pages! {
     "guide": "a run from start to report, shrinking a failure, exit codes";
+    "walkthrough": "write a small store, find its bug, shrink the failure and fix it";
+    "commands": "every command and flag";
     "ci": "GitHub, GitLab and cron; nights of many runs";
     "faults": "what can go wrong, and how to write a schedule";
     "histories": "formats, workloads and the promises that are judged";
     "systems": "etcd, Maelstrom nodes and a system of your own";
     "results": "the files of a run; speed, bugs found, false alarms";
+    "glossary": "the terms of these pages and of the output";
     "checker": "how a history is decided, and why to believe it";
     "tutorial": "three Raft nodes to play with";
     "cluster": "the reference cluster: Raft, client protocol, disk";
@@ -47,19 +50,17 @@ pub(super) fn execute(args: &HelpArgs) -> Result<Exit, Failure> {
 pub fn help(topic: Option<&str>) -> Result<String, Failure> {
     let mut cli = Cli::command();
     let Some(topic) = topic else {
-        let rows = PAGES.map(|page| format!("  {:<14}{}\n", page.name, page.about));
+        let rows: String =
+            PAGES.iter().map(|page| format!("  {:<14}{}\n", page.name, page.about)).collect();
         let help = cli.render_help();
-        return Ok(format!(
-            "{help}\nPages of the manual, for `harness help PAGE`:\n{}",
-            rows.concat()
-        ));
+        return Ok(format!("{help}\nPages of the manual, for `harness help PAGE`:\n{rows}"));
     };
     if let Some(page) = PAGES.iter().find(|page| page.name == topic) {
         return Ok(page.text.to_owned());
     }
-    let commands = cli.get_subcommands_mut();
-    if let Some(command) = commands.into_iter().find(|command| command.get_name() == topic) {
-        let mut command = command.clone().bin_name(format!("harness {topic}"));
+    // Building gives each command its full name and the global flags.
+    cli.build();
+    if let Some(command) = cli.find_subcommand_mut(topic) {
         return Ok(command.render_long_help().to_string());
     }
     let shown = cli.get_subcommands().filter(|command| !command.is_hide_set());
@@ -76,6 +77,7 @@ mod tests {
     fn pages_and_commands_are_found_by_name() {
         assert!(help(Some("systems")).unwrap().starts_with("# Systems"));
         assert!(help(Some("run")).unwrap().contains("Usage: harness run"));
+        assert!(help(Some("merge")).unwrap().contains("--verbose"));
         let list = help(None).unwrap();
         assert!(PAGES.iter().all(|page| list.contains(page.about)), "{list}");
         let failure = help(Some("system")).unwrap_err();

@@ -29,3 +29,4 @@ mod simulate;
 mod supervisor;
 mod text;
 mod transactions;
+mod walkthrough;

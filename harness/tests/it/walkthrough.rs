@@ -1,0 +1,116 @@
+//! Follows `docs/walkthrough.md`: the page shows the example's files, and its commands end as it says.
+
+use crate::command::{Left, Place};
+use std::io::Write;
+use std::process::Command;
+
+const PAGE: &str = include_str!("../../../docs/walkthrough.md");
+const STORE: &str = include_str!("../../../examples/walkthrough/store.py");
+const CLIENT: &str = include_str!("../../../examples/walkthrough/client.py");
+const SYSTEM: &str = include_str!("../../../examples/walkthrough/store.toml");
+const FIX: &str = include_str!("../../../examples/walkthrough/fix.patch");
+
+/// Returns the page's code blocks in a language.
+fn blocks(language: &str) -> Vec<&'static str> {
+    let blocks = PAGE.split("```").skip(1).step_by(2);
+    blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
+}
+
+/// Applies the only hunk of the fix.
+fn fixed_store() -> String {
+    let without = |sign: char| -> String {
+        let lines = FIX.split_inclusive('\n').skip(3).filter(|line| !line.starts_with(sign));
+        lines.map(|line| &line[1..]).collect()
+    };
+    assert!(STORE.contains(&without('+')), "the fix does not apply");
+    STORE.replace(&without('+'), &without('-'))
+}
+
+/// Returns a directory with the example. If the example cannot run, prints why and returns `None`.
+fn place_with(store: &str) -> Option<Place> {
+    let python = Command::new("python3").arg("--version").output();
+    let python = python.map_err(|why| format!("no python3: {why}"));
+    if let Err(reason) = python.and_then(|_| faults::netns::probe()) {
+        writeln!(std::io::stderr().lock(), "skipped: {reason}").unwrap();
+        return None;
+    }
+    let place = Place::new();
+    for (name, text) in [("store.py", store), ("client.py", CLIENT), ("store.toml", SYSTEM)] {
+        place.file(name, text);
+    }
+    Some(place)
+}
+
+/// A command of the page, with the output that the page shows.
+struct Step {
+    words: &'static str,
+    shown: &'static str,
+}
+
+impl Step {
+    /// Returns the page's steps: a run without faults, the run that fails, shrinking, and the run after the fix.
+    fn all() -> [Self; 4] {
+        let blocks: [&str; 4] = blocks("console").try_into().unwrap();
+        blocks.map(|block| {
+            let (words, shown) =
+                block.strip_prefix("$ harness ").unwrap().split_once('\n').unwrap();
+            Self { words, shown }
+        })
+    }
+
+    /// Checks that both the page and the real output have each of `parts`.
+    fn assert_shows(&self, left: &Left, parts: &[&str]) {
+        for part in parts {
+            assert!(self.shown.contains(part), "the page lacks `{part}`");
+            assert!(left.stdout.contains(part) || left.stderr.contains(part), "{part}: {left:?}");
+        }
+    }
+
+    fn assert_passes(&self, place: &Place) {
+        let left = place.harness(self.words);
+        self.assert_shows(&left, &["Planning kv on chain · 3 nodes", "linearizable  valid"]);
+        // On a busy machine, too few operations may succeed for a pass.
+        if !(left.code == 2 && left.stderr.contains("starved")) {
+            assert_eq!(left.code, 0, "{left:?}");
+            self.assert_shows(&left, &["coverage      valid", " VALID kv"]);
+        }
+    }
+}
+
+#[test]
+fn the_page_shows_the_files_of_the_example() {
+    assert_eq!(blocks("python"), [STORE, CLIENT]);
+    assert_eq!(blocks("toml")[0], SYSTEM);
+    assert_eq!(blocks("diff"), [FIX]);
+    assert_ne!(fixed_store(), STORE);
+}
+
+/// Shrinking takes a dozen runs, so it is followed to its end only with `NIGHT=1`.
+#[test]
+fn the_bug_is_found_and_shrunk() {
+    let Some(place) = place_with(STORE) else { return };
+    let [calm, failing, shrink, _] = Step::all();
+    calm.assert_passes(&place);
+    let left = place.harness(failing.words);
+    assert_eq!(left.code, 1, "{left:?}");
+    let parts =
+        ["Fault partition", "linearizable  INVALID", "Counterexample: ", "Shrink harness shrink"];
+    failing.assert_shows(&left, &parts);
+    if std::env::var("NIGHT").is_ok_and(|night| night == "1") {
+        let left = place.harness(shrink.words);
+        assert_eq!(left.code, 0, "{left:?}");
+        shrink.assert_shows(&left, &["Trying 0 faults", "Shrunk Failed in", "Repeat harness run"]);
+    } else {
+        let (words, _) = shrink.words.split_once("--budget").unwrap();
+        let left = place.harness(&format!("{words} --budget 1ms"));
+        assert_eq!(left.code, 2, "{left:?}");
+        shrink.assert_shows(&left, &["Shrinking "]);
+    }
+}
+
+#[test]
+fn the_fixed_store_passes() {
+    let Some(place) = place_with(&fixed_store()) else { return };
+    let [.., fixed] = Step::all();
+    fixed.assert_passes(&place);
+}
