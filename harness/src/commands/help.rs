@@ -29,6 +29,7 @@ const PAGES: &[Page] = pages! {
     "histories": "formats, workloads and the promises that are judged";
     "systems": "etcd, Maelstrom nodes and a system of your own";
     "results": "the files of a run; speed, bugs found, false alarms";
+    "verdict": "the fields of verdict.json and of `--json`";
     "glossary": "the terms of these pages and of the output";
     "checker": "how a history is decided, and why to believe it";
     "tutorial": "three Raft nodes to play with";
