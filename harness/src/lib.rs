@@ -1,5 +1,41 @@
 //! Tests whether a distributed system keeps its promises while things break.
 //!
+//! To run it from `cargo test`, describe how your server starts, write a client, and build a [`testing::Test`]:
+//!
+//! ```no_run
+//! use harness::testing::{Answer, Client, Invocation, Result, Test};
+//! use std::io::{BufRead, BufReader, Write};
+//! use std::net::TcpStream;
+//!
+//! struct Connection(BufReader<TcpStream>);
+//!
+//! impl Client for Connection {
+//!     fn invoke(&mut self, op: &Invocation) -> Result<Answer> {
+//!         let request = format!("{} {} {}\n", op.f, op.key.as_deref().unwrap_or(""), op.value);
+//!         self.0.get_mut().write_all(request.as_bytes())?;
+//!         let mut line = String::new();
+//!         self.0.read_line(&mut line)?;
+//!         Ok(match line.trim() {
+//!             "ok" => Answer::Done,
+//!             "mismatch" => Answer::Mismatch,
+//!             value => Answer::Value(value.parse()?),
+//!         })
+//!     }
+//! }
+//!
+//! Test::from_file("tests/store.toml")
+//!     .client(|address| Ok(Connection(BufReader::new(TcpStream::connect(address)?))))
+//!     .nodes(3)
+//!     .workload("register")
+//!     .faults(["partition", "kill"])
+//!     .run()
+//!     .assert_valid();
+//! ```
+//!
+//! `docs/testing.md` has the whole example. A test needs only [`testing`]; the rest of this page is about the inside.
+//!
+//! # Parts
+//!
 //! A run goes `request → plan → deployment → clients and faults → history → verdict → report`. Each step is also a
 //! file in the run folder, so `harness check` and `harness run --replay` can start from disk.
 //!
@@ -16,6 +52,7 @@
 //! | [`output`] | how is that shown |
 //! | [`engine`] | how does a plan become a verdict |
 //! | [`commands`] | what does each command of the program do |
+//! | [`testing`] | how does a Rust test start a run |
 
 pub mod commands;
 pub mod deployment;
@@ -25,6 +62,7 @@ pub mod plans;
 pub mod records;
 mod released;
 pub mod systems;
+pub mod testing;
 pub mod values;
 pub mod verdicts;
 

@@ -1,10 +1,10 @@
 //! The state that the phases of one run share.
 
-use super::Options;
 use super::audits::Audits;
 use super::client_notes::RunNotes;
 use super::nemesis_hooks::NemesisHooks;
 use super::signals::Signals;
+use super::{Host, Options};
 use crate::deployment::{Deployment, NodeEvent, NodeExit};
 use crate::engine::observer::{ClusterView, Observer};
 use crate::engine::stall::StallMonitor;
@@ -22,6 +22,7 @@ use workloads::Workload;
 
 /// The state of a run whose nodes have been started.
 pub(super) struct RunContext<'a> {
+    pub(super) host: &'a Host,
     pub(super) plan: &'a Plan,
     pub(super) folder: &'a RunFolder,
     pub(super) options: &'a Options,
@@ -63,6 +64,7 @@ impl RunContext<'_> {
 
     /// Begins a phase.
     pub(super) fn enter(&mut self, phase: Phase) {
+        tracing::debug!(?phase, "entering a phase");
         // Sample first, so that the delays so far are attributed to the previous phase.
         self.sample();
         self.journal.observe(Observed::Phase { phase });
@@ -108,6 +110,7 @@ pub(super) fn record_node_events(deployment: &Deployment, journal: Arc<Journal>)
                 (at, Observed::Exit { node, status: status.to_string(), cause, log })
             }
         };
+        tracing::debug!(event = ?what, "a node has started or ended");
         journal.observe_at(at, what);
     }));
 }

@@ -67,8 +67,12 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     let operations = counts.values().map(crate::records::recorder::Count::total).sum();
     let keys = run.worker_context.recorder.keys();
     run.emit(Event::Checking { operations, keys });
+    tracing::debug!(operations, keys, "judging the history");
     let started = Instant::now();
     let (recorded, verdict) = run_check(run, &history_size(operations, keys)).await?;
+    for check in &verdict.checks {
+        tracing::debug!(check = check.name, verdict = %check.verdict, "{}", check.message);
+    }
     judging::save(run.folder, &recorded, &verdict)?;
     if verdict.harness.starved {
         run.warn(format!(
@@ -94,16 +98,18 @@ async fn run_check(
     with: &str,
 ) -> Result<(CheckInput, VerdictDocument), Failure> {
     let cancelled = Arc::new(AtomicBool::new(false));
+    // The limit counts the whole process, but the memory of other tests must not count.
+    let others = run.host.is_test().then(judging::resident_bytes).flatten().unwrap_or(0);
     let options = CheckOptions {
         prove: run.options.prove,
         budget: run.options.budget,
-        memory_bytes: run.options.memory_bytes,
+        memory_bytes: run.options.memory_bytes.saturating_add(others),
         cancelled: Arc::clone(&cancelled),
         ..CheckOptions::default()
     };
-    let folder = run.folder.clone();
+    let (folder, subject) = (run.folder.clone(), run.plan.subject);
     let mut checking =
-        tokio::task::spawn_blocking(move || judging::judge_folder(&folder, &options));
+        tokio::task::spawn_blocking(move || judging::judge_folder_of(&folder, subject, &options));
     let started = Instant::now();
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let late = interrupt_deadline(run);

@@ -41,8 +41,9 @@ pub mod worker;
 use crate::deployment::supervisor::Supervisor;
 use crate::engine::observer::Nodes;
 use crate::plans::Plan;
-use crate::records::event::{Event, Phase, Sink};
+use crate::records::event::{Event, NullSink, Phase, Sink};
 use crate::records::{RunFolder, write_json};
+use crate::systems::{ClientObservers, ClientSettings};
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::VerdictDocument;
 use crate::verdicts::judging::{self, CheckOptions};
@@ -50,9 +51,10 @@ use context::RunContext;
 use replicas::Comparisons;
 pub use signals::Signals;
 use start::RunSetup;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tracing::debug;
+use workloads::KvClient;
 
 /// How long the first election may take once the nodes are ready.
 const ELECTION_LIMIT: Duration = Duration::from_secs(20);
@@ -66,6 +68,8 @@ const EARLY_STOP_GRACE: Duration = Duration::from_secs(1);
 const EARLY_AUDIT_LIMIT: Duration = Duration::from_secs(1);
 /// How long judging may take after an interruption.
 const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
+/// How long a run in a test waits for its threads to end.
+const EMBEDDED_SHUTDOWN_LIMIT: Duration = Duration::from_secs(10);
 
 /// Options that affect how a run is judged or shown, but not what it does. They are not part of the plan.
 #[derive(Clone, Debug)]
@@ -85,6 +89,31 @@ impl Default for Options {
     fn default() -> Self {
         let CheckOptions { prove, budget, memory_bytes, .. } = CheckOptions::default();
         Self { fail_fast: false, prove, budget, memory_bytes }
+    }
+}
+
+/// Creates a client in place of the system's own.
+pub(crate) type NewClient =
+    Arc<dyn Fn(&ClientSettings, &ClientObservers) -> Box<dyn KvClient> + Send + Sync>;
+
+/// The program in whose process a run takes place.
+enum Host {
+    /// The `harness` program.
+    Harness,
+    /// A user's test, which shares the process with other tests and may bring a client.
+    Test(Option<NewClient>),
+}
+
+impl Host {
+    fn is_test(&self) -> bool {
+        matches!(self, Self::Test(_))
+    }
+
+    fn client(&self) -> Option<NewClient> {
+        match self {
+            Self::Harness => None,
+            Self::Test(client) => client.clone(),
+        }
     }
 }
 
@@ -120,13 +149,32 @@ pub fn execute(
     sink: Arc<dyn Sink>,
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
+    execute_in(&Host::Harness, plan, folder, options, sink, signals)
+}
+
+/// Like [`execute`], in the process of a user's test. The memory limit applies to the check alone.
+pub(crate) fn execute_embedded(
+    plan: &Plan,
+    folder: &RunFolder,
+    options: &Options,
+    client: Option<NewClient>,
+) -> Result<RunResult, Failure> {
+    execute_in(&Host::Test(client), plan, folder, options, Arc::new(NullSink), &Signals::none())
+}
+
+fn execute_in(
+    host: &Host,
+    plan: &Plan,
+    folder: &RunFolder,
+    options: &Options,
+    sink: Arc<dyn Sink>,
+    signals: &Signals,
+) -> Result<RunResult, Failure> {
+    debug!(folder = %folder.root().display(), seed = %plan.seed, "starting a run");
     let origin = Instant::now();
     write_json(&folder.plan_json(), plan)?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
-    let executable = Path::new("/proc/self/exe");
-    let start =
-        if plan.has_disk_faults() { Supervisor::start_with_disks } else { Supervisor::start };
-    let supervisor = start(executable)
+    let supervisor = Supervisor::start_own(host.is_test(), plan.has_disk_faults())
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -137,15 +185,16 @@ pub fn execute(
     let ended = runtime.block_on(async {
         let twice = signals.reached(2);
         let signals = signals.clone();
-        let setup = RunSetup { plan, folder, options, sink, supervisor, signals, origin };
+        let setup = RunSetup { host, plan, folder, options, sink, supervisor, signals, origin };
         tokio::select! {
             biased;
             () = twice => Ok(interrupted(folder)),
             ended = run_phases(setup) => ended,
         }
     });
-    // A search that was abandoned may still occupy a blocking thread. Do not wait for it.
-    runtime.shutdown_background();
+    // A search that was abandoned may still occupy a blocking thread. Only a test waits for it, because a test must
+    // leave no thread behind.
+    runtime.shutdown_timeout(if host.is_test() { EMBEDDED_SHUTDOWN_LIMIT } else { Duration::ZERO });
     ended
 }
 
@@ -232,6 +281,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     let generator = work::generator(run)?;
     let comparisons = compare_replicas(run);
     let worked = work::work(run, &generator).await?;
+    debug!(reason = ?worked.ending, "the work has ended");
     drop(comparisons);
     report_heal(run, &worked);
     if worked.ending != EndReason::Complete {
@@ -263,6 +313,7 @@ async fn elect(run: &mut RunContext<'_>) -> Result<(), Failure> {
     if !run.deployment.under_test().profile().nodes.has_leaders {
         return Ok(());
     }
+    debug!(limit = ?ELECTION_LIMIT, "waiting for a leader");
     let mut leader = run.view.watch();
     let elected = tokio::time::timeout(ELECTION_LIMIT, leader.wait_for(Option::is_some)).await;
     let Some(leader) = elected.ok().and_then(Result::ok).and_then(|leader| *leader) else {
@@ -294,6 +345,7 @@ async fn settle_and_read(
     run.enter(Phase::Settle);
     let live = run.deployment.live();
     let limit = run.plan.recovery_limit;
+    debug!(?limit, nodes = live.len(), "waiting until every node serves");
     let settled = settle::settle(&run.worker_context, run.workload, &live, limit)
         .await
         .map_err(unrecorded)?;
@@ -304,6 +356,7 @@ async fn settle_and_read(
         let asked = asked.join(" and a ");
         run.warn(format!("{node} did not serve a {asked} within {} s", limit.as_secs()));
     }
+    debug!(time = ?run.workload.quiet(), "waiting for the nodes to agree");
     tokio::time::sleep(run.workload.quiet()).await;
     run.enter(Phase::FinalReads);
     let reads = work::final_reads(generator);
@@ -319,6 +372,7 @@ async fn settle_and_read(
         let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));
         // A system file does not promise that followers catch up in the absence of writes.
         let limit = (!crate::systems::is_file(&run.plan.system)).then_some(limit);
+        debug!(?limit, "asking the nodes for digests");
         let observed = replicas::observe(&nodes, &live, limit).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));
     }

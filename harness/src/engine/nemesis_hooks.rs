@@ -128,6 +128,7 @@ impl NemesisHooks {
             self.lock().active.remove(&id);
             Event::Healed { fault, detail }
         };
+        tracing::debug!(id, ?event, "a fault has begun or ended");
         self.sink.emit(Duration::from_nanos(self.recorder.now().0), event);
     }
 
@@ -153,6 +154,7 @@ impl RunObserver for NemesisHooks {
         self.lock().next_announcement.get_or_insert_with(Instant::now);
         Box::pin(async move {
             self.lock().waiting_since = Some(Instant::now());
+            tracing::debug!("waiting for the cluster to recover before the next round");
             self.await_recovery(&nodes).await;
             self.lock().waiting_since = None;
         })

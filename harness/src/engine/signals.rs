@@ -44,6 +44,11 @@ impl Signals {
         }
     }
 
+    /// Returns a count that stays zero. No handler is installed.
+    pub(super) fn none() -> Self {
+        Self { count: watch::channel(0).1 }
+    }
+
     /// Returns whether at least one signal arrived.
     #[must_use]
     pub fn any(&self) -> bool {

@@ -1,11 +1,11 @@
 //! Starts a run: opens the files, starts the nodes behind their proxies, and starts everything that observes them.
 
-use super::Options;
 use super::audits::Audits;
 use super::client_notes::RunNotes;
 use super::context::RunContext;
 use super::nemesis_hooks::NemesisHooks;
 use super::signals::Signals;
+use super::{Host, NewClient, Options};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{Deployment, DeploymentRecord, NodePaths, Settings};
 use crate::engine::observer::{Nodes, Observer};
@@ -33,6 +33,7 @@ use workloads::{KvClient, Workload};
 
 /// Everything that exists before the run starts: plan, folder, options.
 pub(super) struct RunSetup<'a> {
+    pub(super) host: &'a Host,
     pub(super) plan: &'a Plan,
     pub(super) folder: &'a RunFolder,
     pub(super) options: &'a Options,
@@ -44,7 +45,7 @@ pub(super) struct RunSetup<'a> {
 
 /// Starts everything that the phases need. All nodes serve requests when this returns.
 pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
-    let RunSetup { plan, folder, options, sink, supervisor, signals, origin } = setup;
+    let RunSetup { host, plan, folder, options, sink, supervisor, signals, origin } = setup;
     let workload = plan
         .workload()
         .ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))?;
@@ -54,11 +55,12 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let files = Files::create(plan, workload, folder, options, origin)?;
     let Files { header, recorder, journal, receipts } = files;
-    let revisions = revisions(settings.system, folder, &recorder)?;
+    let revisions = revisions(host, settings.system, folder, &recorder)?;
     let stalls = StallMonitor::start()
         .map_err(|e| Failure::environment(format!("a thread cannot be started: {e}")))?;
     tokio::spawn(stalls.probe());
 
+    tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let deployment = deploy(supervisor, settings, Arc::clone(&recorder)).await?;
@@ -76,10 +78,11 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let hears = Arc::clone(&notes);
     let observers = ClientObservers { notes: hears, revisions: revisions.clone() };
     let worker_context =
-        worker_context(plan, workload, &deployment, Arc::clone(&recorder), observers);
+        worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
     let nemesis_hooks = NemesisHooks::new(recorder, Arc::clone(&view), receipts, Arc::clone(&sink));
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
     let run = RunContext {
+        host,
         plan,
         folder,
         options,
@@ -155,13 +158,14 @@ async fn deploy(
     }
 }
 
-/// Opens the file of revisions, if the system has revisions.
+/// Opens the file of revisions, if the system has revisions. Only its own clients report them.
 fn revisions(
+    host: &Host,
     system: &dyn System,
     folder: &RunFolder,
     recorder: &Arc<Recorder>,
 ) -> Result<Option<Arc<RevisionLog>>, Failure> {
-    if !system.profile().clients.has_revisions {
+    if !system.profile().clients.has_revisions || host.client().is_some() {
         return Ok(None);
     }
     let path = folder.revisions();
@@ -181,6 +185,7 @@ fn companion(system: &dyn System, plan: &Plan) -> Result<Option<Companion>, Fail
 }
 
 fn worker_context(
+    host: &Host,
     plan: &Plan,
     workload: &'static dyn Workload,
     deployment: &Deployment,
@@ -193,8 +198,10 @@ fn worker_context(
         plan.consistency.as_deref(),
         system.profile().clients.is_store,
     );
+    let of_system =
+        || -> NewClient { Arc::new(move |settings, observers| system.client(settings, observers)) };
     let clients = SystemClients {
-        system,
+        new_client: host.client().unwrap_or_else(of_system),
         session_nodes: if stays { addresses.keys().copied().collect() } else { Vec::new() },
         addresses,
         attempt: plan.attempt,
@@ -270,7 +277,7 @@ impl Nodes for DirectNodes {
 
 /// Creates the clients of the workers, which connect through the proxies.
 struct SystemClients {
-    system: &'static dyn System,
+    new_client: NewClient,
     addresses: BTreeMap<NodeId, SocketAddr>,
     /// All nodes if each process must stay with one node; otherwise empty.
     session_nodes: Vec<NodeId>,
@@ -294,7 +301,7 @@ impl Clients for SystemClients {
             first: self.next.fetch_add(1, Ordering::Relaxed),
             workload: self.workload,
         };
-        self.system.client(&settings, &self.observers)
+        (self.new_client)(&settings, &self.observers)
     }
 
     fn session_nodes(&self) -> &[NodeId] {

@@ -226,6 +226,7 @@ async fn drain(
     mut workers: JoinSet<Result<(), RecordError>>,
 ) -> Result<(), Failure> {
     let limit = run.plan.deadline + Duration::from_secs(2);
+    tracing::debug!(?limit, clients = workers.len(), "waiting for open operations");
     let drained = tokio::time::timeout(limit, async {
         while let Some(ended) = workers.join_next().await {
             check(ended)?;

@@ -27,6 +27,7 @@ mod recorded;
 mod report;
 mod simulate;
 mod supervisor;
+mod testing;
 mod text;
 mod transactions;
 mod walkthrough;

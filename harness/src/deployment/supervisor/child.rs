@@ -7,12 +7,13 @@
 
 use super::message::{NamespacePaths, Spawn};
 use super::stop_schedule::StopSchedule;
-use crate::systems::READY_FD;
+use crate::systems::{OWN_PROGRAM, READY_FD};
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use nix::fcntl::OFlag;
 use nix::sys::signal::{SigSet, Signal};
 use nix::unistd::Pid;
+use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::Read;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -79,8 +80,8 @@ pub(super) fn start(spawn: &Spawn) -> Result<(i32, Child), String> {
         .stdout(log)
         .stderr(second)
         .process_group(0);
-    if spawn.program == Path::new("/proc/self/exe") {
-        command.arg0("harness");
+    if spawn.program == Path::new(OWN_PROGRAM) {
+        command.arg0(own_name());
     }
     let door = spawn.network.as_ref().map(open_namespaces).transpose()?;
     set_up_child(&mut command, &write, door);
@@ -98,8 +99,8 @@ pub(super) fn start(spawn: &Spawn) -> Result<(i32, Child), String> {
 pub(super) fn start_disks(socket: &OwnedFd) -> Result<i32, String> {
     let fd = socket.as_raw_fd();
     let supervisor = nix::unistd::getpid();
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("harness").arg("disk").arg(format!("--socket-fd={fd}"));
+    let mut command = Command::new(OWN_PROGRAM);
+    command.arg0(own_name()).arg("disk").arg(format!("--socket-fd={fd}"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let prepare = move || {
         die_with_supervisor(supervisor)?;
@@ -115,6 +116,11 @@ pub(super) fn start_disks(socket: &OwnedFd) -> Result<i32, String> {
     unsafe { command.pre_exec(prepare) };
     let process = command.spawn().map_err(|error| error.to_string())?;
     i32::try_from(process.id()).map_err(|error| error.to_string())
+}
+
+/// Returns the supervisor's `argv[0]`. Helpers from the same executable need it too; see [`super::EMBEDDED_NAME`].
+fn own_name() -> OsString {
+    std::env::args_os().next().unwrap_or_else(|| super::PROGRAM_NAME.into())
 }
 
 /// Makes the kernel kill this process when the supervisor dies, and unblocks all signals. Called in

@@ -36,6 +36,7 @@ mod tree;
 
 pub use message::{ExitStatus, NamespacePaths, NodeSignal, Spawn};
 
+use crate::systems::OWN_PROGRAM;
 use crate::values::exit::{Exit, Failure};
 use faults::CpuShare;
 use history::NodeId;
@@ -49,6 +50,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+/// The `argv[0]` of helper processes if the executable is not the `harness` program, but a test that links this crate.
+/// Such a process executes its command before `main`; see `testing`.
+pub(crate) const EMBEDDED_NAME: &str = "harness-embedded";
+/// The `argv[0]` of helper processes otherwise.
+const PROGRAM_NAME: &str = "harness";
 
 /// The timeout for starting the supervisor.
 const START_LIMIT: Duration = Duration::from_secs(10);
@@ -194,7 +201,7 @@ impl Supervisor {
     /// # Errors
     /// The process or its socket cannot be created.
     pub fn start(executable: &Path) -> Result<Self, SupervisorError> {
-        Self::start_process(executable, None)
+        Self::start_process(executable, PROGRAM_NAME, false)
     }
 
     /// Like [`start`](Self::start), but in a new mount namespace and with a process that serves the
@@ -203,21 +210,29 @@ impl Supervisor {
     /// # Errors
     /// As for [`start`](Self::start), and if this machine does not allow such namespaces.
     pub fn start_with_disks(executable: &Path) -> Result<Self, SupervisorError> {
-        let pair = UnixDatagram::pair().map_err(SupervisorError::Start)?;
-        Self::start_process(executable, Some(pair))
+        Self::start_process(executable, PROGRAM_NAME, true)
+    }
+
+    /// Starts a supervisor from the executable of this process, which is a user's test if `is_embedded`.
+    pub(crate) fn start_own(is_embedded: bool, has_disks: bool) -> Result<Self, SupervisorError> {
+        let name = if is_embedded { EMBEDDED_NAME } else { PROGRAM_NAME };
+        Self::start_process(Path::new(OWN_PROGRAM), name, has_disks)
     }
 
     fn start_process(
         executable: &Path,
-        disks: Option<(UnixDatagram, UnixDatagram)>,
+        name: &str,
+        has_disks: bool,
     ) -> Result<Self, SupervisorError> {
+        let disks =
+            has_disks.then(UnixDatagram::pair).transpose().map_err(SupervisorError::Start)?;
         let (socket, theirs) = UnixStream::pair().map_err(SupervisorError::Start)?;
         socket.set_write_timeout(Some(WRITE_LIMIT)).map_err(SupervisorError::Start)?;
         let reading = socket.try_clone().map_err(SupervisorError::Start)?;
         let (disks, their_disks) = disks.unzip();
         let mut inherited = vec![("socket-fd", theirs.as_raw_fd())];
         inherited.extend(their_disks.as_ref().map(|socket| ("disks-fd", socket.as_raw_fd())));
-        let process = exec(executable, &inherited).map_err(SupervisorError::Start)?;
+        let process = exec(executable, name, &inherited).map_err(SupervisorError::Start)?;
         drop((theirs, their_disks));
         let shared = Arc::new(Shared {
             state: Mutex::default(),
@@ -457,11 +472,11 @@ impl Shared {
 }
 
 /// Runs `executable supervisor` in a new session, with these descriptors inherited.
-fn exec(executable: &Path, inherited: &[(&str, RawFd)]) -> std::io::Result<Child> {
+fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::Result<Child> {
     let fds: Vec<RawFd> = inherited.iter().map(|(_, fd)| *fd).collect();
     let mut command = Command::new(executable);
     command
-        .arg0("harness")
+        .arg0(name)
         .arg("guardian")
         .args(inherited.iter().map(|(flag, fd)| format!("--{flag}={fd}")))
         .stdin(Stdio::null())

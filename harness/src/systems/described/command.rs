@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// Which placeholders a command may use. Each scope includes all scopes before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
-    /// Commands that belong to no node may use only `{here}`, the folder of the system's file.
+    /// Commands that belong to no node may use only `{here}`, the folder of the system's file, and `{bin}`.
     File,
     /// The command that starts a node may also use values that are known before the start, such as
     /// the node's address.
@@ -26,8 +26,9 @@ pub(super) enum Scope {
 }
 
 /// The placeholders, with the smallest scope in which each can be used.
-const PLACEHOLDERS: [(&str, Scope); 10] = [
+const PLACEHOLDERS: [(&str, Scope); 11] = [
     ("here", Scope::File),
+    ("bin", Scope::File),
     ("node", Scope::Node),
     ("number", Scope::Node),
     ("data", Scope::Node),
@@ -89,12 +90,16 @@ impl Command {
 
     /// Returns the nodes whose addresses the command uses, as in `{address:n2}`.
     pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.placeholders().filter_map(|name| name.strip_prefix(ADDRESS_OF)?.parse().ok())
+    }
+
+    /// Returns the names of the placeholders in the command.
+    pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
         let words = match self {
             Self::Words(words) => &words[..],
             Self::Line(_) => &[],
         };
-        let names = words.iter().flat_map(|word| placeholders(word));
-        names.filter_map(|(_, name)| name.strip_prefix(ADDRESS_OF)?.parse().ok())
+        words.iter().flat_map(|word| placeholders(word)).map(|(_, name)| name)
     }
 
     /// Returns the program that the command runs. `None` for a shell line, which may run any
@@ -172,6 +177,12 @@ impl Values {
             ("nodes", nodes.join(" ")),
         ]);
         values
+    }
+
+    /// Adds the program that `--bin` names, if any.
+    pub(super) fn with_bin(mut self, bin: Option<&Path>) -> Self {
+        self.named.extend(bin.map(|bin| ("bin", bin.display().to_string())));
+        self
     }
 
     /// Adds the node's direct address, which bypasses the proxies.
@@ -297,7 +308,7 @@ mod tests {
         let made = |word: &str, scope| Command::of_words(vec![word.to_owned()], scope).err();
         assert_eq!(
             made("{node}", Scope::File).unwrap(),
-            "unknown name `{node}`; here there are {here}"
+            "unknown name `{node}`; here there are {here}, {bin}"
         );
         assert!(made("{pid}", Scope::Probe).unwrap().ends_with("{probe_port}, {address:n1}"));
         assert_eq!(made("{pid}", Scope::Process), None);

@@ -33,6 +33,7 @@ mod request;
 mod subreaper;
 
 pub(super) use process::run as run_command;
+pub(crate) use request::Request;
 
 use super::{
     Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
@@ -47,7 +48,7 @@ use file::{Description, Version};
 use probe::{Answers, CommandProbe};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use workloads::{KvClient, Workload};
@@ -65,21 +66,46 @@ pub fn is_file(name: &str) -> bool {
     name.contains('/') || Path::new(name).extension().is_some_and(|end| end == "toml")
 }
 
+/// What performs the operations on a system from a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClientKind {
+    /// The program under the key `client`.
+    Program,
+    /// A client that a test brings along. The key `client` is ignored, and [`System::client`] must not be called.
+    Rust,
+}
+
+/// Reads the system that a file describes, with its client program.
+pub(super) fn create(selection: &Selection) -> Result<Box<dyn System>, Failure> {
+    create_for(selection, ClientKind::Program)
+}
+
 /// Reads the system that a file describes.
 ///
 /// # Errors
-/// The file cannot be read or is invalid, or the selection also has a program or arguments.
-pub(super) fn create(selection: &Selection) -> Result<Box<dyn System>, Failure> {
+/// The file cannot be read or is invalid, the selection has arguments, or only one of them has a program.
+pub(crate) fn create_for(
+    selection: &Selection,
+    client: ClientKind,
+) -> Result<Box<dyn System>, Failure> {
     let name = &selection.name;
     let own =
         |what: &str| Failure::usage(format!("{what}: what `{name}` runs is set in that file"));
-    if selection.program.is_some() {
-        return Err(own("`--bin`"));
-    }
     if let Some(first) = selection.arguments.first() {
         return Err(own(&format!("`{first}` after `--`")));
     }
-    Ok(Box::new(DescribedSystem::read(name).map_err(|why| unusable(name, &why))?))
+    let mut system = DescribedSystem::read(name, client).map_err(|why| unusable(name, &why))?;
+    let needs_bin = system.commands().flat_map(Command::placeholders).any(|one| one == "bin");
+    let has_variable =
+        |one: &Command| matches!(one, Command::Line(line) if line.contains("HARNESS_BIN"));
+    if selection.program.is_some() && !needs_bin && !system.commands().any(has_variable) {
+        return Err(own("`--bin`").hint("write `{bin}` in its commands to refer to this program"));
+    }
+    if selection.program.is_none() && needs_bin {
+        return Err(unusable(name, "its commands use `{bin}`, and no `--bin` names a program"));
+    }
+    system.bin.clone_from(&selection.program);
+    Ok(Box::new(system))
 }
 
 fn unusable(file: &str, why: &str) -> Failure {
@@ -91,6 +117,8 @@ fn unusable(file: &str, why: &str) -> Failure {
 pub(super) struct DescribedSystem {
     /// The file's path, as given by the user.
     file: String,
+    /// The value of `{bin}`.
+    bin: Option<PathBuf>,
     description: Description,
     profile: Profile,
     version: OnceLock<String>,
@@ -98,7 +126,7 @@ pub(super) struct DescribedSystem {
 }
 
 impl DescribedSystem {
-    fn read(file: &str) -> Result<Self, String> {
+    fn read(file: &str, client: ClientKind) -> Result<Self, String> {
         let path = Path::new(file);
         let about = std::fs::metadata(path).map_err(|error| error.to_string())?;
         if !about.is_file() || about.len() > FILE_LIMIT_BYTES {
@@ -106,17 +134,28 @@ impl DescribedSystem {
         }
         let text = crate::values::settings_file::read_settings(path)?;
         let path = std::path::absolute(path).map_err(|error| error.to_string())?;
-        let description = file::parse(&text, path.parent().unwrap_or(Path::new("/")))?;
+        let description = file::parse(&text, path.parent().unwrap_or(Path::new("/")), client)?;
         Ok(Self::new(file, description))
     }
 
     fn new(file: &str, description: Description) -> Self {
         let (file, profile) = (file.to_owned(), profile(&description));
-        Self { file, description, profile, version: OnceLock::new(), answers: Answers::default() }
+        Self {
+            file,
+            bin: None,
+            description,
+            profile,
+            version: OnceLock::new(),
+            answers: Answers::default(),
+        }
     }
 
     fn file_values(&self) -> Values {
-        Values::of_file(&self.description.here)
+        Values::of_file(&self.description.here).with_bin(self.bin.as_deref())
+    }
+
+    fn node_values(&self, spec: &NodeSpec) -> Values {
+        Values::of_node(&self.description.here, spec).with_bin(self.bin.as_deref())
     }
 
     fn node_command(&self, command: &Command, values: &Values) -> NodeCommand {
@@ -141,6 +180,11 @@ impl DescribedSystem {
 
     /// Returns the programs that the commands run: names to look up on the PATH, or paths.
     fn programs(&self) -> impl Iterator<Item = String> {
+        let values = self.file_values();
+        self.commands().filter_map(move |command| command.program(&values))
+    }
+
+    fn commands(&self) -> impl Iterator<Item = &Command> {
         let description = &self.description;
         let version = match &description.version {
             Version::Command(command) => Some(command),
@@ -151,10 +195,9 @@ impl DescribedSystem {
             description.stop.as_ref(),
             description.probe.as_ref(),
             version,
+            description.client.as_ref(),
         ];
-        let values = self.file_values();
-        let commands = commands.into_iter().flatten().chain([&description.client]);
-        commands.filter_map(move |command| command.program(&values))
+        commands.into_iter().flatten()
     }
 }
 
@@ -164,11 +207,12 @@ impl System for DescribedSystem {
     }
 
     fn command(&self, spec: &NodeSpec) -> NodeCommand {
-        self.node_command(&self.description.start, &Values::of_node(&self.description.here, spec))
+        self.node_command(&self.description.start, &self.node_values(spec))
     }
 
     fn client(&self, settings: &ClientSettings, observers: &ClientObservers) -> Box<dyn KvClient> {
-        let command = self.node_command(&self.description.client, &self.file_values());
+        let command = self.description.client.as_ref().expect("a test uses its own client");
+        let command = self.node_command(command, &self.file_values());
         Box::new(ChildClient::new(command, settings, Arc::clone(&observers.notes)))
     }
 
@@ -176,17 +220,14 @@ impl System for DescribedSystem {
         let (Some(spec), Some(command)) = (spec, &self.description.probe) else {
             return Box::new(NoProbe);
         };
-        let values =
-            Values::of_node(&self.description.here, spec).with_probe_address(probe_address);
+        let values = self.node_values(spec).with_probe_address(probe_address);
         let command = self.node_command(command, &values);
         Box::new(CommandProbe::new(command, self.answers.at(probe_address)))
     }
 
     fn stop(&self, spec: &NodeSpec, probe_address: SocketAddr, pid: i32, limit: Duration) {
         if let Some(command) = &self.description.stop {
-            let values = Values::of_node(&self.description.here, spec)
-                .with_probe_address(probe_address)
-                .with_pid(pid);
+            let values = self.node_values(spec).with_probe_address(probe_address).with_pid(pid);
             // Errors are ignored, because a node that is still running receives SIGTERM next.
             let _ = process::run(&self.node_command(command, &values), limit);
         }
@@ -310,7 +351,9 @@ mod tests {
         {
             let file = tempfile::NamedTempFile::new().unwrap();
             std::fs::write(&file, &bytes).unwrap();
-            let read = DescribedSystem::read(file.path().to_str().unwrap()).unwrap().description;
+            let read = DescribedSystem::read(file.path().to_str().unwrap(), ClientKind::Program)
+                .unwrap()
+                .description;
             assert_eq!(read.about, "grün", "{bytes:?}");
             assert_eq!(read.start, Command::Line("cd x\nexec y\n".to_owned()), "{bytes:?}");
         }
@@ -341,7 +384,7 @@ mod tests {
         let written = |more: &str| {
             DescribedSystem::new(
                 "my.toml",
-                file::parse(&format!("{text}{more}"), Path::new("/")).unwrap(),
+                file::parse(&format!("{text}{more}"), Path::new("/"), ClientKind::Program).unwrap(),
             )
         };
         let refused = written("").check_prerequisites().unwrap_err();

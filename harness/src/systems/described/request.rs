@@ -8,7 +8,7 @@ const WITHOUT_RESULT: [&str; 7] =
     ["add", "remove", "enqueue", "transfer", "broadcast", "revoke", "commit_offsets"];
 
 /// An operation in the client protocol.
-pub(super) trait Request: Sync {
+pub(crate) trait Request: Sync {
     /// The result of the operation.
     type Output: Send;
 

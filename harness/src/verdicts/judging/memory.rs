@@ -29,7 +29,7 @@ pub(super) fn exceeds(limit: u64) -> bool {
 }
 
 /// Returns the resident size of this process in bytes, or `None` if the operating system does not report it.
-fn resident() -> Option<u64> {
+pub(crate) fn resident() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;

@@ -21,7 +21,9 @@ pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
 pub use load::{CheckInput, original_directory, read_plan};
 pub(crate) use load::{locate, read_cluster_events};
+pub(crate) use memory::resident as resident_bytes;
 
+use crate::plans::Subject;
 use crate::records::Observed;
 use crate::records::event::Phase;
 use crate::records::{RunFolder, write_json};
@@ -181,7 +183,20 @@ fn why_unread(options: &CheckOptions, halt: Halt) -> (String, &'static str) {
 /// # Errors
 /// When the folder does not contain a run, or when an operation does not belong to the workload.
 pub fn judge_folder(folder: &RunFolder, options: &CheckOptions) -> Result<CheckOutput, Failure> {
-    judge_run(folder, CheckInput::from_folder(folder)?, options, Instant::now())
+    judge_folder_of(folder, Subject::default(), options)
+}
+
+/// Like [`judge_folder`], for a run whose system or workload cannot be found by the names in the folder.
+pub(crate) fn judge_folder_of(
+    folder: &RunFolder,
+    subject: Subject,
+    options: &CheckOptions,
+) -> Result<CheckOutput, Failure> {
+    let mut recorded = CheckInput::from_folder(folder)?;
+    if let Some(plan) = &mut recorded.plan {
+        plan.subject = subject;
+    }
+    judge_run(folder, recorded, options, Instant::now())
 }
 
 /// Judges a run whose files have been read. The time limit counts from `since`.
@@ -236,8 +251,10 @@ pub fn save(
 ) -> Result<(), Failure> {
     let path = folder.counterexample();
     let written = match document.violations().next() {
-        Some(violation) => File::create(&path)
-            .and_then(|file| write_counterexample(file, &recorded.history, violation)),
+        Some(violation) => File::create(&path).and_then(|file| {
+            let workload = own_workload(recorded);
+            write_counterexample_of(file, workload, &recorded.history, violation)
+        }),
         None => match std::fs::remove_file(&path) {
             Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
             _ => Ok(()),
@@ -254,8 +271,18 @@ pub(crate) fn write_counterexample(
     history: &History,
     violation: &Violation,
 ) -> io::Result<()> {
+    write_counterexample_of(file, None, history, violation)
+}
+
+/// Like [`write_counterexample`], but `workload` replaces the one that the history names.
+fn write_counterexample_of(
+    file: impl io::Write,
+    workload: Option<&dyn Workload>,
+    history: &History,
+    violation: &Violation,
+) -> io::Result<()> {
     let operations = violation.operations.iter().map(|row| row.operation).collect();
-    let workload = workloads::by_name(&history.header.workload);
+    let workload = workload.or_else(|| workloads::by_name(&history.header.workload));
     if let Some(part) = workload.and_then(|workload| workload.excerpt(history, &operations)) {
         return history::write_counterexample(file, &part, &operations).map(drop);
     }
@@ -351,10 +378,18 @@ fn judge_since(
     Ok((document, orders))
 }
 
+/// Returns the workload of a run, if a test brought it along.
+fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
+    recorded.plan.as_ref()?.subject.workload
+}
+
 fn find_workload(
     recorded: &CheckInput,
     options: &CheckOptions,
 ) -> Result<&'static dyn Workload, Failure> {
+    if let Some(workload) = own_workload(recorded) {
+        return Ok(workload);
+    }
     let (name, place) = match &options.workload {
         Some(name) => (name.as_str(), "--workload"),
         None => (recorded.history.header.workload.as_str(), "the history's header"),

@@ -8,11 +8,11 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd};
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -43,7 +43,9 @@ pub(super) enum UnsolicitedOutput {
 
 /// A running client process. Dropping it ends the process and all its descendants.
 pub(super) struct Process {
-    child: Child,
+    /// `None` only during the drop. This is no child of Tokio, which installs a handler for SIGCHLD to reap dropped
+    /// children. A run in a user's test must not install one.
+    child: Option<Child>,
     stdin: ChildStdin,
     stdout: ChildStdout,
     /// Output that was read but not processed yet.
@@ -63,7 +65,7 @@ impl Process {
         init: &str,
         notes: &Arc<dyn ClientNotes>,
     ) -> std::io::Result<Self> {
-        let mut command = tokio::process::Command::from(process::command_with_subreaper(command));
+        let mut command = process::command_with_subreaper(command);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
         let (stdin, stdout, stderr) =
@@ -71,6 +73,8 @@ impl Process {
         let (Some(stdin), Some(stdout), Some(stderr)) = (stdin, stdout, stderr) else {
             return Err(std::io::Error::other("it has no pipes"));
         };
+        let (stdin, stdout) = (ChildStdin::from_std(stdin)?, ChildStdout::from_std(stdout)?);
+        let (stderr, child) = (ChildStderr::from_std(stderr)?, Some(child));
         let stderr_tail = Arc::default();
         let stderr_task =
             tokio::spawn(read_stderr(stderr, Arc::clone(&stderr_tail), Arc::clone(notes)));
@@ -151,7 +155,7 @@ impl Process {
     /// Describes how the process ended. Its subreaper exits with the same status. The subreaper is not
     /// reaped here, so its process ID is not reused.
     pub(super) async fn describe_end(&self) -> String {
-        let Some(pid) = self.child.id().and_then(|pid| i32::try_from(pid).ok()) else {
+        let Some(pid) = self.child.as_ref().and_then(|child| i32::try_from(child.id()).ok()) else {
             return "ended".to_owned();
         };
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
@@ -184,11 +188,11 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // The ID would be missing only if the child had already been reaped. Nothing reaps it
-        // before this point.
-        if let Some(pid) = self.child.id() {
-            subreaper::end(pid);
-        }
+        let Some(mut child) = self.child.take() else { return };
+        subreaper::end(child.id());
+        // The subreaper first ends its descendants, which must not hold up the runtime. Without a thread, it stays a
+        // zombie until this process ends.
+        let _ = std::thread::Builder::new().name("reaper".to_owned()).spawn(move || child.wait());
     }
 }
 

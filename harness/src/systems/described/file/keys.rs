@@ -3,6 +3,7 @@
 //! [`check`] runs before the file is parsed. [`explain`] improves the messages of the parser, which
 //! do not say how to correct the file.
 
+use super::ClientKind;
 use crate::values::exit::nearest;
 use toml::de::{DeTable, Error};
 
@@ -50,7 +51,7 @@ const PARSER_PHRASES: [(&str, &str); 7] = [
 ///
 /// # Errors
 /// The byte offset of the error, and its description.
-pub(super) fn check(text: &str) -> Result<(), FileError> {
+pub(super) fn check(text: &str, client: ClientKind) -> Result<(), FileError> {
     // If the text is not TOML, the parser reports it later.
     let Ok(table) = DeTable::parse(text) else { return Ok(()) };
     for word in table.get_ref().keys() {
@@ -62,7 +63,9 @@ pub(super) fn check(text: &str) -> Result<(), FileError> {
             return Err((word.span().start, format!("unknown word `{name}`{near}")));
         }
     }
-    match KEYS[..REQUIRED_KEYS].iter().find(|(word, _)| !table.get_ref().contains_key(*word)) {
+    let is_required = |word: &str| word != "client" || client == ClientKind::Program;
+    let is_missing = |word: &str| is_required(word) && !table.get_ref().contains_key(word);
+    match KEYS[..REQUIRED_KEYS].iter().find(|(word, _)| is_missing(word)) {
         Some((word, example)) => {
             Err((text.len(), format!("there is no `{word}`; write it like {example}")))
         }

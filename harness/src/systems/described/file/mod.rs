@@ -8,7 +8,8 @@
 //! ports = { peers = [7000], client = 7001 }
 //! ```
 //!
-//! These five keys are required. The others are optional: `version`, `needs`, `stop`, `probe`,
+//! These five keys are required, except `client` if a test brings a client in Rust.
+//! The others are optional: `version`, `needs`, `stop`, `probe`,
 //! `environment`, `powers`, `file_system`, `survives`, `recovery_limit`, `shared_network`, `workloads`,
 //! `operations`, `consistency`, `nodes`, `crashes`. `docs/systems.md` explains all keys.
 //!
@@ -20,6 +21,7 @@
 mod keys;
 mod workloads;
 
+use super::ClientKind;
 use super::command::{Command, Scope};
 use crate::values::duration;
 use faults::disk::Promises;
@@ -54,7 +56,8 @@ pub(super) struct Description {
     pub(super) start: Command,
     pub(super) stop: Option<Command>,
     pub(super) probe: Option<Command>,
-    pub(super) client: Command,
+    /// `None` if the client is written in Rust.
+    pub(super) client: Option<Command>,
     pub(super) peer_ports: Vec<u16>,
     pub(super) client_port: u16,
     pub(super) environment: BTreeMap<String, String>,
@@ -169,7 +172,7 @@ struct File {
     start: Spanned<CommandText>,
     stop: Option<Spanned<CommandText>>,
     probe: Option<Spanned<CommandText>>,
-    client: Spanned<CommandText>,
+    client: Option<Spanned<CommandText>>,
     ports: Spanned<Ports>,
     #[serde(default)]
     environment: BTreeMap<String, Spanned<String>>,
@@ -214,11 +217,13 @@ enum SurvivesValue {
 ///
 /// # Errors
 /// Says what is wrong, with its line.
-pub(super) fn parse(text: &str, here: &Path) -> Result<Description, String> {
+pub(super) fn parse(text: &str, here: &Path, client: ClientKind) -> Result<Description, String> {
     let at = |offset: usize, why: String| format!("line {}: {why}", line_of(text, offset));
     let locate = |(offset, why)| at(offset, why);
-    keys::check(text).map_err(locate)?;
-    let file: File = toml::from_str(text).map_err(|error| locate(keys::explain(text, &error)))?;
+    keys::check(text, client).map_err(locate)?;
+    let mut file: File =
+        toml::from_str(text).map_err(|error| locate(keys::explain(text, &error)))?;
+    file.client.take_if(|_| client == ClientKind::Rust);
     describe(file, here, &|offset| line_of(text, offset)).map_err(locate)
 }
 
@@ -259,7 +264,7 @@ fn describe(
         start,
         stop,
         probe,
-        client: command("client", file.client, Scope::File)?,
+        client: optional("client", file.client, Scope::File)?,
         peer_ports,
         client_port,
         environment: environment(file.environment)?,

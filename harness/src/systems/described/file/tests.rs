@@ -1,6 +1,7 @@
 //! Tests of valid files, and of the error message for each mistake.
 
 use super::{Description, ToleratedFailures, Version, parse};
+use crate::systems::described::ClientKind;
 use crate::systems::described::command::Command;
 use faults::Power;
 use faults::disk::Promises;
@@ -15,7 +16,7 @@ ports = { peers = [7000], client = 7001 }
 "#;
 
 fn read(text: &str) -> Result<Description, String> {
-    parse(text, Path::new("/here"))
+    parse(text, Path::new("/here"), ClientKind::Program)
 }
 
 #[test]
@@ -23,7 +24,7 @@ fn five_words_are_a_system() {
     let said = read(LEAST).unwrap();
     assert_eq!((said.name.as_str(), said.about.as_str()), ("tiny", "one register"));
     assert_eq!(said.start, Command::Words(vec!["node".to_owned(), "{data}".to_owned()]));
-    assert_eq!(said.client, Command::Line("exec client".to_owned()));
+    assert_eq!(said.client, Some(Command::Line("exec client".to_owned())));
     assert_eq!((said.peer_ports, said.client_port), (vec![7000], 7001));
     assert_eq!((said.version, said.survives), (Version::Unknown, ToleratedFailures::Minority));
     assert_eq!(said.powers, [Power::Cut, Power::Kill, Power::Pause]);

@@ -1,0 +1,239 @@
+//! Turns a user's client into a client of a run: chooses the node, enforces the timeout, and classifies the outcome.
+//!
+//! Invariants:
+//!
+//! - An operation fails definitely only if the client says so, or if no client ever saw it.
+//! - After an unknown outcome the connection is not used again, so a late answer cannot be taken for another.
+//! - The user's code runs on threads of its own, so it cannot hold up the proxies or the recorder.
+
+use super::client::{Answer, Job, Serve};
+use crate::engine::NewClient;
+use crate::systems::described::Request;
+use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
+use history::NodeId;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+use tokio::sync::{mpsc, oneshot};
+use workloads::{
+    BoxFuture, CONFLICT, ClientError, ErrorClass, Invocation, KvAnswer, KvClient, KvOperation,
+};
+
+/// How long the threads of clients may take to end after a run. Their sockets have been closed by then.
+const END_LIMIT: Duration = Duration::from_secs(2);
+/// The pause after a client has failed, so that a broken one is not created in a tight loop.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// The connections of a run.
+pub(super) struct Connections {
+    serve: Serve,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+impl Connections {
+    pub(super) fn new(serve: Serve) -> Arc<Self> {
+        Arc::new(Self { serve, threads: Mutex::default() })
+    }
+
+    pub(super) fn factory(self: &Arc<Self>) -> NewClient {
+        let connections = Arc::clone(self);
+        Arc::new(move |settings, observers| {
+            Box::new(RustClient {
+                connections: Arc::clone(&connections),
+                settings: settings.clone(),
+                notes: Arc::clone(&observers.notes),
+                moves: 0,
+                connection: None,
+                asked: None,
+            })
+        })
+    }
+
+    /// Waits for the threads to end. A thread cannot be killed, so one that blocks for ever is left alone.
+    pub(super) fn join(&self) {
+        let end = Instant::now() + END_LIMIT;
+        for thread in std::mem::take(&mut *self.threads()) {
+            while !thread.is_finished() && Instant::now() < end {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            if thread.is_finished() {
+                // A panic during an operation has been reported, and any other does not affect the history.
+                let _ = thread.join();
+            }
+        }
+    }
+
+    fn open(&self, address: SocketAddr) -> Connection {
+        let (jobs, mut queue) = mpsc::unbounded_channel();
+        let (refusal, unconnected) = oneshot::channel();
+        let serve = Arc::clone(&self.serve);
+        let thread = std::thread::Builder::new().name("client".to_owned()).spawn(move || {
+            if let Err(error) = serve(address, &mut queue) {
+                let _ = refusal.send(error.to_string());
+            }
+        });
+        let mut threads = self.threads();
+        threads.retain(|thread| !thread.is_finished());
+        // Without a thread the channels are closed, and the outcome is unknown as after a panic.
+        threads.extend(thread);
+        Connection { jobs, unconnected }
+    }
+
+    fn threads(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
+        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The channels to the thread of one connection. Dropping them ends the thread once it is idle.
+struct Connection {
+    jobs: mpsc::UnboundedSender<Job>,
+    /// Receives the error if connecting fails.
+    unconnected: oneshot::Receiver<String>,
+}
+
+struct RustClient {
+    connections: Arc<Connections>,
+    settings: ClientSettings,
+    notes: Arc<dyn ClientNotes>,
+    /// How often this client has moved on to the next node.
+    moves: usize,
+    connection: Option<Connection>,
+    asked: Option<NodeId>,
+}
+
+impl RustClient {
+    /// Returns the node to ask. A client that is not pinned stays with a node until that node refuses.
+    fn target(&self) -> NodeId {
+        let ClientSettings { route, addresses, first, .. } = &self.settings;
+        match route {
+            Route::Node(node) => *node,
+            Route::Leader => {
+                let place = (first + self.moves) % addresses.len();
+                *addresses.keys().nth(place).expect("the place is in range")
+            }
+        }
+    }
+
+    async fn ask(&mut self, op: &Invocation, deadline: Duration) -> Result<Answer, ClientError> {
+        let node = self.target();
+        self.asked = Some(node);
+        let open = || self.connections.open(self.settings.addresses[&node]);
+        let mut connection = self.connection.take().unwrap_or_else(open);
+        let (reply, answer) = oneshot::channel();
+        // If the thread has ended, the job is dropped, which closes `answer`.
+        let _ = connection.jobs.send((op.clone(), reply));
+        let limit = deadline.min(self.settings.attempt);
+        let error = match tokio::time::timeout(limit, answer).await {
+            Ok(Ok(Ok(answer))) => {
+                self.notes.answered();
+                let is_refused = matches!(answer, Answer::Refused(why) if why != CONFLICT);
+                if is_refused && self.settings.route == Route::Leader {
+                    self.moves += 1;
+                } else {
+                    self.connection = Some(connection);
+                }
+                return Ok(answer);
+            }
+            Ok(Ok(Err(error))) => unknown("client-error", error.to_string()),
+            Ok(Err(_)) => match connection.unconnected.try_recv() {
+                Ok(why) => ClientError::definite("not-connected", why),
+                Err(_) => self.finding("client-panic", "it panicked".to_owned(), op),
+            },
+            Err(_) => unknown("timeout", format!("no answer within {limit:?}")),
+        };
+        self.notes.log_output(format!("{} at {node}: {error}\n", op.f).as_bytes());
+        self.moves += 1;
+        tokio::time::sleep(PAUSE).await;
+        Err(error)
+    }
+
+    /// Reports a mistake of the client itself. The run can then not be valid.
+    fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
+        let text = format!("{what}; it was asked `{}`", op.fields());
+        let (node, stderr_lines) = (self.asked, Vec::new());
+        self.notes.finding(Finding {
+            node,
+            what,
+            text: text.clone(),
+            stderr_lines,
+            is_late: false,
+        });
+        unknown(code, text)
+    }
+
+    /// Performs `op`, and accepts only answers that fit `request`.
+    async fn perform<R: Request>(
+        &mut self,
+        op: &Invocation,
+        request: &R,
+        deadline: Duration,
+    ) -> Result<R::Output, ClientError> {
+        let answer = self.ask(op, deadline).await?;
+        let output = match &answer {
+            Answer::Done => request.ok(None),
+            // The value might be `false`, so it must not count as a successful compare-and-set.
+            Answer::Value(_) if request.mismatch().is_some() => Err("fits no cas".to_owned()),
+            Answer::Value(value) => request.ok(Some(value)),
+            Answer::Mismatch => request.mismatch().ok_or_else(|| "fits only a cas".to_owned()),
+            Answer::Refused(why) => return Err(ClientError::definite(why, *why)),
+        };
+        output.map_err(|why| {
+            self.finding("client-answer", format!("it returned `{answer:?}`, which {why}"), op)
+        })
+    }
+}
+
+fn unknown(code: &'static str, message: String) -> ClientError {
+    ClientError { class: ErrorClass::Indefinite, code, message }
+}
+
+/// An operation of a user's workload. Only that workload knows which answers fit.
+struct OwnRequest<'a>(&'a Invocation);
+
+impl Request for OwnRequest<'_> {
+    type Output = Value;
+
+    fn fields(&self) -> Value {
+        self.0.fields()
+    }
+
+    fn ok(&self, value: Option<&Value>) -> Result<Value, String> {
+        Ok(value.unwrap_or(&self.0.value).clone())
+    }
+}
+
+impl KvClient for RustClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        let (f, value) = match operation {
+            KvOperation::Read { .. } => ("read", Value::Null),
+            KvOperation::Write { value, .. } => ("write", json!(value)),
+            KvOperation::Cas { from, to, .. } => ("cas", json!([from, to])),
+            KvOperation::Delete { .. } => ("delete", Value::Null),
+        };
+        let op = Invocation { f, key: Some(operation.key().to_owned()), value };
+        Box::pin(async move { self.perform(&op, operation, deadline).await })
+    }
+
+    fn request<'a>(
+        &'a mut self,
+        op: &'a Invocation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<Value, ClientError>> {
+        Box::pin(async move {
+            match workloads::by_name(self.settings.workload) {
+                Some(_) => self.perform(op, op, deadline).await,
+                None => self.perform(op, &OwnRequest(op), deadline).await,
+            }
+        })
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.asked
+    }
+}

@@ -1,0 +1,261 @@
+//! Runs the harness from `cargo test`. `docs/testing.md` has a complete example.
+//!
+//! A [`Test`] names a system, a [`Client`] or [`AsyncClient`], a workload and faults. [`Test::run`] starts the nodes,
+//! injects the faults and returns an [`Outcome`], whose [`assert_valid`](Outcome::assert_valid) panics with the
+//! explanation of a violation.
+//!
+//! A run is a guest in the process of the test. It installs no signal handler and no panic hook, prints nothing, and
+//! has its own threads and its own Tokio runtime. Its helper processes are the test's executable (`helper`).
+
+mod client;
+mod connection;
+mod helper;
+mod outcome;
+
+pub use crate::values::seed::Seed;
+pub use crate::verdicts::Verdict;
+pub use client::{Answer, AsyncClient, Client, Error, Result};
+pub use outcome::Outcome;
+pub use serde_json::{Value, json};
+pub use workloads::{Invocation, Workload};
+// The traits `System` and `Workload` mention types of these crates, and a test depends on `harness` alone.
+pub use {checker, faults, history, serde_json, workloads};
+
+use crate::engine;
+use crate::plans::{Plan, Request, Subject};
+use crate::records::RunFolder;
+use crate::systems::described::{self, ClientKind};
+use crate::systems::{self, Selection, System};
+use crate::values::exit::Failure;
+use client::Serve;
+use connection::Connections;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The settings of a run. Each method has the meaning and the default of the flag of `harness run` with its name.
+///
+/// Nothing is checked before [`run`](Self::run), where a wrong setting gives the verdict [`Verdict::Error`].
+#[must_use = "a test does nothing until it is run"]
+pub struct Test {
+    request: Request,
+    subject: Subject,
+    client: Option<Serve>,
+    seed: Option<String>,
+    options: engine::Options,
+    results: Option<PathBuf>,
+}
+
+impl Test {
+    /// Tests the system that a file describes. `cargo test` resolves a relative path against the package's folder.
+    pub fn from_file(path: impl AsRef<Path>) -> Self {
+        // Without a folder, a file could be taken for the name of a built-in system.
+        let path = path.as_ref().display().to_string();
+        Self::built_in(&if systems::is_file(&path) { path } else { format!("./{path}") })
+    }
+
+    /// Tests a built-in system; see `harness list systems`.
+    pub fn built_in(name: &str) -> Self {
+        Self {
+            request: Request { system: name.to_owned(), ..Request::default() },
+            subject: Subject::default(),
+            client: None,
+            seed: None,
+            options: engine::Options { fail_fast: true, ..engine::Options::default() },
+            results: None,
+        }
+    }
+
+    /// Tests a system that is implemented in Rust. The value is never dropped.
+    pub fn new(system: impl System) -> Self {
+        let system: &'static dyn System = Box::leak(Box::new(system));
+        let mut test = Self::built_in(&users_name(system));
+        test.subject.system = Some(system);
+        test
+    }
+
+    /// Sets the program that `{bin}` stands for in the system's file, such as `env!("CARGO_BIN_EXE_store")`.
+    pub fn bin(self, program: impl Into<PathBuf>) -> Self {
+        self.configure(|request| request.bin = Some(program.into()))
+    }
+
+    /// Replaces the system's client by a blocking one. `connect` gets the address of one node, and is called again
+    /// after every error. It must not change the system's data.
+    pub fn client<C: Client>(
+        mut self,
+        connect: impl Fn(SocketAddr) -> Result<C> + Send + Sync + 'static,
+    ) -> Self {
+        self.client = Some(client::blocking(connect));
+        self
+    }
+
+    /// Like [`client`](Self::client), for a client that runs on Tokio.
+    pub fn async_client<C: AsyncClient>(
+        mut self,
+        connect: impl AsyncFn(SocketAddr) -> Result<C> + Send + Sync + 'static,
+    ) -> Self {
+        self.client = Some(client::asynchronous(connect));
+        self
+    }
+
+    /// Selects a built-in workload; see `harness list workloads`.
+    pub fn workload(mut self, name: &str) -> Self {
+        self.subject.workload = None;
+        self.configure(|request| request.workload = Some(name.to_owned()))
+    }
+
+    /// Selects a workload of your own. Its name must differ from those of the built-in workloads.
+    pub fn own_workload(mut self, workload: &'static dyn Workload) -> Self {
+        self.subject.workload = Some(workload);
+        self
+    }
+
+    /// Selects the classes of faults, or `["all"]`; see `harness list faults`. An empty list injects no faults.
+    pub fn faults<'a>(self, classes: impl IntoIterator<Item = &'a str>) -> Self {
+        let classes = Vec::from_iter(classes);
+        let text = if classes.is_empty() { "none".to_owned() } else { classes.join(",") };
+        self.configure(|request| request.faults = Some(text))
+    }
+
+    /// Sets the number of nodes.
+    pub fn nodes(self, count: u16) -> Self {
+        self.configure(|request| request.nodes = Some(count))
+    }
+
+    /// Sets the number of concurrent clients.
+    pub fn clients(self, count: usize) -> Self {
+        self.configure(|request| request.clients = count)
+    }
+
+    /// Sets the operations per second, of all clients together.
+    pub fn rate(self, per_second: u32) -> Self {
+        self.configure(|request| request.rate = Some(per_second))
+    }
+
+    /// Sets how long the clients work.
+    pub fn time(self, time: Duration) -> Self {
+        self.configure(|request| request.time = time)
+    }
+
+    /// Sets how long a client may take for one operation, before its outcome counts as unknown.
+    pub fn attempt(self, timeout: Duration) -> Self {
+        self.configure(|request| request.attempt = Some(timeout))
+    }
+
+    /// Fixes the plan of the run, but not its timing. The seed is a number, or the text that a failed run shows.
+    pub fn seed(mut self, seed: impl ToString) -> Self {
+        self.seed = Some(seed.to_string());
+        self
+    }
+
+    /// Changes any other setting of `harness run`, such as `consistency` or `schedule`.
+    pub fn configure(mut self, change: impl FnOnce(&mut Request)) -> Self {
+        change(&mut self.request);
+        self
+    }
+
+    /// Sets whether the run ends at the first violation. Unlike `harness run`, a test does so by default.
+    pub fn fail_fast(mut self, fail_fast: bool) -> Self {
+        self.options.fail_fast = fail_fast;
+        self
+    }
+
+    /// Sets the folder in which the run's folder is created. The default is `target/tmp/harness`.
+    pub fn results(mut self, folder: impl Into<PathBuf>) -> Self {
+        self.results = Some(folder.into());
+        self
+    }
+
+    /// Executes the run, and blocks until everything that it started has ended. This may be called inside a Tokio
+    /// runtime too.
+    pub fn run(self) -> Outcome {
+        // The test harness of Rust names each thread after its test.
+        let thread = std::thread::current();
+        let name = thread.name().and_then(|name| name.rsplit("::").next()).unwrap_or("test");
+        let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+        // A runtime cannot be started on a thread that is inside another one.
+        let run = std::thread::spawn(move || self.execute(&name).unwrap_or_else(Outcome::refused));
+        run.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    }
+
+    fn execute(mut self, name: &str) -> Result<Outcome, Failure> {
+        let plan = self.plan()?;
+        let results = self.results.unwrap_or_else(default_results);
+        let folder = RunFolder::create(&results, name, &plan.workload, plan.seed)?;
+        let connections = self.client.map(Connections::new);
+        let client = connections.as_ref().map(Connections::factory);
+        let ended = engine::execute_embedded(&plan, &folder, &self.options, client);
+        if let Some(connections) = connections {
+            connections.join();
+        }
+        Ok(Outcome::new(&plan, folder, ended))
+    }
+
+    fn plan(&mut self) -> Result<Plan, Failure> {
+        let seed = match (&self.seed, self.request.seed) {
+            (Some(text), _) => text.parse().map_err(|e| Failure::usage(format!("{e}")))?,
+            (None, Some(seed)) => seed,
+            (None, None) => Seed::draw()
+                .map_err(|e| Failure::environment(format!("cannot draw a seed: {e}")))?,
+        };
+        self.check_own_workload()?;
+        if self.client.is_some() {
+            self.prepare_for_client()?;
+        }
+        Plan::resolve_for(&self.request, seed, self.subject)
+    }
+
+    fn check_own_workload(&self) -> Result<(), Failure> {
+        let Some(name) = self.subject.workload.map(Workload::name) else { return Ok(()) };
+        // `harness check` and the report would take it for the built-in workload.
+        if workloads::by_name(name).is_some() {
+            let message = format!("`{name}` is the name of a built-in workload");
+            return Err(Failure::usage(message).hint("give your workload another name"));
+        }
+        let is_file = self.subject.system.is_none() && systems::is_file(&self.request.system);
+        if is_file && self.client.is_none() {
+            let message = format!("a client program cannot perform your workload `{name}`");
+            return Err(Failure::usage(message).hint("give a client in Rust with `.client(…)`"));
+        }
+        Ok(())
+    }
+
+    /// Finds the system and the workload without regard to the system's own client, which is not used.
+    fn prepare_for_client(&mut self) -> Result<(), Failure> {
+        let Self { request, subject, .. } = self;
+        let named = request.workload.as_deref().and_then(workloads::by_name);
+        subject.workload = subject.workload.or(named.filter(|workload| workload.runs()));
+        if subject.system.is_some() {
+            return Ok(());
+        }
+        let selection = Selection {
+            name: request.system.clone(),
+            program: request.bin.clone(),
+            arguments: request.arguments.clone(),
+            isolation: request.isolation,
+        };
+        if systems::is_file(&selection.name) {
+            subject.system = Some(Box::leak(described::create_for(&selection, ClientKind::Rust)?));
+        } else {
+            let system = systems::select(&selection)?;
+            (subject.system, request.system) = (Some(system), users_name(system));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the name in the plan for a system whose nodes or clients a user wrote.
+///
+/// The name has the form of a path, so the checks are as cautious as with a system file, also when `harness check`
+/// judges the folder again. For example, they do not blame the system for an answer that the client may have garbled.
+fn users_name(system: &dyn System) -> String {
+    format!("test/{}", system.name())
+}
+
+/// Returns `tmp/harness` in Cargo's target directory, or `results` if this executable is not in one.
+fn default_results() -> PathBuf {
+    let executable = std::env::current_exe().unwrap_or_default();
+    // Cargo tags the target directory as a cache.
+    let target = executable.ancestors().find(|folder| folder.join("CACHEDIR.TAG").is_file());
+    target.map_or_else(|| "results".into(), |target| target.join("tmp/harness"))
+}

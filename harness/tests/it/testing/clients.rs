@@ -1,0 +1,98 @@
+//! Clients that are async, that misbehave, or that perform a workload of the test's own.
+
+use super::{check, connect, entries, panic_message, store};
+use harness::testing::{Answer, AsyncClient, Client, Invocation, Result, Verdict};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpStream;
+
+include!("tickets.rs");
+
+struct AsyncConnection(BufReader<TcpStream>);
+
+impl AsyncClient for AsyncConnection {
+    async fn invoke(&mut self, op: &Invocation) -> Result<Answer> {
+        let request = format!("{} {} {}\n", op.f, op.key.as_deref().unwrap(), op.value);
+        self.0.write_all(request.as_bytes()).await?;
+        let mut line = String::new();
+        self.0.read_line(&mut line).await?;
+        Ok(match line.trim() {
+            "ok" => Answer::Done,
+            "mismatch" => Answer::Mismatch,
+            value => Answer::Value(value.parse()?),
+        })
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn an_async_client_runs_inside_a_runtime() {
+    let connect = async |address: std::net::SocketAddr| {
+        Ok(AsyncConnection(BufReader::new(TcpStream::connect(address).await?)))
+    };
+    store().async_client(connect).run().assert_valid();
+}
+
+struct Function<F>(F);
+
+impl<F: FnMut(&Invocation) -> Result<Answer> + 'static> Client for Function<F> {
+    fn invoke(&mut self, op: &Invocation) -> Result<Answer> {
+        self.0(op)
+    }
+}
+
+/// The operations do happen, so calling any of them failed would make the store look wrong.
+#[test]
+fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
+    let (results, calls) = (tempfile::tempdir().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let test = store().results(results.path()).attempt(Duration::from_millis(300));
+    let test = test.time(Duration::from_secs(2)).client(move |address| {
+        let (mut connection, calls) = (connect(address)?, Arc::clone(&calls));
+        Ok(Function(move |op: &Invocation| {
+            let answer = connection.invoke(op);
+            match (op.f == "write").then(|| calls.fetch_add(1, Ordering::Relaxed)) {
+                Some(1) => return Err("lost".into()),
+                Some(2) => panic!("a planted panic"),
+                Some(3) => return Ok(Answer::Mismatch),
+                Some(4) => std::thread::sleep(Duration::from_millis(600)),
+                _ => {}
+            }
+            answer
+        }))
+    });
+    let outcome = test.run();
+    assert_eq!(check(&outcome, "linearizable").unwrap().verdict, Verdict::Valid, "{outcome}");
+    assert_eq!(check(&outcome, "clients").unwrap().verdict, Verdict::Unknown, "{outcome}");
+    let history = std::fs::read_to_string(outcome.folder().unwrap().join("history.jsonl")).unwrap();
+    for error in ["client-error", "client-panic", "client-answer", "timeout"] {
+        let line = history.lines().find(|line| line.contains(error));
+        assert!(line.is_some_and(|line| line.contains("\"info\"")), "{error}: {line:?}");
+    }
+    assert!(panic_message(|| outcome.assert_valid()).contains("the verdict is unknown"));
+}
+
+#[test]
+fn a_workload_of_the_test_is_run_and_judged_by_its_specification() {
+    let results = tempfile::tempdir().unwrap();
+    // The clients share a ticket machine in this process. It is stuck after `last` tickets.
+    let run = |last: u64| {
+        let drawn = Arc::new(Mutex::new(HashMap::new()));
+        let test = store().own_workload(&TICKETS).results(results.path()).client(move |_| {
+            let drawn = Arc::clone(&drawn);
+            Ok(Function(move |op: &Invocation| {
+                let mut drawn = drawn.lock().unwrap();
+                let ticket = drawn.entry(op.key.clone()).or_insert(0);
+                *ticket = last.min(*ticket + 1);
+                Ok(Answer::Value((*ticket).into()))
+            }))
+        });
+        test.run()
+    };
+    run(u64::MAX).assert_valid();
+    let outcome = run(2);
+    assert!(outcome.to_string().contains("draw → 2"), "{outcome}");
+    outcome.assert_invalid();
+    assert!(entries(results.path()).is_empty());
+}
