@@ -188,9 +188,9 @@ async fn serves_and_counts(bug: Bug) {
     let nodes = Nodes::start_with(3, bug.into(), |config| {
         let of_snapshots = config.bugs.iter().any(|bug| bug.name().starts_with("snapshot-"));
         config.snapshot_entries = u64::from(of_snapshots);
-        // Only node 1 campaigns, so that a busy machine does not change the leader.
+        // The other nodes are patient, so that a busy machine does not change the leader.
         if config.id != 1 {
-            config.election = Duration::from_secs(5);
+            config.election = Duration::from_millis(700);
         }
     });
     let leader = nodes.leader().await;
