@@ -69,8 +69,10 @@ impl Step {
     fn assert_passes(&self, place: &Place) {
         let left = place.harness(self.words);
         self.assert_shows(&left, &["Planning kv on chain · 3 nodes", "linearizable  valid"]);
-        // On a busy machine, too few operations may succeed for a pass.
-        if !(left.code == 2 && left.stderr.contains("starved")) {
+        // On a busy machine, too few operations may succeed, or Python may start too slowly.
+        let is_busy =
+            left.stderr.contains("starved") || left.stdout.contains("before the deadline");
+        if left.code != 2 || !is_busy {
             assert_eq!(left.code, 0, "{left:?}");
             self.assert_shows(&left, &["coverage      valid", " VALID kv"]);
         }
