@@ -28,6 +28,7 @@ const PAGES: &[Page] = pages! {
     "faults": "what can go wrong, and how to write a schedule";
     "histories": "formats, workloads and the promises that are judged";
     "systems": "etcd, Maelstrom nodes and a system of your own";
+    "testing": "start a run from `cargo test`";
     "results": "the files of a run; speed, bugs found, false alarms";
     "verdict": "the fields of verdict.json and of `--json`";
     "glossary": "the terms of these pages and of the output";
