@@ -139,23 +139,20 @@
 //! counterexample before it is reported.
 
 mod budget;
-mod coarse;
 mod explain;
 mod fast;
 mod hash;
 mod judgement;
-mod key_history;
+mod key;
 mod linearizable;
-mod memo;
 pub mod online;
-#[cfg(test)]
-mod oracle;
 mod problem;
 mod proof;
-mod repair;
+mod released;
 mod route;
 mod search;
 mod shrink;
+mod sort;
 mod spec;
 pub mod specs;
 #[cfg(test)]
@@ -163,16 +160,15 @@ mod tests;
 pub mod transactions;
 
 pub use budget::{Budget, Halt, Limits};
-pub use coarse::{Span, refine_times, touching_successors};
 pub use judgement::{
     Blocked, Configuration, Earlier, Judgement, Order, Ruling, Step, UnknownKey, Violation,
 };
+pub use key::coarse::{Span, refine_times, touching_successors};
 pub use linearizable::{
     Coordinates, KeyCalls, Options, Part, linearizable, linearizable_keys, linearizable_parts,
 };
 pub use spec::{Answer, Call, Excerpt, Finding, Leaves, Needs, Shape, Spec};
 pub use stateright::semantics::SequentialSpec;
 
-/// The former name of [`UnknownKey`].
-#[deprecated(note = "renamed to `UnknownKey`")]
-pub type UnknownPartition = UnknownKey;
+#[expect(deprecated, reason = "released paths must keep compiling")]
+pub use released::UnknownPartition;

@@ -10,7 +10,7 @@
 
 use crate::budget::{Budget, Limits, MemoryPool, Reservation};
 use crate::hash::Table;
-use crate::key_history::sort_calls;
+use crate::key::{DynCalls, KeyHistory, erase};
 use crate::proof::Decision;
 use crate::route::decide;
 use crate::{Call, Judgement, Order, Spec, UnknownKey};
@@ -139,10 +139,26 @@ pub fn linearizable_parts<S: Spec, C: Send>(
 /// key.
 #[must_use]
 pub fn linearizable_keys<S: Spec, C: Send>(
-    mut parts: Vec<Part<C>>,
+    parts: Vec<Part<C>>,
     load: &(dyn Fn(Option<&str>, C) -> KeyCalls<S> + Sync),
     options: &Options<'_>,
 ) -> Judgement {
+    let mut erased = Vec::with_capacity(parts.len());
+    for Part { key, size, calls } in parts {
+        let calls: Load<'_> = Box::new(move |key| {
+            let KeyCalls { initial, earlier, calls } = load(key, calls);
+            erase(initial, earlier, calls)
+        });
+        erased.push(Part { key, size, calls });
+    }
+    decide_keys(erased, options)
+}
+
+/// Builds the calls of the key with this name.
+type Load<'a> = Box<dyn FnOnce(Option<&str>) -> Box<dyn DynCalls + 'a> + Send + 'a>;
+
+/// Decides all keys. This function is not generic, so it is compiled once for all specs.
+fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> Judgement {
     parts.sort_by(|a, b| b.size.cmp(&a.size).then_with(|| a.key.cmp(&b.key)));
     let shared = SharedState {
         options,
@@ -154,17 +170,16 @@ pub fn linearizable_keys<S: Spec, C: Send>(
     let key_count = parts.len();
     let workers = options.threads.clamp(1, key_count.max(1));
     let queue = Mutex::new(parts.into_iter());
-    on_threads(workers, || {
+    on_threads(workers, &|| {
         loop {
             let Some(part) = lock_ignoring_poison(&queue).next() else { break };
             let limits = shared.first_limits(key_count, part.size);
-            let key = part.key.clone();
-            shared.decide(part.key, || load(key.as_deref(), part.calls), limits);
+            shared.decide(part.key, part.calls, limits);
         }
     });
     let hard = std::mem::take(&mut *lock_ignoring_poison(&shared.hard));
     let queue = Mutex::new(hard.into_iter());
-    on_threads(workers, || {
+    on_threads(workers, &|| {
         loop {
             let Some((key, calls, reservation)) = lock_ignoring_poison(&queue).next() else {
                 break;
@@ -172,20 +187,20 @@ pub fn linearizable_keys<S: Spec, C: Send>(
             // `decide` reserves the memory of the calls itself, so release the old reservation
             // first.
             drop(reservation);
-            shared.decide(key, || calls, options.limits);
+            shared.decide(key, Box::new(|_| calls), options.limits);
         }
     });
     Judgement::from_decisions(shared.decisions.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
 /// Runs `work` on `workers` threads.
-fn on_threads(workers: usize, work: impl Fn() + Sync) {
+fn on_threads(workers: usize, work: &(dyn Fn() + Sync)) {
     if workers == 1 {
         return work();
     }
     thread::scope(|scope| {
         for _ in 0..workers {
-            scope.spawn(&work);
+            scope.spawn(work);
         }
     });
 }
@@ -198,46 +213,66 @@ fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Splits the calls by key. If any call has no key, all calls stay together.
 fn split_by_key<S: Spec>(calls: Vec<Call<S>>) -> Keys<S> {
-    let mut numbers: Table<String, usize> = Table::default();
-    let mut sizes = Vec::new();
-    let mut key_numbers = Vec::with_capacity(calls.len());
-    for call in &calls {
-        let Some(key) = S::key(&call.op) else { return vec![(None, calls)] };
-        let key_number = *numbers.entry(key).or_insert(sizes.len());
-        key_numbers.push(key_number as u32);
-        match sizes.get_mut(key_number) {
-            Some(size) => *size += 1,
-            None => sizes.push(1),
-        }
+    let Some(Grouping { keys: sizes, numbers }) =
+        Grouping::new(calls.len(), &|place| S::key(&calls[place].op))
+    else {
+        return vec![(None, calls)];
+    };
+    let mut keys: Keys<S> = Vec::with_capacity(sizes.len());
+    for (key, size) in sizes {
+        keys.push((key, Vec::with_capacity(size)));
     }
-    let mut keys: Keys<S> =
-        sizes.into_iter().map(|size| (None, Vec::with_capacity(size))).collect();
-    for (key, key_number) in numbers {
-        keys[key_number].0 = Some(key);
-    }
-    for (call, key_number) in calls.into_iter().zip(key_numbers) {
-        keys[key_number as usize].1.push(call);
+    for (call, number) in calls.into_iter().zip(numbers) {
+        keys[number as usize].1.push(call);
     }
     keys
+}
+
+/// Which call belongs to which key.
+struct Grouping {
+    /// The name of each key, and how many calls it has.
+    keys: Vec<(Option<String>, usize)>,
+    /// For each call, the index of its key.
+    numbers: Vec<u32>,
+}
+
+impl Grouping {
+    /// Groups `count` calls. Returns `None` if a call has no key.
+    fn new(count: usize, key_of: &dyn Fn(usize) -> Option<String>) -> Option<Self> {
+        let mut known: Table<String, usize> = Table::default();
+        let (mut keys, mut numbers) = (Vec::new(), Vec::with_capacity(count));
+        for place in 0..count {
+            let number = *known.entry(key_of(place)?).or_insert(keys.len());
+            numbers.push(number as u32);
+            match keys.get_mut(number) {
+                Some((_, size)) => *size += 1,
+                None => keys.push((None, 1)),
+            }
+        }
+        for (key, number) in known {
+            keys[number].0 = Some(key);
+        }
+        Some(Self { keys, numbers })
+    }
 }
 
 /// The calls of each key.
 type Keys<S> = Vec<(Option<String>, Vec<Call<S>>)>;
 
 /// A key that the first attempt did not decide, with the memory reservation for its calls.
-type HardKey<S> = (Option<String>, KeyCalls<S>, Reservation);
+type HardKey<'k> = (Option<String>, Box<dyn DynCalls + 'k>, Reservation);
 
 /// The state that the threads of one check share.
-struct SharedState<'a, S: Spec> {
+struct SharedState<'a, 'k> {
     options: &'a Options<'a>,
     pool: Arc<MemoryPool>,
     violated: AtomicBool,
     decisions: Mutex<Vec<(Option<String>, Decision)>>,
     /// The keys that the first attempt did not decide.
-    hard: Mutex<Vec<HardKey<S>>>,
+    hard: Mutex<Vec<HardKey<'k>>>,
 }
 
-impl<S: Spec> SharedState<'_, S> {
+impl<'k> SharedState<'_, 'k> {
     /// Returns the limits for the first attempt at a key.
     fn first_limits(&self, key_count: usize, size: usize) -> Limits {
         let limits = self.options.limits;
@@ -250,34 +285,31 @@ impl<S: Spec> SharedState<'_, S> {
         }
     }
 
-    fn decide(&self, key: Option<String>, load: impl FnOnce() -> KeyCalls<S>, limits: Limits) {
-        let name = key.clone();
+    fn decide(&self, key: Option<String>, load: Load<'k>, limits: Limits) {
         let options = self.options;
         let decided = catch_unwind(AssertUnwindSafe(|| {
-            let KeyCalls { initial, earlier, mut calls } = load();
-            sort_calls(&mut calls);
-            let bytes = calls.capacity() * size_of::<Call<S>>();
-            let reservation = Reservation::new(&self.pool, bytes as u64);
+            let mut calls = load(key.as_deref());
+            calls.sort();
+            let reservation = Reservation::new(&self.pool, calls.bytes());
             let budget = Budget::with_pool(limits, options.stop, &self.pool);
             let mut budget = budget.halt_after_violation(&self.violated);
-            let (decision, calls) = decide(&initial, earlier, key, calls, options, &mut budget);
-            (decision, KeyCalls { initial, earlier, calls }, reservation)
+            let mut history = KeyHistory::new(key.clone(), calls);
+            let decision = decide(&mut history, options, &mut budget);
+            let is_halted = matches!(decision, Decision::Unknown(UnknownKey { halt: Some(_), .. }));
+            let is_hard = is_halted && limits.steps < options.limits.steps;
+            (decision, is_hard.then(|| (history.into_calls(), reservation)))
         }));
-        let (decision, calls) = match decided {
-            Ok((decision, calls, reservation)) => (decision, Some((calls, reservation))),
-            Err(panic) => (panicked(name.clone(), &*panic), None),
+        let decision = match decided {
+            Ok((_, Some((calls, reservation)))) => {
+                return lock_ignoring_poison(&self.hard).push((key, calls, reservation));
+            }
+            Ok((decision, None)) => decision,
+            Err(panic) => panicked(key.clone(), &*panic),
         };
-        let undecided = calls.filter(|(key, _)| !key.calls.is_empty());
-        if let (Decision::Unknown(_), Some((undecided, reservation))) = (&decision, undecided)
-            && limits.steps < options.limits.steps
-        {
-            lock_ignoring_poison(&self.hard).push((name, undecided, reservation));
-            return;
-        }
         if let Decision::Invalid { .. } = decision {
             self.violated.store(true, Ordering::Relaxed);
         }
-        lock_ignoring_poison(&self.decisions).push((name, decision));
+        lock_ignoring_poison(&self.decisions).push((key, decision));
     }
 }
 

@@ -5,17 +5,16 @@
 //! illegal prefix. To find it, the prefix before the last answer of the conflict is checked again.
 //! If that prefix is illegal too, its conflict replaces the later one, and so on. Then the calls
 //! that the conflict depends on are added, and the set is shrunk (`shrink`). Finally a second
-//! search confirms the counterexample, without the help of [`Spec::shape`].
+//! search confirms the counterexample, without the help of [`Spec::shape`](crate::Spec::shape).
 
 use crate::budget::{Budget, Limits};
-use crate::coarse::has_touching_calls;
 use crate::explain::explain;
 use crate::fast::blocks::{self, AmbiguityPolicy};
-use crate::key_history::KeyHistory;
+use crate::key::{DynCalls, KeyHistory};
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::shrink::{Counterexample, Start, search_up_to, shrink};
-use crate::{Call, Excerpt, Finding, Options, Spec, UnknownKey, Violation};
+use crate::{Finding, Options, UnknownKey, Violation};
 
 /// The name of the search in reports.
 pub(crate) const SEARCH: &str = "search";
@@ -46,33 +45,27 @@ const SEARCH_UP_TO_CALLS: usize = 2_000;
 /// The maximum number of searches for an earlier conflict.
 const MOST_CUTS: usize = 24;
 
-/// A counterexample with more calls than this is replaced by a shorter [`Excerpt`], if there is
+/// A counterexample with more calls than this is replaced by a shorter excerpt, if there is
 /// one.
 const MOST_READABLE: usize = 10;
 
 /// The name of the algorithm that found a conflict, and the calls of the conflict.
 pub(crate) type Conflict = (&'static str, Vec<u32>);
 
-/// Returns the latest end of the answered calls among `places`.
-fn last_end<S: Spec>(calls: &[Call<S>], places: &[u32]) -> u64 {
-    let end = |place: &u32| calls[*place as usize].answer.as_ref().map(|answer| answer.end);
-    places.iter().filter_map(end).max().unwrap_or(0)
-}
-
 /// Replaces `conflict` with the earliest conflict, by repeatedly checking the prefix before its
 /// last answer. `before` checks the history up to a timestamp. Returns whether the result is known
 /// to be the earliest.
-fn find_earliest_conflict<S: Spec>(
-    calls: &[Call<S>],
+fn find_earliest_conflict(
+    history: &KeyHistory<'_>,
     conflict: &mut Conflict,
     mut before: impl FnMut(u64) -> Option<Finding>,
 ) -> bool {
     for _ in 0..MOST_CUTS {
-        let Some(horizon) = last_end(calls, &conflict.1).checked_sub(1) else { return true };
+        let Some(horizon) = history.last_end(&conflict.1).checked_sub(1) else { return true };
         match before(horizon) {
             Some(Finding::Legal { .. }) => return true,
             Some(Finding::Illegal { by, calls: earlier })
-                if last_end(calls, &earlier) <= horizon =>
+                if history.last_end(&earlier) <= horizon =>
             {
                 *conflict = (by, earlier);
             }
@@ -84,11 +77,7 @@ fn find_earliest_conflict<S: Spec>(
 
 /// Searches the history before the timestamp `end` with a small step limit. This is needed for
 /// histories with coarse clocks, because the fast algorithms cannot always prove them legal.
-fn search_before<S: Spec>(
-    history: &mut KeyHistory<S>,
-    end: u64,
-    budget: &mut Budget<'_>,
-) -> SearchOutcome {
+fn search_before(history: &mut KeyHistory<'_>, end: u64, budget: &mut Budget<'_>) -> SearchOutcome {
     let Some(horizon) = end.checked_sub(1) else { return SearchOutcome::Legal(Vec::new()) };
     budget.at_most(CONFIRMING_STEPS, |budget| match history.compute_open_effects(budget) {
         Ok(()) => search_up_to(history, horizon, budget),
@@ -97,103 +86,79 @@ fn search_before<S: Spec>(
 }
 
 /// Builds a counterexample from a conflict that a specialised algorithm found. Such a conflict
-/// already includes its dependencies. `earlier` is the number of calls that led to the initial
-/// state.
-pub(crate) fn from_specialised<S: Spec>(
-    initial: &S,
-    earlier: u64,
-    key: Option<String>,
-    calls: Vec<Call<S>>,
+/// already includes its dependencies.
+pub(crate) fn from_specialised(
+    history: &mut KeyHistory<'_>,
     mut conflict: Conflict,
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
-    let mut exact = find_earliest_conflict(&calls, &mut conflict, |horizon| {
-        let started = calls.partition_point(|call| call.start <= horizon);
-        let mut seen = calls[..started].to_vec();
-        for call in &mut seen {
-            call.answer = call.answer.take().filter(|answer| answer.end <= horizon);
-        }
-        initial.specialised(&seen, false, budget).ok()
+    let mut exact = find_earliest_conflict(history, &mut conflict, |horizon| {
+        let started: Vec<u32> = (0..history.calls.started_by(horizon) as u32).collect();
+        history.calls.subset(&started, horizon).specialised(false, budget).ok()
     });
     let (by, places) = conflict;
-    let excerpt = excerpt(initial, earlier, &calls, &places);
-    let is_excerpt = excerpt.is_some();
-    let excerpt = excerpt.unwrap_or(Excerpt { start: initial.clone(), calls: places, earlier: 0 });
-    let Excerpt { start, calls: places, earlier: left_out } = excerpt;
-    let chosen: Vec<Call<S>> = places.iter().map(|place| calls[*place as usize].clone()).collect();
-    if exact && !is_excerpt && has_touching_calls(&calls) {
-        let end = last_end(&calls, &places);
-        if let Ok(mut history) = KeyHistory::new(initial, key.clone(), calls, budget) {
-            history.earlier = earlier;
-            match search_before(&mut history, end, budget) {
-                SearchOutcome::Legal(_) => {}
-                SearchOutcome::Illegal => {
-                    return from_search(&mut history, None, None, options, budget);
-                }
-                SearchOutcome::Halted(_) => exact = false,
-            }
+    let key = history.key.clone();
+    if let Some(excerpt) = excerpt(&*history.calls, &places) {
+        return confirm_all(KeyHistory::new(key, excerpt), by, true, options);
+    }
+    if exact && history.has_touching_calls() && history.compute_effects(budget).is_ok() {
+        let end = history.last_end(&places);
+        match search_before(history, end, budget) {
+            SearchOutcome::Legal(_) => {}
+            SearchOutcome::Illegal => return from_search(history, None, None, options, budget),
+            SearchOutcome::Halted(_) => exact = false,
         }
     }
+    confirm_all(KeyHistory::new(key, history.calls.subset(&places, u64::MAX)), by, exact, options)
+}
+
+/// Confirms a counterexample that consists of all calls of `conflict`.
+fn confirm_all(
+    mut conflict: KeyHistory<'_>,
+    by: &'static str,
+    exact: bool,
+    options: &Options<'_>,
+) -> Decision {
     // The conflict is small. It gets a new budget, so that the violation is reported even if a
     // limit was reached.
-    let mut budget = Budget::new(Limits { steps: u64::MAX, ..options.limits }, &|| false);
-    let name = key.clone();
+    let budget = &mut Budget::new(Limits { steps: u64::MAX, ..options.limits }, &|| false);
+    let counterexample = Counterexample { calls: conflict.places(), exact };
     // A conflict that is too large for a search is checked again by the algorithm that found it.
-    let again = chosen.len() <= MOST_CONFIRMED
-        || matches!(start.specialised(&chosen, false, &mut budget), Ok(Finding::Illegal { .. }));
-    match KeyHistory::new(&start, key, chosen, &mut budget) {
-        Ok(mut history) => {
-            history.earlier = earlier + left_out;
-            let calls = (0..history.calls.len() as u32).collect();
-            let counterexample = Counterexample { calls, exact: exact || is_excerpt };
-            match again {
-                true => confirm(&mut history, by, &counterexample, options),
-                false => disagreement(&history, by, &counterexample, "the same algorithm", 0),
-            }
-        }
-        Err((halt, _)) => Decision::Unknown(UnknownKey {
-            key: name,
-            reason: budget.explain(halt),
-            halt: Some(halt),
-            declined: None,
-            explored: 0,
-            reached: "a violation was found, but not confirmed".to_owned(),
-        }),
+    if conflict.calls.len() > MOST_CONFIRMED
+        && !matches!(conflict.calls.specialised(false, budget), Ok(Finding::Illegal { .. }))
+    {
+        return disagreement(&conflict, by, &counterexample, "the same algorithm", 0);
     }
+    conflict.compute_effects(budget).expect("the budget has no step limit");
+    confirm(&mut conflict, by, &counterexample, options)
 }
 
 /// Returns a shorter counterexample that starts in a later state, if this one has too many calls to
 /// read. If earlier calls were already left out of the history, the excerpt is used even if it is
 /// not shorter.
-fn excerpt<S: Spec>(
-    initial: &S,
-    earlier: u64,
-    calls: &[Call<S>],
-    proof: &[u32],
-) -> Option<Excerpt<S>> {
-    if earlier == 0 && proof.len() <= MOST_READABLE {
+fn excerpt<'a>(calls: &'a dyn DynCalls, proof: &[u32]) -> Option<Box<dyn DynCalls + 'a>> {
+    if calls.earlier() == 0 && proof.len() <= MOST_READABLE {
         return None;
     }
-    let excerpt = initial.excerpt(calls, proof)?;
-    (earlier > 0 || excerpt.calls.len() < proof.len()).then_some(excerpt)
+    calls.excerpt(proof).filter(|excerpt| calls.earlier() > 0 || excerpt.len() < proof.len())
 }
 
 /// Builds a counterexample from a conflict that the register algorithm found with the given `policy`.
-pub(crate) fn from_register_algorithm<S: Spec>(
+pub(crate) fn from_register_algorithm(
     policy: AmbiguityPolicy,
-    history: &mut KeyHistory<S>,
+    history: &mut KeyHistory<'_>,
     mut conflict: Conflict,
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Decision {
     let known = history.compute_open_effects(budget).is_ok();
     let earliest = known
-        && find_earliest_conflict(&history.calls, &mut conflict, |horizon| {
+        && find_earliest_conflict(history, &mut conflict, |horizon| {
             blocks::decide_with(policy, history, horizon, false, budget).ok()
         });
     let (by, conflicting) = conflict;
-    let end = last_end(&history.calls, &conflicting);
+    let end = history.last_end(&conflicting);
     let before = match earliest && history.has_touching_calls() {
         true => search_before(history, end, budget),
         false => SearchOutcome::Legal(Vec::new()),
@@ -214,8 +179,8 @@ pub(crate) fn from_register_algorithm<S: Spec>(
 
 /// Builds a counterexample for a key that the search proved illegal. `stuck` is the blocked call at
 /// the farthest point of the search. `found` is a counterexample guessed during the search, if any.
-pub(crate) fn from_search<S: Spec>(
-    history: &mut KeyHistory<S>,
+pub(crate) fn from_search(
+    history: &mut KeyHistory<'_>,
     stuck: Option<u32>,
     found: Option<Counterexample>,
     options: &Options<'_>,
@@ -232,11 +197,11 @@ pub(crate) fn from_search<S: Spec>(
 }
 
 /// Confirms a counterexample with a second search before it is reported. This search ignores
-/// [`Spec::shape`] and the rules that depend on it, so a bug there cannot cause a false alarm. The
+/// `Spec::shape` and the rules that depend on it, so a bug there cannot cause a false alarm. The
 /// search is short, so it ignores the caller's `stop`. If it runs out of steps, the counterexample
 /// is reported unconfirmed.
-pub(crate) fn confirm<S: Spec>(
-    history: &mut KeyHistory<S>,
+pub(crate) fn confirm(
+    history: &mut KeyHistory<'_>,
     by: &'static str,
     counterexample: &Counterexample,
     options: &Options<'_>,
@@ -264,8 +229,8 @@ pub(crate) fn confirm<S: Spec>(
 }
 
 /// Returns an unknown verdict for a key on which the algorithm and the confirming check disagree.
-fn disagreement<S: Spec>(
-    history: &KeyHistory<S>,
+fn disagreement(
+    history: &KeyHistory<'_>,
     by: &'static str,
     counterexample: &Counterexample,
     other: &str,

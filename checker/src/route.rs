@@ -6,166 +6,163 @@
 //! gets a second attempt, in which it also guesses which write a read saw.
 
 use crate::budget::{Budget, Halt};
-use crate::coarse::{CoarseTimes, lower_extreme_times, needs_no_adjustment};
 use crate::fast::blocks::{self, AmbiguityPolicy};
-use crate::key_history::KeyHistory;
+use crate::key::KeyHistory;
+use crate::key::coarse::{CoarseTimes, lower_extreme_times};
 use crate::problem::Problem;
 use crate::proof::{self, Decision, SEARCH};
-use crate::repair::repair;
 use crate::search::{Progress, Rules, SearchOutcome, search};
 use crate::shrink::{self, Counterexample};
 use crate::spec::NO_ALGORITHM;
-use crate::{Call, Finding, Options, Spec, UnknownKey};
+use crate::{Finding, Options, UnknownKey};
 
 /// The reason that is reported if the fast algorithms cannot decide a history with a coarse clock.
 const NO_ORDER_BY_PROCESS: &str = "operations of one process have equal timestamps, and no order was found that respects process order";
 
-/// Decides one key. The calls must be sorted. `earlier` is the number of calls that led to the
-/// initial state. If the result is unknown, the calls are returned, so that the caller can try
-/// again.
-pub(crate) fn decide<S: Spec>(
-    initial: &S,
-    earlier: u64,
-    key: Option<String>,
-    mut calls: Vec<Call<S>>,
+/// Decides one key. If a limit ends the attempt, the caller can try again with the same calls.
+pub(crate) fn decide(
+    history: &mut KeyHistory<'_>,
     options: &Options<'_>,
     budget: &mut Budget<'_>,
-) -> (Decision, Vec<Call<S>>) {
-    let decided = |decision| (decision, Vec::new());
-    let nothing = Progress::default();
-    let mut coarse = None;
-    if !needs_no_adjustment(&calls) {
-        if let Err(halt) = budget.reserve(calls.len() as u64 * CoarseTimes::BYTES_PER_CALL) {
-            return halted(budget, key, calls, (halt, None, nothing));
-        }
-        lower_extreme_times(&mut calls);
-        coarse = CoarseTimes::new(&calls);
-    }
-    let specialised = |calls: &Vec<Call<S>>, certify, budget: &mut Budget<'_>| {
-        initial.specialised(calls, certify, budget)
+) -> Decision {
+    let mut attempts = Attempts::default();
+    let halt = match try_algorithms(history, &mut attempts, options, budget) {
+        Ok(decision) => return decision,
+        Err(halt) => halt,
     };
-    let found = run_algorithm(
-        initial,
-        &mut calls,
-        |calls| calls,
+    let Attempts { declined, progress: Progress { explored, returns, .. } } = attempts;
+    let answered = history.spans().filter(|call| call.end.is_some()).count();
+    Decision::Unknown(UnknownKey {
+        key: history.key.clone(),
+        reason: budget.explain(halt),
+        halt: Some(halt),
+        declined,
+        explored,
+        reached: format!("{returns} of {answered} answered operations were put in order"),
+    })
+}
+
+/// What the algorithms achieved so far. It is reported if the key stays undecided.
+#[derive(Default)]
+struct Attempts {
+    /// Why no fast algorithm decided the key.
+    declined: Option<&'static str>,
+    /// How far the search got.
+    progress: Progress,
+}
+
+/// Tries, in order: the specialised algorithm, the register algorithm, a short search, the register
+/// algorithm with guessing, and the full search.
+fn try_algorithms(
+    history: &mut KeyHistory<'_>,
+    attempts: &mut Attempts,
+    options: &Options<'_>,
+    budget: &mut Budget<'_>,
+) -> Result<Decision, Halt> {
+    let mut coarse = adjust_times(history, budget)?;
+    let specialised: Algorithm<'_> =
+        &|history, certify, budget| history.calls.specialised(certify, budget);
+    match run_algorithm(history, coarse.as_mut(), specialised, options, budget)? {
+        Finding::Declined(why) => attempts.declined = Some(why),
+        Finding::Legal { by, order } => return Ok(legal(history, by, &order, options)),
+        Finding::Illegal { by, calls } => {
+            return Ok(proof::from_specialised(history, (by, calls), options, budget));
+        }
+    }
+    history.compute_effects(budget)?;
+    if let Some(decision) = try_registers(
+        history,
         coarse.as_mut(),
-        specialised,
+        AmbiguityPolicy::Decline,
+        attempts,
         options,
         budget,
-    );
-    let declined = match found {
-        Err(halt) => return halted(budget, key, calls, (halt, None, nothing)),
-        Ok(Finding::Declined(why)) => Some(why),
-        Ok(Finding::Legal { by, order }) => return decided(legal(&calls, by, &order, options)),
-        Ok(Finding::Illegal { by, calls: proof }) => {
-            let conflict = (by, proof);
-            return decided(proof::from_specialised(
-                initial, earlier, key, calls, conflict, options, budget,
-            ));
+    )? {
+        return Ok(decision);
+    }
+    // A short search decides most histories. With a coarse clock, it searches the refined calls. A
+    // legal order of these is legal for the history. But if there is none, the history may still be
+    // legal.
+    let few = short_search_steps(history);
+    let (found, progress) = search_refined(history, coarse.as_mut(), few, budget)?;
+    attempts.progress = progress;
+    match found {
+        SearchOutcome::Legal(order) => return Ok(legal(history, SEARCH, &order, options)),
+        SearchOutcome::Illegal if coarse.is_none() => {
+            return Ok(proof::from_search(history, progress.stuck, None, options, budget));
         }
-    };
-    match KeyHistory::new(initial, key.clone(), calls, budget) {
-        Ok(mut history) => {
-            history.earlier = earlier;
-            if coarse.is_none() {
-                history.mark_not_touching();
-            }
-            decide_generally(initial, history, coarse, declined, options, budget)
+        SearchOutcome::Halted(halt) if halt != Halt::Steps => return Err(halt),
+        SearchOutcome::Illegal | SearchOutcome::Halted(_) => {}
+    }
+    if let Some(decision) =
+        try_registers(history, coarse.as_mut(), AmbiguityPolicy::Guess, attempts, options, budget)?
+    {
+        return Ok(decision);
+    }
+    let (found, progress, counterexample) =
+        search_fully(history, coarse.as_mut(), (found, progress), options, budget);
+    attempts.progress = progress;
+    match found {
+        SearchOutcome::Legal(order) => Ok(legal(history, SEARCH, &order, options)),
+        SearchOutcome::Illegal => {
+            Ok(proof::from_search(history, progress.stuck, counterexample, options, budget))
         }
-        Err((halt, calls)) => halted(budget, key, calls, (halt, declined, nothing)),
+        SearchOutcome::Halted(halt) => Err(halt),
     }
 }
 
-/// Decides a key that the specialised algorithm declined. Tries, in order: the register algorithm,
-/// a short search, the register algorithm with guessing, and the full search.
-fn decide_generally<S: Spec>(
-    initial: &S,
-    mut history: KeyHistory<S>,
-    mut coarse: Option<CoarseTimes>,
-    mut declined: Option<&'static str>,
+/// Lowers timestamps that could overflow. Returns refined timestamps if the clock was coarse.
+fn adjust_times(
+    history: &mut KeyHistory<'_>,
+    budget: &mut Budget<'_>,
+) -> Result<Option<CoarseTimes>, Halt> {
+    let mut coarse = None;
+    if !history.calls.needs_no_adjustment() {
+        budget.reserve(history.calls.len() as u64 * CoarseTimes::BYTES_PER_CALL)?;
+        let lowered = lower_extreme_times(history.spans());
+        if let Some(mut lowered) = lowered {
+            history.swap_times(&mut lowered);
+        }
+        coarse = CoarseTimes::new(history.spans());
+    }
+    if coarse.is_none() {
+        history.mark_not_touching();
+    }
+    Ok(coarse)
+}
+
+/// Runs the register algorithm. Returns `None` if it declines.
+fn try_registers(
+    history: &mut KeyHistory<'_>,
+    coarse: Option<&mut CoarseTimes>,
+    policy: AmbiguityPolicy,
+    attempts: &mut Attempts,
     options: &Options<'_>,
     budget: &mut Budget<'_>,
-) -> (Decision, Vec<Call<S>>) {
-    let decided = |decision| (decision, Vec::new());
-    let key = history.key.clone();
-    let mut first_search = (SearchOutcome::Halted(Halt::Steps), Progress::default());
-    for policy in [AmbiguityPolicy::Decline, AmbiguityPolicy::Guess] {
-        let blocks = |history: &KeyHistory<S>, certify, budget: &mut Budget<'_>| {
-            blocks::decide_with(policy, history, u64::MAX, certify, budget)
-        };
-        let calls_of = KeyHistory::calls_mut;
-        match run_algorithm(
-            initial,
-            &mut history,
-            calls_of,
-            coarse.as_mut(),
-            blocks,
-            options,
-            budget,
-        ) {
-            Err(halt) => {
-                return halted(budget, key, history.calls, (halt, declined, first_search.1));
-            }
+) -> Result<Option<Decision>, Halt> {
+    let blocks: Algorithm<'_> =
+        &|history, certify, budget| blocks::decide_with(policy, history, u64::MAX, certify, budget);
+    Ok(match run_algorithm(history, coarse, blocks, options, budget)? {
+        Finding::Declined(why) => {
             // If both algorithms declined, keep the specialised algorithm's reason, which is more
             // useful.
-            Ok(Finding::Declined(why)) => {
-                declined = declined.filter(|reason| *reason != NO_ALGORITHM).or(Some(why));
-            }
-            Ok(Finding::Legal { by, order }) => {
-                return decided(legal(&history.calls, by, &order, options));
-            }
-            Ok(Finding::Illegal { by, calls }) => {
-                let stuck = first_search.1.stuck;
-                return decided(prove_conflict(
-                    &mut history,
-                    policy,
-                    (by, calls),
-                    stuck,
-                    options,
-                    budget,
-                ));
-            }
+            attempts.declined =
+                attempts.declined.filter(|reason| *reason != NO_ALGORITHM).or(Some(why));
+            None
         }
-        if policy == AmbiguityPolicy::Guess {
-            break;
+        Finding::Legal { by, order } => Some(legal(history, by, &order, options)),
+        Finding::Illegal { by, calls } => {
+            let stuck = attempts.progress.stuck;
+            Some(prove_conflict(history, policy, (by, calls), stuck, options, budget))
         }
-        // A short search decides most histories.
-        match search_briefly(&mut history, coarse.as_mut(), budget) {
-            Ok((SearchOutcome::Legal(order), _)) => {
-                return decided(legal(&history.calls, SEARCH, &order, options));
-            }
-            Ok((SearchOutcome::Illegal, progress)) if coarse.is_none() => {
-                let stuck = progress.stuck;
-                return decided(proof::from_search(&mut history, stuck, None, options, budget));
-            }
-            Ok((SearchOutcome::Halted(halt), progress)) if halt != Halt::Steps => {
-                return halted(budget, key, history.calls, (halt, declined, progress));
-            }
-            Ok(undecided) => first_search = undecided,
-            Err(halt) => {
-                return halted(budget, key, history.calls, (halt, declined, first_search.1));
-            }
-        }
-    }
-    match search_fully(&mut history, coarse.as_mut(), first_search, options, budget) {
-        (SearchOutcome::Legal(order), ..) => {
-            decided(legal(&history.calls, SEARCH, &order, options))
-        }
-        (SearchOutcome::Illegal, progress, counterexample) => {
-            let stuck = progress.stuck;
-            decided(proof::from_search(&mut history, stuck, counterexample, options, budget))
-        }
-        (SearchOutcome::Halted(halt), progress, _) => {
-            halted(budget, key, history.calls, (halt, declined, progress))
-        }
-    }
+    })
 }
 
 /// Builds a counterexample from a conflict that the register algorithm found. If a short search was
 /// blocked at the call `stuck`, the calls around it are tried first: with repeated values, finding
 /// the earliest conflict would need several full searches.
-fn prove_conflict<S: Spec>(
-    history: &mut KeyHistory<S>,
+fn prove_conflict(
+    history: &mut KeyHistory<'_>,
     policy: AmbiguityPolicy,
     conflict: proof::Conflict,
     stuck: Option<u32>,
@@ -181,60 +178,34 @@ fn prove_conflict<S: Spec>(
     }
 }
 
-/// Runs a fast algorithm on the calls that `calls_of` returns. With a coarse clock, it runs with
-/// refined timestamps first, and then with the recorded ones if that gave no legal order. See
-/// [`crate::coarse`].
-fn run_algorithm<S: Spec, T>(
-    initial: &S,
-    subject: &mut T,
-    calls_of: fn(&mut T) -> &mut Vec<Call<S>>,
+/// A fast algorithm. Its second argument says whether a legal order is required.
+type Algorithm<'a> = &'a dyn Fn(&KeyHistory<'_>, bool, &mut Budget<'_>) -> Result<Finding, Halt>;
+
+/// Runs a fast algorithm. With a coarse clock, it runs with refined timestamps first, and then with
+/// the recorded ones if that gave no legal order. See [`crate::key::coarse`].
+fn run_algorithm(
+    history: &mut KeyHistory<'_>,
     coarse: Option<&mut CoarseTimes>,
-    algorithm: impl Fn(&T, bool, &mut Budget<'_>) -> Result<Finding, Halt>,
+    algorithm: Algorithm<'_>,
     options: &Options<'_>,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
     let Some(CoarseTimes { successors, refined }) = coarse else {
-        return algorithm(subject, options.certify, budget);
+        return algorithm(history, options.certify, budget);
     };
-    refined.swap_times(calls_of(subject));
-    let found = algorithm(subject, options.certify, budget);
-    refined.swap_times(calls_of(subject));
-    if let Finding::Legal { .. } = found.as_ref().map_err(|halt| *halt)? {
-        return found;
+    history.swap_times(refined);
+    let found = algorithm(history, options.certify, budget);
+    history.swap_times(refined);
+    if let legal @ Finding::Legal { .. } = found? {
+        return Ok(legal);
     }
-    match algorithm(subject, true, budget)? {
-        Finding::Legal { by, order } => {
-            let order = repair(initial, calls_of(subject), successors, order, budget)?;
-            Ok(order.map_or(Finding::Declined(NO_ORDER_BY_PROCESS), |order| Finding::Legal {
-                by,
-                order,
-            }))
-        }
-        other => Ok(other),
-    }
-}
-
-/// Returns the result for a key that was not decided within the budget. It says why the check
-/// ended, why no fast algorithm decided, and how far the search got.
-fn halted<S: Spec>(
-    budget: &Budget<'_>,
-    key: Option<String>,
-    calls: Vec<Call<S>>,
-    (halt, declined, progress): (Halt, Option<&'static str>, Progress),
-) -> (Decision, Vec<Call<S>>) {
-    let answered = calls.iter().filter(|call| call.answer.is_some()).count();
-    let unknown = Decision::Unknown(UnknownKey {
-        key,
-        reason: budget.explain(halt),
-        halt: Some(halt),
-        declined,
-        explored: progress.explored,
-        reached: format!(
-            "{} of {answered} answered operations were put in order",
-            progress.returns
-        ),
-    });
-    (unknown, calls)
+    Ok(match algorithm(history, true, budget)? {
+        Finding::Legal { by, order } => match history.calls.repair(successors, order, budget)? {
+            Some(order) => Finding::Legal { by, order },
+            None => Finding::Declined(NO_ORDER_BY_PROCESS),
+        },
+        other => other,
+    })
 }
 
 /// The base step limit of a short search.
@@ -243,17 +214,17 @@ const SHORT_SEARCH_STEPS: u64 = 50_000;
 const SHORT_SEARCH_STEPS_PER_CALL: u64 = 20;
 
 /// Returns the step limit of a short search.
-fn short_search_steps<S: Spec>(history: &KeyHistory<S>) -> u64 {
+fn short_search_steps(history: &KeyHistory<'_>) -> u64 {
     SHORT_SEARCH_STEPS + SHORT_SEARCH_STEPS_PER_CALL * history.calls.len() as u64
 }
 
 /// Searches all calls with a limit of `most` steps.
-fn search_all<S: Spec>(
-    history: &KeyHistory<S>,
+fn search_all(
+    history: &KeyHistory<'_>,
     most: u64,
     budget: &mut Budget<'_>,
 ) -> Result<(SearchOutcome, Progress), Halt> {
-    let all: Vec<u32> = (0..history.calls.len() as u32).collect();
+    let all = history.places();
     let problem = Problem::new(history, &all, u64::MAX);
     budget.with_reserved(history.bytes() + problem.bytes(), |budget| {
         let found = budget.at_most(most, |budget| search(history, &problem, Rules::ALL, budget));
@@ -262,21 +233,9 @@ fn search_all<S: Spec>(
     })
 }
 
-/// Runs a short search. With a coarse clock, it searches the refined calls (see [`crate::coarse`]).
-/// A legal order of the refined calls is legal for the history. But if there is none, the history
-/// may still be legal.
-fn search_briefly<S: Spec>(
-    history: &mut KeyHistory<S>,
-    coarse: Option<&mut CoarseTimes>,
-    budget: &mut Budget<'_>,
-) -> Result<(SearchOutcome, Progress), Halt> {
-    let few = short_search_steps(history);
-    search_refined(history, coarse, few, budget)
-}
-
 /// Searches the refined calls if the clock was coarse, and otherwise the unchanged calls.
-fn search_refined<S: Spec>(
-    history: &mut KeyHistory<S>,
+fn search_refined(
+    history: &mut KeyHistory<'_>,
     coarse: Option<&mut CoarseTimes>,
     most: u64,
     budget: &mut Budget<'_>,
@@ -296,8 +255,8 @@ fn search_refined<S: Spec>(
 /// search was blocked. This is enough for most illegal histories. For example, the last few calls
 /// prove that a read is stale, but the full search would first have to exhaust every order before
 /// the read.
-fn search_fully<S: Spec>(
-    history: &mut KeyHistory<S>,
+fn search_fully(
+    history: &mut KeyHistory<'_>,
     mut coarse: Option<&mut CoarseTimes>,
     first_search: (SearchOutcome, Progress),
     options: &Options<'_>,
@@ -352,8 +311,8 @@ fn search_fully<S: Spec>(
 }
 
 /// Looks for a counterexample near the call at which a search was blocked.
-fn guess_counterexample<S: Spec>(
-    history: &mut KeyHistory<S>,
+fn guess_counterexample(
+    history: &mut KeyHistory<'_>,
     stuck: u32,
     few: u64,
     options: &Options<'_>,
@@ -365,12 +324,12 @@ fn guess_counterexample<S: Spec>(
     Ok(budget.at_most(few, |budget| shrink::guess_counterexample(history, stuck, budget, options)))
 }
 
-fn legal<S: Spec>(
-    calls: &[Call<S>],
+fn legal(
+    history: &KeyHistory<'_>,
     by: &'static str,
     order: &[u32],
     options: &Options<'_>,
 ) -> Decision {
-    let name = |place: &u32| calls[*place as usize].index;
+    let name = |place: &u32| history.calls.index(*place);
     Decision::Valid { by, order: options.certify.then(|| order.iter().map(name).collect()) }
 }

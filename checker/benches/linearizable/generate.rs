@@ -17,10 +17,10 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// The number of clock ticks per unit of time. It is large enough to make equal timestamps rare.
-const TICKS_PER_UNIT: f64 = 1_000.0;
-/// The mean duration of a call, in units.
-const MEAN_UNITS: f64 = 50.0;
+/// The shortest duration of a call, in clock ticks. It is large enough to make equal timestamps rare.
+const SHORTEST_TICKS: f64 = 1_000.0;
+/// How much longer than the shortest call an average call takes, as a multiple of the shortest.
+const MEAN_EXTRA: f64 = 50.0;
 
 /// A random number generator with a seed.
 pub(crate) struct Random(ChaCha8Rng);
@@ -39,7 +39,7 @@ impl Random {
     pub(crate) fn call_duration(&mut self) -> u64 {
         const STEPS: u64 = 1 << 53;
         let unit = self.below(STEPS) as f64 / STEPS as f64;
-        ((1.0 - MEAN_UNITS * (1.0 - unit).ln()) * TICKS_PER_UNIT) as u64
+        ((1.0 - MEAN_EXTRA * (1.0 - unit).ln()) * SHORTEST_TICKS) as u64
     }
 }
 

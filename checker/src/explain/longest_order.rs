@@ -5,24 +5,25 @@
 //! the search finds an order of everything before the last answer. That order is legal, but may not
 //! be the longest.
 
+use crate::Options;
 use crate::budget::{Budget, Limits};
 use crate::hash::Table;
-use crate::key_history::KeyHistory;
+use crate::key::{KeyHistory, StateId, StateSpace};
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
-use crate::{Options, Spec};
 
 /// A legal order.
-pub(crate) struct LongestOrder<S> {
+#[derive(Default)]
+pub(crate) struct LongestOrder {
     /// The order, as indexes into [`KeyHistory::calls`].
     pub(crate) order: Vec<u32>,
     /// The initial state, and the state after each operation of the order.
-    pub(crate) states: Vec<S>,
+    pub(crate) states: Vec<StateId>,
     /// Whether all orders were tried. If so, no legal order is longer.
     pub(crate) complete: bool,
     /// Other orders of the same length, each with its final state. They contain different
     /// operations or end in a different state.
-    pub(crate) others: Vec<(Vec<u32>, S)>,
+    pub(crate) others: Vec<(Vec<u32>, StateId)>,
 }
 
 /// The maximum number of operations for which all orders are tried.
@@ -36,94 +37,73 @@ const MOST_OTHERS: usize = 7;
 /// operations and the resulting state.
 const MOST_VISITS: usize = 200_000;
 
-/// Finds the longest legal order of some of `calls`.
-pub(crate) fn longest_order<S: Spec>(
-    history: &KeyHistory<S>,
+/// Finds the longest legal order of some of `calls`. Its states are numbered in `space`.
+pub(crate) fn longest_order(
+    history: &KeyHistory<'_>,
+    space: &mut dyn StateSpace,
     calls: &[u32],
     options: &Options<'_>,
-) -> LongestOrder<S> {
+) -> LongestOrder {
     if calls.len() <= ALL_ORDERS_UP_TO {
-        let mut orders = OrderSearch::new(history, calls);
-        orders.extend(0, &mut vec![history.states[0].clone()], &mut Vec::new());
+        let mut orders = OrderSearch::new(history, space, calls);
+        orders.extend(0, &mut vec![0], &mut Vec::new());
         let complete = orders.seen.len() < MOST_VISITS;
         return LongestOrder { complete, ..orders.best };
     }
     let steps = options.limits.steps.min(MOST_STEPS);
     let mut budget = Budget::new(Limits { steps, ..options.limits }, options.stop);
-    let last = calls
-        .iter()
-        .filter_map(|place| history.calls[*place as usize].answer.as_ref())
-        .map(|answer| answer.end)
-        .max()
-        .unwrap_or(0);
-    let problem = Problem::new(history, calls, last.saturating_sub(1));
-    match search(history, &problem, Rules::ALL, &mut budget).0 {
-        SearchOutcome::Legal(order) => replay(history, order),
-        SearchOutcome::Illegal | SearchOutcome::Halted(_) => replay(history, Vec::new()),
-    }
-}
-
-fn replay<S: Spec>(history: &KeyHistory<S>, order: Vec<u32>) -> LongestOrder<S> {
-    let mut states = vec![history.states[0].clone()];
-    for place in &order {
-        let call = &history.calls[*place as usize];
-        let mut state = states[states.len() - 1].clone();
-        match &call.answer {
-            // `is_valid_step` uses the recorded answer, which may contain more than `invoke` would
-            // return, such as a token.
-            Some(answer) => {
-                state.is_valid_step(&call.op, &answer.ret);
-            }
-            None => drop(state.invoke(&call.op)),
-        }
-        states.push(state);
+    let problem = Problem::new(history, calls, history.last_end(calls).saturating_sub(1));
+    let order = match search(history, &problem, Rules::ALL, &mut budget).0 {
+        SearchOutcome::Legal(order) => order,
+        SearchOutcome::Illegal | SearchOutcome::Halted(_) => Vec::new(),
+    };
+    let mut states = vec![0];
+    for &place in &order {
+        states.push(space.apply(states[states.len() - 1], place));
     }
     LongestOrder { order, states, complete: false, others: Vec::new() }
 }
 
-struct OrderSearch<'a, S: Spec> {
-    history: &'a KeyHistory<S>,
+struct OrderSearch<'a> {
+    history: &'a KeyHistory<'a>,
+    space: &'a mut dyn StateSpace,
     calls: &'a [u32],
     /// The predecessors of each call, as a bit mask.
     before: Vec<u32>,
-    seen: Table<(u32, S), ()>,
+    seen: Table<(u32, StateId), ()>,
     score: (usize, std::cmp::Reverse<usize>),
-    best: LongestOrder<S>,
+    best: LongestOrder,
 }
 
-impl<'a, S: Spec> OrderSearch<'a, S> {
-    fn new(history: &'a KeyHistory<S>, calls: &'a [u32]) -> Self {
+impl<'a> OrderSearch<'a> {
+    fn new(history: &'a KeyHistory<'a>, space: &'a mut dyn StateSpace, calls: &'a [u32]) -> Self {
         let before = calls
             .iter()
             .map(|call| {
                 (0..calls.len())
-                    .filter(|other| history.precedes(calls[*other] as usize, *call as usize))
+                    .filter(|other| history.precedes(calls[*other], *call))
                     .fold(0, |set, other| set | 1 << other)
             })
             .collect();
         Self {
             history,
+            space,
             calls,
             before,
             seen: Table::default(),
             score: (0, std::cmp::Reverse(usize::MAX)),
-            best: LongestOrder {
-                order: Vec::new(),
-                states: vec![history.states[0].clone()],
-                complete: false,
-                others: Vec::new(),
-            },
+            best: LongestOrder::default(),
         }
     }
 
     /// Extends an order in every possible way. The recursion depth is the number of calls, which is
     /// small.
-    fn extend(&mut self, done: u32, states: &mut Vec<S>, order: &mut Vec<u32>) {
-        let state = states[states.len() - 1].clone();
-        if self.seen.len() >= MOST_VISITS || self.seen.insert((done, state.clone()), ()).is_some() {
+    fn extend(&mut self, done: u32, states: &mut Vec<StateId>, order: &mut Vec<u32>) {
+        let state = states[states.len() - 1];
+        if self.seen.len() >= MOST_VISITS || self.seen.insert((done, state), ()).is_some() {
             return;
         }
-        let is_answered = |place: &&u32| self.history.calls[**place as usize].answer.is_some();
+        let is_answered = |place: &&u32| self.history.span(**place).end.is_some();
         let answered = order.iter().filter(is_answered).count();
         let score = (answered, std::cmp::Reverse(order.len()));
         if score > self.score {
@@ -131,21 +111,14 @@ impl<'a, S: Spec> OrderSearch<'a, S> {
             let (order, states) = (order.clone(), states.clone());
             self.best = LongestOrder { order, states, complete: false, others: Vec::new() };
         } else if score == self.score && !order.is_empty() && self.best.others.len() < MOST_OTHERS {
-            self.best.others.push((order.clone(), state.clone()));
+            self.best.others.push((order.clone(), state));
         }
         for (bit, &place) in self.calls.iter().enumerate() {
             if done >> bit & 1 == 1 || self.before[bit] & !done != 0 {
                 continue;
             }
-            let call = &self.history.calls[place as usize];
-            let mut tried = state.clone();
-            let next = match &call.answer {
-                None => state.successors(&call.op),
-                Some(answer) if tried.is_valid_step(&call.op, &answer.ret) => vec![tried],
-                Some(_) => Vec::new(),
-            };
-            for after in next {
-                if call.answer.is_none() && after == state {
+            for after in self.space.successors(state, place, true).0 {
+                if after == state && self.history.span(place).end.is_none() {
                     continue;
                 }
                 states.push(after);

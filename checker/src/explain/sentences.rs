@@ -1,9 +1,8 @@
 //! Describes a counterexample in sentences.
 
-use super::{blocked, describe, longest_order::LongestOrder, needed_state, resulting_state};
-use crate::key_history::{Effect, KeyHistory, StateId};
+use crate::key::{Effect, KeyHistory, StateId};
 use crate::shrink::Counterexample;
-use crate::{Blocked, Call, Coordinates, Leaves, Options, Spec};
+use crate::{Blocked, Coordinates, Leaves, Needs, Options, sort};
 use std::collections::BTreeMap;
 
 /// The maximum number of sentences about real-time precedence. More would not help the reader.
@@ -11,13 +10,24 @@ const MOST_FACTS: usize = 8;
 /// The maximum number of alternative orders of the same length to describe.
 const MOST_OTHERS: usize = 2;
 
+/// A legal order of some operations of a counterexample that no other operation can extend.
+pub(super) struct DeadEnd {
+    /// The order, as indexes into [`KeyHistory::calls`].
+    pub(super) order: Vec<u32>,
+    /// The description of the state after the order.
+    pub(super) state: String,
+    /// The operations that could come next in real time, with their indexes.
+    pub(super) blocked: Vec<(u32, Blocked)>,
+}
+
 /// Returns the explanation: which operations had finished before others started, which have an
-/// unknown outcome, which cannot come next, and the conclusion.
-pub(super) fn sentences<S: Spec>(
-    history: &KeyHistory<S>,
+/// unknown outcome, which cannot come next, and the conclusion. `is_longest` says whether `found`
+/// is known to be the longest legal order. `others` are equally long.
+pub(super) fn sentences(
+    history: &KeyHistory<'_>,
     counterexample: &Counterexample,
-    found: &LongestOrder<S>,
-    blocked: &[(u32, Blocked)],
+    (found, is_longest): (&DeadEnd, bool),
+    others: &[DeadEnd],
     options: &Options<'_>,
 ) -> Vec<String> {
     let names = names(history, counterexample, options);
@@ -25,13 +35,13 @@ pub(super) fn sentences<S: Spec>(
     let mut sentences: Vec<String> = earlier(history).into_iter().collect();
     sentences.extend(writer.precedences());
     sentences.extend(writer.unknown());
-    sentences.extend(writer.order());
-    for (place, blocked) in blocked {
+    sentences.extend(writer.order(is_longest));
+    for (place, blocked) in &found.blocked {
         let name = writer.name(*place);
         sentences.push(format!("{name} cannot follow: it {}.", blocked.why));
         sentences.extend(writer.no_way_back(*place));
     }
-    sentences.extend(writer.others());
+    sentences.extend(others.iter().take(MOST_OTHERS).map(|other| writer.other(other)));
     sentences.push(match counterexample.calls.len() {
         1 => "So no order is legal.".to_owned(),
         count => format!("So no order of these {count} operations is legal."),
@@ -41,9 +51,9 @@ pub(super) fn sentences<S: Spec>(
 
 /// Describes the start state of the counterexample. Returns `None` if no earlier operations were
 /// omitted.
-fn earlier<S: Spec>(history: &KeyHistory<S>) -> Option<String> {
-    let state = history.states[0].describe_state();
-    let who = match history.earlier {
+fn earlier(history: &KeyHistory<'_>) -> Option<String> {
+    let state = history.calls.describe_state(0);
+    let who = match history.calls.earlier() {
         0 => return None,
         1 => "1 operation that began earlier is".to_owned(),
         many => format!("{many} operations that began earlier are"),
@@ -53,14 +63,14 @@ fn earlier<S: Spec>(history: &KeyHistory<S>) -> Option<String> {
 
 /// Describes each operation with its client and node: `write 3 (c5 → n2)`. Duplicate descriptions
 /// are numbered in order of invocation: `write 3 (c5 → n2, 1 of 2)`.
-fn names<S: Spec>(
-    history: &KeyHistory<S>,
+fn names(
+    history: &KeyHistory<'_>,
     counterexample: &Counterexample,
     options: &Options<'_>,
 ) -> Vec<String> {
     let facts = |place: &u32| {
-        let label = (options.label)(history.calls[*place as usize].index);
-        (describe(history, *place), label)
+        let label = (options.label)(history.calls.index(*place));
+        (history.calls.describe(*place), label)
     };
     let described: Vec<(String, Option<String>)> = counterexample.calls.iter().map(facts).collect();
     let name = |(nth, one): (usize, &(String, Option<String>))| {
@@ -79,17 +89,14 @@ fn names<S: Spec>(
 }
 
 /// Summarises a counterexample that is too large to be explained step by step.
-pub(super) fn summary<S: Spec>(
-    history: &KeyHistory<S>,
-    counterexample: &Counterexample,
-) -> Vec<String> {
+pub(super) fn summary(history: &KeyHistory<'_>, counterexample: &Counterexample) -> Vec<String> {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for place in &counterexample.calls {
-        *counts.entry(describe(history, *place)).or_default() += 1;
+        *counts.entry(history.calls.describe(*place)).or_default() += 1;
     }
     let kinds = counts.len();
     let mut counts: Vec<(String, usize)> = counts.into_iter().collect();
-    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    sort::by_key(&mut counts, |(_, count)| !(*count as u64));
     let mut described: Vec<String> = counts
         .into_iter()
         .take(MOST_FACTS)
@@ -104,12 +111,14 @@ pub(super) fn summary<S: Spec>(
     let last = counterexample
         .calls
         .iter()
-        .filter(|place| history.calls[**place as usize].answer.is_some())
-        .max_by_key(|place| history.calls[**place as usize].answer.as_ref().map(|a| a.end));
+        .filter(|place| history.span(**place).end.is_some())
+        .max_by_key(|place| history.span(**place).end);
     let mut sentences: Vec<String> = earlier(history).into_iter().collect();
     sentences.push(format!("The operations are {}.", described.join(", ")));
     sentences.extend(
-        last.map(|place| format!("The last of them to end was {}.", describe(history, *place))),
+        last.map(|place| {
+            format!("The last of them to end was {}.", history.calls.describe(*place))
+        }),
     );
     sentences
         .push(format!("No order of these {} operations is legal.", counterexample.calls.len()));
@@ -117,20 +126,16 @@ pub(super) fn summary<S: Spec>(
 }
 
 /// Writes the sentences for one counterexample.
-struct SentenceWriter<'a, S: Spec> {
-    history: &'a KeyHistory<S>,
+struct SentenceWriter<'a> {
+    history: &'a KeyHistory<'a>,
     counterexample: &'a Counterexample,
-    found: &'a LongestOrder<S>,
+    found: &'a DeadEnd,
     options: &'a Options<'a>,
     /// The description of each call of the counterexample, with its client and node.
     names: Vec<String>,
 }
 
-impl<S: Spec> SentenceWriter<'_, S> {
-    fn call(&self, place: u32) -> &Call<S> {
-        &self.history.calls[place as usize]
-    }
-
+impl SentenceWriter<'_> {
     /// Returns the description of an operation of the counterexample, with its client and node.
     fn name(&self, place: u32) -> &str {
         self.counterexample.calls.binary_search(&place).map_or("", |call| &self.names[call])
@@ -139,7 +144,7 @@ impl<S: Spec> SentenceWriter<'_, S> {
     /// Describes the real-time order of the operations. Pairs that follow by transitivity are
     /// omitted.
     fn precedences(&self) -> Vec<String> {
-        let precedes = |a: u32, b: u32| self.history.precedes(a as usize, b as usize);
+        let precedes = |a: u32, b: u32| self.history.precedes(a, b);
         let calls = &self.counterexample.calls;
         let mut pairs = Vec::new();
         for &b in calls {
@@ -157,8 +162,8 @@ impl<S: Spec> SentenceWriter<'_, S> {
     }
 
     fn precedence(&self, a: u32, b: u32) -> String {
-        let end = self.call(a).answer.as_ref().map_or(0, |answer| answer.end);
-        let gap = self.call(b).start.saturating_sub(end);
+        let end = self.history.span(a).end.unwrap_or(0);
+        let gap = self.history.span(b).start.saturating_sub(end);
         let (first, second) = (self.name(a), self.name(b));
         match self.options.coordinates {
             Coordinates::Nanoseconds => {
@@ -170,7 +175,7 @@ impl<S: Spec> SentenceWriter<'_, S> {
 
     /// Describes the operations of unknown outcome.
     fn unknown(&self) -> Vec<String> {
-        let unknown = |place: &&u32| self.call(**place).answer.is_none();
+        let unknown = |place: &&u32| self.history.span(**place).end.is_none();
         let tell = |place: &u32| {
             format!(
                 "The outcome of {} is unknown: it may have happened at any time after it began, or never.",
@@ -181,38 +186,31 @@ impl<S: Spec> SentenceWriter<'_, S> {
     }
 
     /// Describes the longest legal order that was found.
-    fn order(&self) -> Option<String> {
-        let leaves = self.found.states.last()?.describe_state();
-        let order: Vec<String> =
-            self.found.order.iter().map(|place| describe(self.history, *place)).collect();
-        Some(match (order.is_empty(), self.found.complete) {
+    fn order(&self, is_longest: bool) -> Option<String> {
+        let (order, leaves) = (self.listed(&self.found.order), &self.found.state);
+        Some(match (self.found.order.is_empty(), is_longest) {
             (true, true) => format!("Nothing can come first: the state is {leaves}."),
             (true, false) => return None,
-            (false, true) => {
-                format!("The longest legal order is {}; it leaves {leaves}.", order.join(", then "))
-            }
+            (false, true) => format!("The longest legal order is {order}; it leaves {leaves}."),
             (false, false) => {
-                format!(
-                    "A legal order of some of them is {}; it leaves {leaves}.",
-                    order.join(", then ")
-                )
+                format!("A legal order of some of them is {order}; it leaves {leaves}.")
             }
         })
     }
 
-    /// Describes other legal orders of the same length.
-    fn others(&self) -> Vec<String> {
-        let tell = |(order, state): &(Vec<u32>, S)| {
-            let texts: Vec<String> =
-                order.iter().map(|place| describe(self.history, *place)).collect();
-            let reasons: Vec<String> =
-                blocked(self.history, &self.counterexample.calls, order, Some(state))
-                    .iter()
-                    .map(|(place, blocked)| format!("{} {}", self.name(*place), blocked.why))
-                    .collect();
-            format!("{} gets equally far: {}.", texts.join(", then "), reasons.join("; "))
-        };
-        self.found.others.iter().take(MOST_OTHERS).map(tell).collect()
+    /// Describes another legal order of the same length.
+    fn other(&self, other: &DeadEnd) -> String {
+        let reason =
+            |(place, blocked): &(u32, Blocked)| format!("{} {}", self.name(*place), blocked.why);
+        let reasons: Vec<String> = other.blocked.iter().map(reason).collect();
+        format!("{} gets equally far: {}.", self.listed(&other.order), reasons.join("; "))
+    }
+
+    /// Lists the operations of an order.
+    fn listed(&self, order: &[u32]) -> String {
+        let texts: Vec<String> =
+            order.iter().map(|place| self.history.calls.describe(*place)).collect();
+        texts.join(", then ")
     }
 
     /// Explains why no remaining operation can restore the state that a blocked operation needs.
@@ -221,7 +219,7 @@ impl<S: Spec> SentenceWriter<'_, S> {
     fn no_way_back(&self, place: u32) -> Option<String> {
         let needed = needed_state(self.history, place)?;
         let is_unclear = |effect: &Effect| effect.leaves() == Leaves::Unclear;
-        if self.history.earlier > 0 || self.history.effects.iter().any(is_unclear) {
+        if self.history.calls.earlier() > 0 || self.history.effects.iter().any(is_unclear) {
             return None;
         }
         let leaves = |other: &&u32| resulting_state(self.history, **other) == Some(needed);
@@ -234,7 +232,7 @@ impl<S: Spec> SentenceWriter<'_, S> {
         if !to_come.is_empty() {
             return None;
         }
-        let state = self.history.states[needed as usize].describe_state();
+        let state = self.history.calls.describe_state(needed);
         Some(match &done[..] {
             // State 0 is the initial state.
             [] if needed == 0 => {
@@ -265,9 +263,9 @@ impl<S: Spec> SentenceWriter<'_, S> {
     /// Returns whether any call on the key, in the counterexample or not, leads to `state` and
     /// started before the call at `place` ended.
     fn may_have_occurred(&self, place: u32, state: StateId) -> bool {
-        let end = self.call(place).answer.as_ref().map_or(u64::MAX, |answer| answer.end);
+        let end = self.history.span(place).end.unwrap_or(u64::MAX);
         (0..self.history.calls.len() as u32)
-            .take_while(|other| self.call(*other).start <= end)
+            .take_while(|other| self.history.span(*other).start <= end)
             .any(|other| resulting_state(self.history, other) == Some(state))
     }
 
@@ -278,9 +276,26 @@ impl<S: Spec> SentenceWriter<'_, S> {
             .calls
             .iter()
             .copied()
-            .filter(|other| self.history.precedes(*other as usize, place as usize))
+            .filter(|other| self.history.precedes(*other, place))
             .filter(|other| resulting_state(self.history, *other).is_some())
-            .max_by_key(|other| self.call(*other).start)
+            .max_by_key(|other| self.history.span(*other).start)
+    }
+}
+
+/// Returns the state that an answered operation needs, if it needs exactly one.
+fn needed_state(history: &KeyHistory<'_>, place: u32) -> Option<StateId> {
+    history.span(place).end?;
+    match history.effects[place as usize].needs() {
+        Needs::Exactly(state) => Some(state),
+        Needs::Nothing | Needs::AnythingBut(_) | Needs::Unclear => None,
+    }
+}
+
+/// Returns the state after an operation, if it is always the same.
+fn resulting_state(history: &KeyHistory<'_>, place: u32) -> Option<StateId> {
+    match history.effects[place as usize].leaves() {
+        Leaves::Always(state) => Some(state),
+        Leaves::Unchanged | Leaves::Unclear => None,
     }
 }
 

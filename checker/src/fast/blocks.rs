@@ -57,10 +57,10 @@ mod mismatch;
 mod order;
 mod sources;
 
+use crate::Finding;
 use crate::budget::{Budget, Halt};
 use crate::fast::zones::arrange;
-use crate::key_history::KeyHistory;
-use crate::{Finding, Spec};
+use crate::key::KeyHistory;
 use grouping::Blocks;
 use history::RegisterHistory;
 use sources::{SEVERAL_SOURCES, Sources, find_sources};
@@ -99,8 +99,8 @@ pub(crate) enum AmbiguityPolicy {
 /// Checks whether the history up to and including the time `horizon` is linearizable. An illegal
 /// finding lists the conflicting calls, but may omit calls that the conflict depends on. A legal
 /// finding may have an empty order unless `certify` is set.
-pub(crate) fn decide<S: Spec>(
-    key_history: &KeyHistory<S>,
+pub(crate) fn decide(
+    key_history: &KeyHistory<'_>,
     horizon: u64,
     certify: bool,
     budget: &mut Budget<'_>,
@@ -109,9 +109,9 @@ pub(crate) fn decide<S: Spec>(
 }
 
 /// Like [`decide`], with the given policy.
-pub(crate) fn decide_with<S: Spec>(
+pub(crate) fn decide_with(
     policy: AmbiguityPolicy,
-    key_history: &KeyHistory<S>,
+    key_history: &KeyHistory<'_>,
     horizon: u64,
     certify: bool,
     budget: &mut Budget<'_>,

@@ -44,6 +44,7 @@
 
 use super::layers::Span;
 use crate::budget::{Budget, Halt};
+use crate::sort;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -105,7 +106,7 @@ impl AppendOnlyHistory {
         budget: &mut Budget<'_>,
     ) -> Result<Self, Halt> {
         budget.spend((shown.len() + appends.len() + reads.len()) as u64)?;
-        reads.sort_by_key(|read| read.span.end);
+        sort::by_key(&mut reads, |read| read.span.end);
         let mut events = Vec::with_capacity(2 * (appends.len() + reads.len()));
         for (place, Append { span, .. }) in (0..).zip(&appends) {
             events.push((span.start, Event::AppendStarts(place)));

@@ -21,6 +21,7 @@ use super::layers::{LayerOrderResult, LayeredCall, Span, arrange, illegal};
 use super::lookup::AddLookup;
 use crate::Finding;
 use crate::budget::{Budget, Halt};
+use crate::sort;
 
 const NAME: &str = "list";
 
@@ -40,7 +41,7 @@ pub(crate) fn list<T: Ord>(
     budget.spend((appends.len() + initial.len()) as u64)?;
     let mut initial_elements: Vec<&T> = initial.iter().collect();
     initial_elements.sort_unstable();
-    reads.sort_by_key(|(span, _)| span.end);
+    sort::by_key(&mut reads, |(span, _)| span.end);
     let longest = longest_read(initial, &reads, budget)?;
     let appends = match AddLookup::new(appends, |element| {
         initial_elements.binary_search(&element).is_ok()

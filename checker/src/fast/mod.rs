@@ -23,3 +23,8 @@ pub(crate) mod set;
 pub(crate) mod string;
 pub(crate) mod unordered_queue;
 pub(crate) mod zones;
+
+/// The reason to decline a history in which, for example, a read returned the answer to a write.
+pub(crate) const MISMATCHED_RESULT: &str = "a result does not match the type of its operation";
+/// The reason to decline a call whose start or end is invalid.
+const INVALID_SPAN: &str = "an operation ends before it starts, or its timestamp is too large";

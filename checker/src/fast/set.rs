@@ -31,7 +31,7 @@ use super::lookup::AddLookup;
 use crate::budget::{Budget, Halt};
 use crate::specs::register::Value;
 use crate::specs::set::{Op, Ret, Set};
-use crate::{Call, Finding, SequentialSpec};
+use crate::{Call, Finding, SequentialSpec, sort};
 use fit::{FitResult, fit};
 use history::SetHistory;
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,7 +59,7 @@ pub(crate) fn set<T: Ord>(
     let Ok(adds) = AddLookup::new(adds, |element| initial.contains(element)) else {
         return Ok(Finding::Declined("an element is added more than once"));
     };
-    reads.sort_by_key(|(span, _)| span.end);
+    sort::by_key(&mut reads, |(span, _)| span.end);
     let history = GrowOnlyHistory { initial, adds, reads };
     let chain = match history.chain(budget)? {
         Ok(chain) => chain,

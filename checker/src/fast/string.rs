@@ -45,7 +45,7 @@ pub(crate) mod unexplained;
 use super::layers::{Span, illegal};
 use super::{blocks, list};
 use crate::budget::{Budget, Halt};
-use crate::key_history::KeyHistory;
+use crate::key::{KeyHistory, erase};
 use crate::proof::MOST_CONFIRMED;
 use crate::specs::register::{self, Register};
 use crate::specs::string::{Op, Ret, Text};
@@ -127,9 +127,8 @@ fn decide(calls: &[Call<Text>], certify: bool, budget: &mut Budget<'_>) -> Resul
         return Ok(Finding::Declined(REPEATED_TEXT_REASON));
     };
     let register = as_register(&observed, &origins, budget)?;
-    let initial = Register(Some(EMPTY));
-    let key_history =
-        KeyHistory::new(&initial, None, register, budget).map_err(|(halt, _)| halt)?;
+    let mut key_history = KeyHistory::new(None, erase(Register(Some(EMPTY)), 0, register));
+    key_history.compute_effects(budget)?;
     match blocks::decide(&key_history, u64::MAX, certify, budget)? {
         Finding::Legal { order, .. } => Ok(Finding::Legal { by: NAME, order }),
         Finding::Illegal { calls, .. } => proof(&observed, &origins, calls, budget),

@@ -27,9 +27,10 @@
 //! The algorithm takes two sorts and a few passes over the calls: O(n log n) time and linear
 //! memory.
 
+use crate::fast::MISMATCHED_RESULT;
 use crate::specs::register::Value;
 use crate::specs::unordered_queue::{Op, Ret, UnorderedQueue};
-use crate::{Budget, Call, Finding, Halt};
+use crate::{Budget, Call, Finding, Halt, sort};
 use std::collections::BTreeSet;
 
 const NAME: &str = "unordered queue";
@@ -159,7 +160,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
                         return Ok(Err("there is more than one final drain"));
                     }
                 }
-                _ => return Ok(Err("a result does not match the type of its operation")),
+                _ => return Ok(Err(MISMATCHED_RESULT)),
             }
         }
         if items.last.is_some_and(|last| !items.is_last(last)) {
@@ -346,7 +347,7 @@ impl<'a, T: Value + Ord> CallsByItem<'a, T> {
         }
         let mut order: Vec<u32> =
             (0..self.calls.len() as u32).filter(|place| happened[*place as usize]).collect();
-        order.sort_by_key(|place| (moments[*place as usize], rank(*place)));
+        sort::by_keys(&mut order, |place| (moments[*place as usize], rank(*place)));
         Ok(order)
     }
 }

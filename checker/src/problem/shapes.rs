@@ -6,7 +6,7 @@
 
 use super::NONE;
 use crate::hash::Table;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::{Leaves, Needs};
 
 /// The maximum number of states for which an array is used instead of a hash table.
@@ -71,7 +71,7 @@ impl ShapeNumbers {
 #[cfg(test)]
 mod tests {
     use super::{FEW_STATES, ShapeNumbers};
-    use crate::key_history::StateId;
+    use crate::key::StateId;
     use crate::{Leaves, Needs};
 
     #[test]

@@ -20,8 +20,8 @@
 //!   helps.
 
 use super::{NONE, Problem};
-use crate::key_history::{KeyHistory, StateId};
-use crate::{Leaves, Needs, Spec};
+use crate::key::{KeyHistory, StateId};
+use crate::{Leaves, Needs};
 
 /// How the calls of a problem use one state.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +50,7 @@ const MOST_PASSES: usize = 16;
 impl Problem {
     /// Resolves each call of unknown outcome where possible: it took effect, can be left out, or
     /// has a deadline. [`Self::merge_states`] must run first.
-    pub(super) fn decide_unknown<S: Spec>(&mut self, history: &KeyHistory<S>) {
+    pub(super) fn decide_unknown(&mut self, history: &KeyHistory<'_>) {
         if self.rows.iter().all(|row| row.answered) {
             return;
         }
@@ -63,17 +63,16 @@ impl Problem {
                 let state = &mut uses[state as usize];
                 (state.writers, state.last_writer) = (state.writers + 1, place);
             }
-            let answer = history.calls[row.call as usize].answer.as_ref();
-            let Some(answer) = answer.filter(|_| row.answered) else { continue };
+            let Some(end) = history.span(row.call).end.filter(|_| row.answered) else { continue };
             match row.needs {
                 Needs::Exactly(state) => {
                     let state = &mut uses[state as usize];
-                    (state.needed, state.helps) = (state.needed.min(answer.end), true);
+                    (state.needed, state.helps) = (state.needed.min(end), true);
                 }
                 Needs::AnythingBut(state) => {
                     let state = &mut uses[state as usize];
-                    state.avoided = state.avoided.max(Some(answer.end));
-                    avoided = avoided.max(Some(answer.end));
+                    state.avoided = state.avoided.max(Some(end));
+                    avoided = avoided.max(Some(end));
                 }
                 Needs::Nothing | Needs::Unclear => {}
             }
@@ -83,7 +82,7 @@ impl Problem {
         let deadlines = &mut self.scratch.deadlines;
         self.rows.retain_mut(|row| {
             let Leaves::Always(after) = row.leaves else { return true };
-            let start = history.calls[row.call as usize].start;
+            let start = history.span(row.call).start;
             if row.inferred {
                 deadlines.push(uses[after as usize].needed.max(start));
             }
@@ -105,7 +104,7 @@ impl Problem {
     }
 
     /// Finds the calls that must have taken effect.
-    fn find_happened<S: Spec>(&mut self, history: &KeyHistory<S>, uses: &mut [StateUse]) {
+    fn find_happened(&mut self, history: &KeyHistory<'_>, uses: &mut [StateUse]) {
         let mut changed: Vec<StateId> = Vec::new();
         for row in self.rows.iter().filter(|row| !row.answered) {
             if let Leaves::Always(state) = row.leaves {
@@ -119,7 +118,7 @@ impl Problem {
             }
             let row = &mut self.rows[last_writer as usize];
             let is_known = row.answered && !row.inferred;
-            let started = history.calls[row.call as usize].start <= needed;
+            let started = history.span(row.call).start <= needed;
             if is_known || !started || row.needs == Needs::Exactly(state) {
                 continue;
             }

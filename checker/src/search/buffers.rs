@@ -4,12 +4,11 @@
 //! take much of the time. So all searches for one key share their allocations. A large search frees
 //! its memory, which would otherwise count against the memory limit of the next search.
 
+use super::memo::Memo;
 use super::slots::Slots;
 use super::state_uses::StateUses;
 use super::sweeps::Origin;
 use super::{Frame, Move, Search};
-use crate::Spec;
-use crate::memo::Memo;
 
 /// The allocations of a search, which the next search reuses.
 #[derive(Default)]
@@ -47,7 +46,7 @@ pub(super) fn emptied<T>(mut buffer: Vec<T>, most: usize) -> Vec<T> {
     buffer
 }
 
-impl<S: Spec> Search<'_, S> {
+impl Search<'_> {
     /// Returns the allocations of this search, so that the next one can reuse them.
     pub(super) fn into_buffers(self) -> SearchBuffers {
         if self.memo.bytes() + self.bytes() > MOST_BYTES {

@@ -5,9 +5,9 @@
 
 use super::slots::slots_in;
 use super::{Move, Search};
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::problem::{CallRow, Event};
-use crate::{Leaves, Needs, Spec};
+use crate::{Leaves, Needs};
 
 /// What the open calls need in the present configuration.
 #[derive(Clone, Copy)]
@@ -19,7 +19,7 @@ struct OpenNeeds {
     stamp: u64,
 }
 
-impl<S: Spec> Search<'_, S> {
+impl Search<'_> {
     /// Appends the moves from the present configuration to `moves`.
     pub(super) fn list_moves(&mut self) {
         let Some(Event::Return(blocked)) = self.problem.events.get(self.moment).copied() else {
@@ -106,9 +106,9 @@ impl<S: Spec> Search<'_, S> {
         }
         self.list_unsettled(blocked);
         let Leaves::Always(after) = row.leaves else { return };
-        // A call that can be absorbed could also take effect now and change the state. This is
-        // tried only if a later call can tell the difference, or if another open blind call can
-        // then be absorbed.
+        // The move above assumes that this write was overwritten unseen (the rule *absorb*). The
+        // write could instead take effect now. That is worth trying only if a later call can see
+        // the difference, or if this write could in turn overwrite another open write unseen.
         let after_uses = self.state_uses.counts(after);
         let matters = after_uses.needed > 0
             || after_uses.needed_by_unknown > 0

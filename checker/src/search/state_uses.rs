@@ -2,7 +2,7 @@
 //! restore it.
 
 use super::buffers::filled;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::problem::{CallRow, Problem};
 use crate::{Leaves, Needs};
 

@@ -28,10 +28,9 @@
 
 use super::slots::slots_in;
 use super::{Frame, Move, Search};
-use crate::Spec;
 use crate::budget::{Budget, Halt, Limits};
 use crate::hash::Table;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::problem::{Event, NONE};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -189,7 +188,7 @@ impl Sweeps {
     }
 }
 
-impl<S: Spec> Search<'_, S> {
+impl Search<'_> {
     /// Returns whether the depth-first search has explored too many configurations without getting
     /// farther.
     pub(super) fn makes_no_progress(&mut self) -> bool {

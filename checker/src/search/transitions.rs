@@ -2,15 +2,15 @@
 //! is run.
 
 use crate::hash::{Table, table_bytes};
-use crate::key_history::{Interner, KeyHistory, StateId};
+use crate::key::{KeyHistory, StateId, StateSpace};
 use crate::problem::{CallRow, Problem};
-use crate::{Leaves, Needs, Spec};
+use crate::{Leaves, Needs};
 
 /// Computes successor states. The results of running an operation are cached, because the search
 /// applies the same call to the same state many times.
-pub(super) struct Transitions<'a, S: Spec> {
-    history: &'a KeyHistory<S>,
-    states: Interner<S>,
+pub(super) struct Transitions<'a> {
+    /// `None` if the problem is [`shaped`](Problem::shaped), so that no operation has to be run.
+    states: Option<Box<dyn StateSpace + 'a>>,
     cache: Table<(StateId, u32), NextStates>,
     /// The results of operations that lead to more than one state.
     several: Vec<Vec<StateId>>,
@@ -32,22 +32,18 @@ pub(super) enum NextStates {
 /// How many bytes of state can be copied, compared and hashed in one step.
 const BYTES_A_STEP: u64 = 16;
 
-impl<'a, S: Spec> Transitions<'a, S> {
-    pub(super) fn new(history: &'a KeyHistory<S>, problem: &Problem) -> Self {
-        let mut states = Interner::default();
-        if !problem.shaped {
-            for state in &history.states {
-                states.intern(state.clone());
-            }
-        }
-        Self { history, states, cache: Table::default(), several: Vec::new(), uncharged: 0 }
+impl<'a> Transitions<'a> {
+    pub(super) fn new(history: &'a KeyHistory<'a>, problem: &Problem) -> Self {
+        let calls = &history.calls;
+        let states = (!problem.shaped).then(|| calls.state_space(calls.state_count()));
+        Self { states, cache: Table::default(), several: Vec::new(), uncharged: 0 }
     }
 
     /// Returns the approximate memory use in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let entry = size_of::<((StateId, u32), NextStates)>();
         let several = self.several.capacity() * 2 * size_of::<Vec<StateId>>();
-        self.states.bytes()
+        self.states.as_ref().map_or(0, |states| states.bytes())
             + table_bytes(self.cache.len(), self.cache.capacity(), entry)
             + several as u64
     }
@@ -86,18 +82,9 @@ impl<'a, S: Spec> Transitions<'a, S> {
         if let Some(known) = self.cache.get(&(state, place)) {
             return *known;
         }
-        let call = &self.history.calls[row.call as usize];
-        let mut before = self.states.states[state as usize].clone();
-        let copied = before.heap_bytes();
-        let after = match call.answer.as_ref().filter(|_| row.answered) {
-            None => before.successors(&call.op),
-            Some(answer) if before.is_valid_step(&call.op, &answer.ret) => vec![before],
-            Some(_) => Vec::new(),
-        };
-        let bytes = copied + after.iter().map(Spec::heap_bytes).sum::<u64>();
-        self.uncharged += bytes / BYTES_A_STEP;
-        let after: Vec<StateId> =
-            after.into_iter().map(|state| self.states.intern(state)).collect();
+        let states = self.states.as_mut().expect("only problems without shapes run operations");
+        let (after, copied) = states.successors(state, row.call, row.answered);
+        self.uncharged += copied / BYTES_A_STEP;
         let after = match after[..] {
             [] => NextStates::Nothing,
             [state] => NextStates::One(state),

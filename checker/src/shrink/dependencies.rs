@@ -4,8 +4,8 @@ use super::call_set::CallSet;
 use super::earlier_calls::EarlierCalls;
 use super::left_out::LeftOutCalls;
 use crate::budget::{Budget, Halt};
-use crate::key_history::{KeyHistory, StateId};
-use crate::{Leaves, Needs, Spec};
+use crate::key::{KeyHistory, StateId};
+use crate::{Leaves, Needs};
 
 /// The properties of a call that determine its dependencies.
 #[derive(Clone, Copy, Debug)]
@@ -23,15 +23,9 @@ pub(super) struct CallSummary {
 impl CallSummary {
     /// Summarises a call of a history that is cut at `horizon`. Returns `None` if the call was not
     /// answered by then and cannot have had an effect.
-    pub(super) fn new<S: Spec>(
-        history: &KeyHistory<S>,
-        place: usize,
-        horizon: u64,
-    ) -> Option<Self> {
-        let (effect, answered) = history.effect_at(place, horizon);
-        let (needs, leaves) = (effect.needs(), effect.leaves());
-        let call = &history.calls[place];
-        let end = call.answer.as_ref().map(|answer| answer.end).filter(|_| answered);
+    pub(super) fn new(history: &KeyHistory<'_>, place: usize, horizon: u64) -> Option<Self> {
+        let (call, effect) = history.call_at(place, horizon);
+        let (end, needs, leaves) = (call.end, effect.needs(), effect.leaves());
         let (place, start, before) = (place as u32, call.start, None);
         let item = Self { place, start, end, needs, leaves, before };
         (end.is_some() || leaves != Leaves::Unchanged).then_some(item)
@@ -98,12 +92,12 @@ pub(crate) struct CallDependencies {
 
 impl CallDependencies {
     /// Collects all calls that started up to `horizon`.
-    pub(crate) fn new<S: Spec>(history: &KeyHistory<S>, horizon: u64) -> Self {
+    pub(crate) fn new(history: &KeyHistory<'_>, horizon: u64) -> Self {
         Self::ending(history, horizon, usize::MAX)
     }
 
     /// Collects only the last `most` calls that started up to the horizon.
-    pub(crate) fn ending<S: Spec>(history: &KeyHistory<S>, horizon: u64, most: usize) -> Self {
+    pub(crate) fn ending(history: &KeyHistory<'_>, horizon: u64, most: usize) -> Self {
         EarlierCalls::before(history, horizon, most).window(history, horizon, most)
     }
 

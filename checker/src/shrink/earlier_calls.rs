@@ -3,9 +3,8 @@
 
 use super::dependencies::{CallDependencies, CallSummary};
 use super::left_out::LeftOutCalls;
-use crate::Spec;
 use crate::hash::Table;
-use crate::key_history::{KeyHistory, StateId};
+use crate::key::{KeyHistory, StateId};
 
 /// A summary of the first calls on a key, shared by many windows of later calls.
 #[derive(Debug)]
@@ -22,11 +21,11 @@ pub(crate) struct EarlierCalls {
 impl EarlierCalls {
     /// Summarises the calls that started up to `horizon`, except the last `most`. The windows must
     /// end at `horizon` or later.
-    pub(crate) fn before<S: Spec>(history: &KeyHistory<S>, horizon: u64, most: usize) -> Self {
-        let len = started(history, horizon).saturating_sub(most);
+    pub(crate) fn before(history: &KeyHistory<'_>, horizon: u64, most: usize) -> Self {
+        let len = history.calls.started_by(horizon).saturating_sub(most);
         let (mut settled, mut others) = (LeftOutCalls::default(), Vec::new());
-        for (place, call) in history.calls[..len].iter().enumerate() {
-            if call.answer.as_ref().is_some_and(|answer| answer.end > horizon) {
+        for (place, call) in history.spans().take(len).enumerate() {
+            if call.end.is_some_and(|end| end > horizon) {
                 others.push(place);
             } else if let Some(item) = CallSummary::new(history, place, horizon) {
                 settled.add(&item);
@@ -36,13 +35,13 @@ impl EarlierCalls {
     }
 
     /// Collects the last `most` calls that started up to `horizon`, except those in the summary.
-    pub(crate) fn window<S: Spec>(
+    pub(crate) fn window(
         &self,
-        history: &KeyHistory<S>,
+        history: &KeyHistory<'_>,
         horizon: u64,
         most: usize,
     ) -> CallDependencies {
-        let started = started(history, horizon);
+        let started = history.calls.started_by(horizon);
         let first = started.saturating_sub(most).max(self.len);
         let item = |place: usize| CallSummary::new(history, place, horizon);
         let mut before: LeftOutCalls<Table<StateId, u64>> = LeftOutCalls::default();
@@ -56,12 +55,7 @@ impl EarlierCalls {
     }
 
     /// Returns how many steps [`Self::window`] takes.
-    pub(crate) fn steps<S: Spec>(&self, history: &KeyHistory<S>, horizon: u64) -> u64 {
-        (self.others.len() + started(history, horizon).saturating_sub(self.len)) as u64 + 1
+    pub(crate) fn steps(&self, history: &KeyHistory<'_>, horizon: u64) -> u64 {
+        (self.others.len() + history.calls.started_by(horizon).saturating_sub(self.len)) as u64 + 1
     }
-}
-
-/// Returns how many calls started up to the time `horizon`.
-fn started<S: Spec>(history: &KeyHistory<S>, horizon: u64) -> usize {
-    history.calls.partition_point(|call| call.start <= horizon)
 }

@@ -6,7 +6,7 @@
 
 use super::dependencies::CallSummary;
 use crate::hash::Table;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::{Leaves, Needs};
 
 /// The latest end of the calls that led to each state. `u64::MAX` means that a call is still open.

@@ -12,6 +12,7 @@
 
 use super::register::Value;
 use super::text::listed;
+use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::fast::list::{self, list};
 use crate::{Budget, Call, Finding, Halt, Spec};
@@ -98,11 +99,7 @@ impl<T: Value + Ord> Spec for List<T> {
                 (Op::Read, Some(Ret::Items(items))) => reads.push((span, items.as_slice())),
                 // A read of unknown outcome changes nothing.
                 (Op::Read, None) => {}
-                _ => {
-                    return Ok(Finding::Declined(
-                        "a result does not match the type of its operation",
-                    ));
-                }
+                _ => return Ok(Finding::Declined(MISMATCHED_RESULT)),
             }
         }
         list(&self.0, appends, reads, budget)
@@ -218,11 +215,7 @@ impl<T: Value + Ord> Spec for Transactions<T> {
                 (Micro::Read(_), Some([items])) => reads.push((span, items.as_slice())),
                 // A read of unknown outcome changes nothing.
                 (Micro::Read(_), None) => {}
-                _ => {
-                    return Ok(Finding::Declined(
-                        "a result does not match the type of its operation",
-                    ));
-                }
+                _ => return Ok(Finding::Declined(MISMATCHED_RESULT)),
             }
         }
         list(self.list(key), appends, reads, budget)

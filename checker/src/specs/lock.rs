@@ -7,6 +7,7 @@
 //! to be dead does not meet this specification: the violation shows when another owner acquires the
 //! lock.
 
+use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::fast::lock::{Action, BYTES_PER_CALL, OwnerCall, lock};
 use crate::{Budget, Call, Finding, Halt, Spec};
@@ -140,11 +141,7 @@ impl Spec for Lock {
                 (_, Some(Ret::Refused)) => {
                     return Ok(Finding::Declined("the lock refused some operations"));
                 }
-                _ => {
-                    return Ok(Finding::Declined(
-                        "a result does not match the type of its operation",
-                    ));
-                }
+                _ => return Ok(Finding::Declined(MISMATCHED_RESULT)),
             };
             owner_calls.push(OwnerCall { owner, action, span: Span::new(place, call) });
         }

@@ -9,6 +9,7 @@
 
 use super::register::Value;
 use super::text::listed;
+use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::fast::set::{self, set};
 use crate::{Budget, Call, Finding, Halt, Spec};
@@ -112,11 +113,7 @@ impl<T: Value + Ord> Spec for Set<T> {
                 // A read or `contains` of unknown outcome changes nothing.
                 (Op::Read | Op::Contains(_), None) => {}
                 (Op::Remove(_) | Op::Contains(_), _) => return set::mixed(self, calls, budget),
-                _ => {
-                    return Ok(Finding::Declined(
-                        "a result does not match the type of its operation",
-                    ));
-                }
+                _ => return Ok(Finding::Declined(MISMATCHED_RESULT)),
             }
         }
         match set(&self.0, adds, reads, budget)? {

@@ -3,11 +3,11 @@
 use super::draw::{Draw, Family, history};
 use super::{EMPTY, Plain, WithoutShapes, is_valid, without_shapes};
 use crate::budget::Budget;
-use crate::key_history::KeyHistory;
-use crate::oracle::{ended_before, is_legal};
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::specs::register::{Op, Ret};
+use crate::tests::TypedHistory;
+use crate::tests::oracle::{ended_before, is_legal};
 use crate::{Answer, Call};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::HashMap;
@@ -166,7 +166,7 @@ pub(super) fn search_undecided(calls: &[Call<Plain>]) -> bool {
 
 /// Returns whether the search finds a legal order. Replays the order that it finds.
 fn solve<S: crate::Spec<Op = Op<u8>, Ret = Ret<u8>> + From<Plain>>(
-    key_history: &KeyHistory<S>,
+    key_history: &TypedHistory<'_, S>,
     problem: &Problem,
     rules: Rules,
 ) -> bool {

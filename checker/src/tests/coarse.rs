@@ -2,14 +2,14 @@
 //! the same timestamp.
 
 use super::draw::{Draw, Family};
-use super::lists_replay::{Item, every};
+use super::generate::{Item, every};
 use super::options;
 use super::simulate::{Calls, simulate};
-use crate::coarse::has_touching_calls;
-use crate::oracle::is_legal;
 use crate::specs::counter::{self, Counter};
 use crate::specs::queue::{self, Queue};
 use crate::specs::register::{Op, Register, Ret};
+use crate::tests::has_touching_calls;
+use crate::tests::oracle::is_legal;
 use crate::{Answer, Call, Judgement, Limits, Options, Ruling, Spec, linearizable};
 use std::collections::VecDeque;
 

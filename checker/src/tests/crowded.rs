@@ -2,8 +2,8 @@
 //! fail only much later, so the fast algorithms must decide them.
 
 use super::draw::{Draw, Family};
+use super::fast::set::busy::{Busy, busy};
 use super::options;
-use super::set::busy::{Busy, busy};
 use super::simulate::{Calls, simulate};
 use crate::specs::register::{Op, Register, Ret};
 use crate::specs::{set, string};

@@ -1,6 +1,6 @@
 //! Verifies a linearization that an algorithm returned.
 
-use crate::oracle::ended_before;
+use crate::tests::oracle::ended_before;
 use crate::{Call, Spec};
 
 /// Asserts that the order contains every answered call and no call twice, respects real time, and

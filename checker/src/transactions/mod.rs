@@ -55,8 +55,8 @@
 //! versions, `dependencies` computes the edges from these numbers without storing any, and
 //! `components` finds the transactions on cycles in one pass. If there are no cycles, no level
 //! needs further checks. Otherwise `lists` stores the edges between these few transactions in a
-//! `graph` and checks the levels from weak to strong. Then `cycle` and `shortcuts` find a short
-//! proof.
+//! `graph` and checks the levels from weak to strong. Then `graph::cycle` and `lists::shortcuts`
+//! find a short proof.
 //!
 //! Appends that no read shows come after all others, in an unknown order. Only snapshot isolation
 //! depends on that order, and `solver` searches for it.
@@ -65,10 +65,10 @@
 //!
 //! A read shows which transaction wrote its value, but not which value came before. `solver` looks
 //! for an order of the versions that explains all reads. The search begins with the order that
-//! `execution` guesses, which is usually right. The solver makes an assumption only if it cannot
-//! deduce a dependency. If the guess is far off, as in a history without times, `deduction` first
-//! orders most versions by the order of the processes. `registers::attempts` chooses which level
-//! to try next.
+//! `registers::execution` guesses, which is usually right. The solver makes an assumption only if it
+//! cannot deduce a dependency. If the guess is far off, as in a history without times,
+//! `registers::deduction` first orders most versions by the order of the processes.
+//! `registers::attempts` chooses which level to try next.
 //!
 //! A cycle that needs a certain order of the versions is only one case of a proof. `cases` finds the
 //! cycles for the other orders, and names the anomaly after the mildest.
@@ -85,24 +85,15 @@ mod anomaly;
 mod cases;
 mod certain;
 mod components;
-mod cycle;
-mod deduction;
 mod dependencies;
-mod execution;
 mod explain;
 mod graph;
 mod history;
 mod level;
-mod list_reads;
 mod lists;
-mod paths;
-mod positions;
-mod register_reads;
 mod registers;
 mod report;
-mod shortcuts;
 mod solver;
-mod text;
 mod versions;
 
 pub use anomaly::{Access, Anomaly, AnomalyKind, Names, Proof, Reason, Step};

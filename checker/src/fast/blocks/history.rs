@@ -2,8 +2,8 @@
 
 use super::NoOrder;
 use crate::budget::Budget;
-use crate::key_history::{Effect, KeyHistory, StateId};
-use crate::{Leaves, Needs, Spec};
+use crate::key::{Effect, KeyHistory, StateId};
+use crate::{Leaves, Needs};
 
 /// The end of a call of unknown outcome, later than every other time.
 pub(super) const NEVER: u64 = u64::MAX;
@@ -76,14 +76,14 @@ pub(super) struct RegisterHistory {
 }
 
 impl RegisterHistory {
-    pub(super) fn new<S: Spec>(
-        key_history: &KeyHistory<S>,
+    pub(super) fn new(
+        key_history: &KeyHistory<'_>,
         horizon: u64,
         budget: &mut Budget<'_>,
     ) -> Result<Self, NoOrder> {
-        let count = key_history.calls.partition_point(|call| call.start <= horizon);
+        let count = key_history.calls.started_by(horizon);
         budget.spend(count as u64)?;
-        let states = key_history.states.len();
+        let states = key_history.calls.state_count();
         let mut history = Self {
             calls: Vec::with_capacity(count),
             states,
@@ -92,9 +92,8 @@ impl RegisterHistory {
             has_mismatch: false,
         };
         for place in 0..count {
-            let call = &key_history.calls[place];
-            let (effect, answered) = key_history.effect_at(place, horizon);
-            let end = call.answer.as_ref().filter(|_| answered).map_or(NEVER, |a| a.end + 1);
+            let (call, effect) = key_history.call_at(place, horizon);
+            let (answered, end) = (call.end.is_some(), call.end.map_or(NEVER, |end| end + 1));
             let kind = kind(effect).ok_or(NoOrder::Declined(
                 "the effect of an operation is not known without running it",
             ))?;

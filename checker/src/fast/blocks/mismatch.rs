@@ -22,7 +22,7 @@ use super::grouping::{Blocks, TimeBounds};
 use super::history::{BEFORE, CallKind, NEVER, RegisterCall, RegisterHistory};
 use super::sources::{Sources, Writers};
 use crate::budget::Budget;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::problem::NONE;
 
 /// A time interval in which the register certainly had the state `state`. `from` and `to` are

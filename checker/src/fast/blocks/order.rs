@@ -13,7 +13,7 @@ use super::grouping::Blocks;
 use super::history::{CallKind, RegisterHistory};
 use super::sources::Sources;
 use crate::budget::Budget;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::problem::NONE;
 
 /// The reason for declining when a failed cas fits nowhere in the chosen order of blocks. The cas

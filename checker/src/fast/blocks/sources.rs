@@ -4,7 +4,7 @@ use super::history::{BEFORE, NEVER, RegisterCall, RegisterHistory};
 use super::{AmbiguityPolicy, NoOrder};
 use crate::budget::Budget;
 use crate::hash::Table;
-use crate::key_history::StateId;
+use crate::key::StateId;
 use crate::problem::NONE;
 
 /// The reason to decline if it is not clear which of several writes a call saw.

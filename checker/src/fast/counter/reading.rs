@@ -2,6 +2,7 @@
 //! of adds before it.
 
 use super::weighted::{self, History};
+use crate::fast::INVALID_SPAN;
 use crate::specs::counter::{Counter, Op, Ret};
 use crate::{Budget, Call, Halt};
 
@@ -74,9 +75,7 @@ pub(super) fn read(
         let (place, start) = (place as u32, call.start);
         let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
         if end < start || start == UNENDED || call.answer.is_some() && end == UNENDED {
-            return Ok(Adds::Unclear(
-                "an operation ends before it starts, or its timestamp is too large",
-            ));
+            return Ok(Adds::Unclear(INVALID_SPAN));
         }
         match (call.op, call.answer.as_ref().map(|answer| answer.ret)) {
             (Op::Add(_), None | Some(Ret::Done)) => counts.adds.push(Add { place, start, end }),
@@ -108,9 +107,7 @@ fn read_weighted(
         budget.spend(1)?;
         let end = call.answer.as_ref().map_or(UNENDED, |answer| answer.end);
         if end < call.start || call.start == UNENDED || call.answer.is_some() && end == UNENDED {
-            return Ok(Adds::Unclear(
-                "an operation ends before it starts, or its timestamp is too large",
-            ));
+            return Ok(Adds::Unclear(INVALID_SPAN));
         }
         if let Op::Add(amount) = call.op {
             all += i128::from(amount).abs();

@@ -23,7 +23,7 @@
 
 use super::empty_answers::guess_empty_times;
 use super::timeline::{NO_END, Operations, Step, StepKind, Timeline};
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 
 /// The backtracking limit per call of the history.
 const FAILURES_PER_CALL: u64 = 4;
@@ -572,7 +572,7 @@ impl<'a> MatchSearch<'a> {
         }
         let mut left: Vec<u32> = self.by_end.steps[0].clone();
         left.retain(|put| !self.is_used[*put as usize]);
-        left.sort_unstable_by_key(|put| self.steps[*put as usize].start);
+        sort::by_key(&mut left, |put| self.steps[*put as usize].start.into());
         order.extend(left.into_iter().map(|put| put_in(put, &mut latest)));
         // The sort is stable, so enqueues at the same moment keep their order.
         order.sort_by_key(|(moment, _)| *moment);

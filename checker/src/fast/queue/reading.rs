@@ -7,15 +7,12 @@
 //! earlier.
 
 use super::{Contradiction, Item, QueueHistory, Span, UNENDED};
+use crate::fast::INVALID_SPAN;
 use crate::hash::hash_of;
 use crate::specs::queue::{Op, Queue, Ret};
 use crate::specs::register::Value;
 use crate::{Budget, Call, Halt};
 use hashbrown::HashTable;
-
-/// The reason to decline a call whose start or end is invalid.
-pub(super) const INVALID_SPAN: &str =
-    "an operation ends before it starts, or its timestamp is too large";
 
 /// The calls grouped by item, with the first violation found, or the reason to decline.
 type ReadResult = Result<(QueueHistory, Option<Contradiction>), &'static str>;

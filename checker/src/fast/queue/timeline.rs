@@ -8,6 +8,7 @@
 //! The caller chooses when these steps take effect, see [`DrainTiming`].
 
 use super::{UNENDED, reading};
+use crate::fast::{INVALID_SPAN, MISMATCHED_RESULT};
 use crate::hash::Table;
 use crate::specs::queue::{Op, Queue, Ret};
 use crate::specs::register::Value;
@@ -86,7 +87,7 @@ impl Operations {
         for (place, call) in (0_u32..).zip(calls) {
             budget.spend(1)?;
             let Some(span) = reading::span(place, call) else {
-                return Ok(Err(reading::INVALID_SPAN));
+                return Ok(Err(INVALID_SPAN));
             };
             let kind = match (&call.op, call.answer.as_ref().map(|answer| &answer.ret)) {
                 (Op::Enqueue(item), None | Some(Ret::Done)) => {
@@ -104,7 +105,7 @@ impl Operations {
                     operations.drained.extend(items.iter().map(&mut number));
                     OperationKind::Drain { from, to: operations.drained.len() as u32 }
                 }
-                _ => return Ok(Err("a result does not match the type of its operation")),
+                _ => return Ok(Err(MISMATCHED_RESULT)),
             };
             operations.list.push(Operation { place, start: span.start, end: span.end, kind });
         }

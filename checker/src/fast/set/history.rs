@@ -2,6 +2,7 @@
 //! integers.
 
 use crate::budget::{Budget, Halt};
+use crate::fast::MISMATCHED_RESULT;
 use crate::fast::layers::Span;
 use crate::specs::register::Value;
 use crate::specs::set::{Op, Ret, Set};
@@ -86,11 +87,7 @@ impl SetHistory {
                 }
                 // A read-only call of unknown outcome cannot affect the verdict.
                 (Op::Read | Op::Contains(_), None) => continue,
-                _ => {
-                    return Ok(Err(Finding::Declined(
-                        "a result does not match the type of its operation",
-                    )));
-                }
+                _ => return Ok(Err(Finding::Declined(MISMATCHED_RESULT))),
             };
             history.calls.push(SetCall { span, kind });
         }

@@ -7,6 +7,7 @@ use crate::Finding;
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::{Span, illegal};
 use crate::fast::list::list;
+use crate::sort;
 
 /// Upper bound for the bytes held per call, excluding what [`list`] holds.
 pub(super) const BYTES_PER_CALL: u64 = 100;
@@ -19,7 +20,7 @@ pub(super) fn appended(
     mut reads: Vec<(Span, &str)>,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
-    reads.sort_by_key(|(span, _)| span.end);
+    sort::by_key(&mut reads, |(span, _)| span.end);
     let mut longest = "";
     // The first read that contradicts an earlier one, because neither string is a prefix of the
     // other. The reads after it are then not needed.

@@ -27,6 +27,7 @@ use super::{EMPTY, StringId};
 use crate::Call;
 use crate::budget::{Budget, Halt};
 use crate::hash::Table;
+use crate::sort;
 use crate::specs::string::{Ret, Text};
 use std::collections::BTreeSet;
 
@@ -161,7 +162,7 @@ impl<'a> ObservedStates<'a> {
     pub(super) fn read(&mut self, budget: &mut Budget<'_>) -> Result<Reads, Halt> {
         let mut reads: Vec<u32> = (0..self.calls.len() as u32).collect();
         reads.retain(|place| self.answer(*place).is_some());
-        reads.sort_by_key(|place| self.end(*place));
+        sort::by_key(&mut reads, |place| self.end(*place));
         for read in reads {
             let string = self.answer(read).unwrap_or_default();
             let (parts, rest) = self.parts(string);

@@ -26,6 +26,7 @@ use super::texts::Texts;
 use crate::Finding;
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::Span;
+use crate::sort;
 use partial::Sweep;
 use places::Places;
 
@@ -62,7 +63,7 @@ pub(super) fn split(
     mut reads: Vec<Read<'_>>,
     budget: &mut Budget<'_>,
 ) -> Result<Finding, Halt> {
-    reads.sort_by_key(|read| read.span.end);
+    sort::by_key(&mut reads, |read| read.span.end);
     let longest = match conflict::find(texts, appends, &reads, budget)? {
         Ok(longest) => longest,
         Err(calls) => return Ok(crate::fast::layers::illegal(NAME, calls)),

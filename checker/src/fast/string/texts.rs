@@ -2,6 +2,7 @@
 
 use crate::Call;
 use crate::budget::{Budget, Halt};
+use crate::fast::MISMATCHED_RESULT;
 use crate::specs::string::{Op, Ret, Text};
 use std::ops::Range;
 
@@ -42,7 +43,7 @@ impl<'a> Texts<'a> {
                 (Op::Read, None | Some(Ret::Value(_))) => continue,
                 (Op::Write(text), None | Some(Ret::Done)) => (text, true),
                 (Op::Append(text), None | Some(Ret::Done)) => (text, false),
-                _ => return Ok(Err("a result does not match the type of its operation")),
+                _ => return Ok(Err(MISMATCHED_RESULT)),
             };
             match (text.is_empty(), is_write) {
                 (true, true) => emptying.push(place),

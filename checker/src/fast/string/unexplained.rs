@@ -29,6 +29,7 @@
 use crate::Call;
 use crate::budget::{Budget, Halt};
 use crate::fast::layers::Span;
+use crate::sort;
 use crate::specs::string::{Op, Ret, Text};
 
 /// A write or an append.
@@ -69,7 +70,7 @@ pub(crate) fn find(
         let mutators = if span.answered { &mut answered } else { &mut unknown };
         mutators.push(Mutator { span, text, is_write });
     }
-    reads.sort_by_key(|(span, _)| span.end);
+    sort::by_key(&mut reads, |(span, _)| span.end);
     for (read, string) in reads {
         let begun = |all: &[Mutator<'_>]| all.partition_point(|other| other.span.start <= read.end);
         let open = &unknown[..begun(&unknown)];

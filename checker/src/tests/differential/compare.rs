@@ -15,16 +15,16 @@
 //! that history is illegal, the whole check is skipped, because shrinking the counterexample would
 //! take most of the time.
 
-use super::super::replay::assert_order;
-use super::super::{key_history, options};
-use crate::coarse::has_touching_calls;
+use super::tester::stateright_says;
 use crate::fast::blocks::{self, AmbiguityPolicy};
-use crate::oracle::is_legal;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::shrink::{CallDependencies, Draft};
+use crate::tests::has_touching_calls;
+use crate::tests::oracle::is_legal;
+use crate::tests::replay::assert_order;
+use crate::tests::{key_history, options};
 use crate::{Budget, Call, Finding, Limits, Options, Ruling, Spec, linearizable};
-use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::collections::BTreeMap;
 
 /// The maximum number of operations for brute-force search.
@@ -133,27 +133,6 @@ impl RulingCounts {
         assert!(self.declined * 100 <= most, "{what}: what should be decided is declined");
         assert!(self.undecided * 100 < histories, "{what}: too many were too hard");
     }
-}
-
-/// Checks a history with stateright's tester. The tester has no timestamps and only sees the order
-/// of the events.
-fn stateright_says<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
-    let mut events: Vec<(u64, bool, usize)> = Vec::new();
-    for (place, call) in calls.iter().enumerate() {
-        events.push((call.start, false, place));
-        events.extend(call.answer.as_ref().map(|answer| (answer.end, true, place)));
-    }
-    events.sort_unstable();
-    let mut tester = LinearizabilityTester::new(initial.clone());
-    for (_, returns, place) in events {
-        let call = &calls[place];
-        let recorded = match call.answer.as_ref().filter(|_| returns) {
-            Some(answer) => tester.on_return(call.process, answer.ret.clone()),
-            None => tester.on_invoke(call.process, call.op.clone()),
-        };
-        recorded.expect("a process is sequential");
-    }
-    tester.is_consistent()
 }
 
 /// Checks a history with the search alone. Returns `None` if it reaches its step limit.

@@ -8,9 +8,9 @@
 //! There are three workers, so at most three answered calls are open at once. A call of unknown
 //! outcome never precedes another call. Its worker continues at once as a new process.
 
-use super::super::fast::spans;
-use super::super::lists_replay::Item;
 use super::Subject;
+use crate::tests::fast::spans;
+use crate::tests::generate::Item;
 use crate::{Answer, Call, Spec};
 use std::collections::BTreeSet;
 

@@ -2,8 +2,8 @@
 //! depend on many calls of unknown outcome at once. The other is a register that gives shapes only
 //! for writes and deletes.
 
-use super::super::retype;
 use super::*;
+use crate::tests::retype;
 use crate::{Leaves, Needs, Shape};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -7,11 +7,11 @@
 use super::{Cycle, Part, WriteOrder};
 use crate::hash::Table;
 use crate::transactions::dependencies::Kind;
+use crate::transactions::graph::paths::Paths;
 use crate::transactions::graph::{Edge, Graph, Link};
 use crate::transactions::history::KeyId;
 use crate::transactions::level::{Isolation, Level};
-use crate::transactions::paths::Paths;
-use crate::{Budget, Halt};
+use crate::{Budget, Halt, sort};
 use std::collections::BTreeSet;
 use std::collections::hash_map::Entry;
 use std::rc::Rc;
@@ -35,9 +35,9 @@ pub(super) fn cycles(
         }
     }
     // The order of versions that were read has the most consequences, so it is tried first.
-    open.sort_by_key(|order| {
+    sort::by_key(&mut open, |order| {
         let count = |writer| readers.get(&(order.key, writer)).map_or(0, Vec::len);
-        count(order.earlier) + count(order.later)
+        (count(order.earlier) + count(order.later)) as u64
     });
     let mut prover = Prover {
         certain: graph.edges.len(),

@@ -1,7 +1,7 @@
 //! Adds the operations of a transaction to a history.
 
+use super::text::ListText;
 use super::{History, KeyId, NONE, OddRead, Outcome, PackedOp, TxnId, ValueId};
-use crate::transactions::text::ListText;
 
 /// The text of a list is freed once this many newer keys have appeared, because most tests retire
 /// old keys. If the key is read again, its list is parsed once more.

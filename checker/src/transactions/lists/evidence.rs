@@ -1,6 +1,7 @@
 //! Tells a proof which operations on lists cause a dependency.
 
 use super::Component;
+use super::shortcuts::dependency;
 use crate::transactions::anomaly::{Reason, Step};
 use crate::transactions::cases::{Evidence, Part, open_orders};
 use crate::transactions::certain;
@@ -8,7 +9,6 @@ use crate::transactions::dependencies::{Dependencies, Kind};
 use crate::transactions::graph::Link;
 use crate::transactions::history::{History, KeyId, Outcome, TxnId};
 use crate::transactions::level::Level;
-use crate::transactions::shortcuts::dependency;
 use crate::transactions::versions::Versions;
 
 impl Evidence for Component<'_> {

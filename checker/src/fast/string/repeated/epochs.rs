@@ -8,8 +8,8 @@ use crate::Call;
 use crate::fast::string::texts::Texts;
 use crate::fast::zones::Zone;
 use crate::problem::NONE;
+use crate::sort;
 use crate::specs::string::{Op, Ret, Text};
-use std::cmp::Reverse;
 
 /// A write or an append, with the reads that show the string after it.
 pub(super) struct Step<'a> {
@@ -80,9 +80,9 @@ impl<'a> Epochs<'a> {
         // takes them from the end of this list.
         let answered = |place: &u32| epochs.is_read(*place) && epochs.changes.is_answered(*place);
         let mut reads: Vec<u32> = (0..calls.len() as u32).filter(answered).collect();
-        reads.sort_by_key(|read| {
+        sort::by_keys(&mut reads, |read| {
             let end = epochs.changes.span(*read).first_end;
-            (epochs.strings[*read as usize].len(), Reverse(end))
+            (epochs.strings[*read as usize].len() as u64, !end)
         });
         epochs.waiting = reads;
         epochs

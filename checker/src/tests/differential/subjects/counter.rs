@@ -1,9 +1,9 @@
 //! Counters with one or several amounts, some of which are negative.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use crate::specs::counter::{Counter, Op, Ret};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 
 /// Chooses random operations on a counter.
 pub(crate) struct Counters {

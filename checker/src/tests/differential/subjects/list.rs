@@ -1,10 +1,10 @@
 //! Lists with unique elements, and some with repeated elements.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use super::{fresh, other};
 use crate::specs::list::{List, Op, Ret};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 
 /// Chooses random operations on a list.
 pub(crate) struct Lists {

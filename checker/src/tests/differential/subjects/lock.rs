@@ -1,11 +1,11 @@
 //! Locks with and without fencing tokens. Each owner acquires and releases in turn, but sometimes
 //! skips one of the two.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use crate::Call;
 use crate::specs::lock::{Lock, Op, Ret};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 
 /// Chooses random operations on a lock.
 pub(crate) struct Locks {

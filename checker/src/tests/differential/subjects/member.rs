@@ -1,9 +1,9 @@
 //! Membership of a single element in a set.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use crate::specs::member::{Member, Op, Ret};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 
 /// Chooses random operations on one element.
 pub(crate) struct Members {

@@ -1,10 +1,10 @@
 //! Queues with unique or with repeated items. Some have drains or initial items.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use super::{fresh, other};
 use crate::specs::queue::{Op, Queue, Ret};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 use std::collections::VecDeque;
 
 /// Chooses random operations on a queue.

@@ -1,10 +1,10 @@
 //! Registers with unique values, and some in which one to three values are written repeatedly.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use super::{fresh, other};
 use crate::specs::register::{Op, Register, Ret};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 
 /// Chooses random operations on a register. `values` is the number of different values. If it is 0,
 /// every write has a unique value.

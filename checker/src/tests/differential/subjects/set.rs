@@ -1,10 +1,10 @@
 //! Grow-only sets, and some sets with removes.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use super::{fresh, other};
 use crate::specs::set::{Op, Ret, Set};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 use std::collections::BTreeSet;
 
 /// Chooses random operations on a set.

@@ -1,9 +1,9 @@
 //! Strings made of unique texts, and some with repeated texts.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use crate::specs::string::{Op, Ret, Text};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 
 /// Chooses random operations on a string.
 pub(crate) struct Strings {

@@ -1,12 +1,12 @@
 //! Transactions on lists. Some histories have one operation in each transaction, and some have up
 //! to three.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use super::list::spoiled;
 use super::{fresh, other};
 use crate::specs::list::{Micro, Transactions};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

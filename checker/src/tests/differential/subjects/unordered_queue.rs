@@ -1,10 +1,10 @@
 //! Unordered queues. The items are unique or repeated, and some histories end with a drain.
 
-use super::super::super::draw::Draw;
-use super::super::super::lists_replay::{Item, Source};
-use super::super::Subject;
 use super::other;
 use crate::specs::unordered_queue::{Op, Ret, UnorderedQueue};
+use crate::tests::differential::Subject;
+use crate::tests::draw::Draw;
+use crate::tests::generate::{Item, Source};
 use crate::{Answer, Call};
 
 type Queue = UnorderedQueue<u8>;

@@ -1,0 +1,160 @@
+//! Repairs a legal order in which a few calls of one process are swapped.
+//!
+//! If a call starts at the timestamp at which the previous call of its process ended, the two may
+//! be in the wrong order (see `coarse`). The calls between such a pair are rearranged: a
+//! depth-first search tries the permutations that respect real-time and process order, until one
+//! ends in the same state as the old order. The calls before and after stay where they are, so the
+//! whole order is legal again.
+//!
+//! The repair is incomplete: it can fail even though a legal order exists, so a failure proves
+//! nothing.
+
+use crate::budget::{Budget, Halt};
+use crate::hash::Table;
+use crate::problem::NONE;
+use crate::{Call, Spec};
+
+/// For each round, how many calls on either side of a swapped pair to include in the window.
+const MARGINS: [usize; 3] = [0, 4, 16];
+/// The maximum number of calls that are rearranged at once.
+const MOST_CALLS: usize = 128;
+/// How many bytes of copied state count as one step.
+const BYTES_A_STEP: u64 = 16;
+/// The step limit for one rearrangement.
+const MOST_STEPS: u64 = 20_000;
+
+/// Rearranges `order` to respect process order. Returns `None` if no such order was found.
+///
+/// `successors` holds the touching successor of each call; see
+/// [`super::coarse::touching_successors`].
+pub(super) fn repair<S: Spec>(
+    initial: &S,
+    calls: &[Call<S>],
+    successors: &[u32],
+    mut order: Vec<u32>,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Vec<u32>>, Halt> {
+    for margin in MARGINS {
+        let wrong = windows(successors, &order, margin);
+        if wrong.is_empty() {
+            return Ok(Some(order));
+        }
+        budget.spend(2 * order.len() as u64)?;
+        let mut state = initial.clone();
+        let mut next = 0;
+        for (start, end) in wrong {
+            let replay = |state: &mut S, part: &[u32]| {
+                part.iter().all(|place| step(state, &calls[*place as usize]))
+            };
+            if !replay(&mut state, &order[next..start]) {
+                return Ok(None);
+            }
+            let before = state.clone();
+            if !replay(&mut state, &order[start..end]) {
+                return Ok(None);
+            }
+            if end - start <= MOST_CALLS {
+                let window = &mut order[start..end];
+                rearrange(before, calls, successors, window, &state, budget)?;
+            }
+            next = end;
+        }
+    }
+    Ok(windows(successors, &order, 0).is_empty().then_some(order))
+}
+
+/// Applies a call to a state. Returns false if the state does not allow the recorded answer, or if
+/// the call may lead to several states.
+fn step<S: Spec>(state: &mut S, call: &Call<S>) -> bool {
+    match &call.answer {
+        Some(answer) => state.is_valid_step(&call.op, &answer.ret),
+        None => match <[S; 1]>::try_from(state.successors(&call.op)) {
+            Ok([after]) => {
+                *state = after;
+                true
+            }
+            Err(_) => false,
+        },
+    }
+}
+
+/// Returns the ranges of `order` that violate process order, each extended by `margin` calls on
+/// both sides.
+fn windows(successors: &[u32], order: &[u32], margin: usize) -> Vec<(usize, usize)> {
+    let mut positions = vec![NONE; successors.len()];
+    for (position, place) in (0_u32..).zip(order) {
+        positions[*place as usize] = position;
+    }
+    let mut wrong: Vec<(usize, usize)> = Vec::new();
+    for (place, successor) in successors.iter().enumerate() {
+        let Some(second) = positions.get(*successor as usize) else { continue };
+        let first = positions[place];
+        if *second < first && first != NONE {
+            let start = (*second as usize).saturating_sub(margin);
+            wrong.push((start, (first as usize + 1 + margin).min(order.len())));
+        }
+    }
+    wrong.sort_unstable();
+    let mut merged: Vec<(usize, usize)> = Vec::with_capacity(wrong.len());
+    for (start, end) in wrong {
+        match merged.last_mut() {
+            Some(last) if start < last.1 => last.1 = last.1.max(end),
+            _ => merged.push((start, end)),
+        }
+    }
+    merged
+}
+
+/// Reorders `window`, if possible, to respect process order. The new order must lead from the state
+/// `before` to the state `after`.
+fn rearrange<S: Spec>(
+    before: S,
+    calls: &[Call<S>],
+    successors: &[u32],
+    window: &mut [u32],
+    after: &S,
+    budget: &mut Budget<'_>,
+) -> Result<(), Halt> {
+    let call = |item: usize| &calls[window[item] as usize];
+    let precedes = |a: usize, b: usize| {
+        successors[window[a] as usize] == window[b]
+            || call(a).answer.as_ref().is_some_and(|answer| answer.end < call(b).start)
+    };
+    let count = window.len();
+    let waits: Vec<u128> = (0..count)
+        .map(|item| (0..count).filter(|a| precedes(*a, item)).fold(0, |mask, a| mask | 1 << a))
+        .collect();
+    budget.spend((count * count) as u64 / 16)?;
+    let all = u128::MAX >> (MOST_CALLS - count);
+    let mut known: Table<(u128, S), ()> = Table::default();
+    // For each depth: the state, the set of calls done, and the next call to try.
+    let mut path = vec![(before, 0_u128, 0)];
+    let mut chosen: Vec<usize> = Vec::new();
+    let mut steps = 0;
+    while let Some((state, done, next)) = path.last_mut() {
+        if *done == all && state == after {
+            let ordered: Vec<u32> = chosen.iter().map(|item| window[*item]).collect();
+            window.copy_from_slice(&ordered);
+            return Ok(());
+        }
+        let item = *next;
+        if item >= count || steps > MOST_STEPS {
+            path.pop();
+            chosen.pop();
+            continue;
+        }
+        *next += 1;
+        if *done >> item & 1 == 1 || waits[item] & !*done != 0 {
+            continue;
+        }
+        let (now, mut state) = (*done | 1 << item, state.clone());
+        let cost = 1 + state.heap_bytes() / BYTES_A_STEP;
+        steps += cost;
+        budget.spend(cost)?;
+        if step(&mut state, call(item)) && known.insert((now, state.clone()), ()).is_none() {
+            path.push((state, now, 0));
+            chosen.push(item);
+        }
+    }
+    Ok(())
+}

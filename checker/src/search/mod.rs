@@ -1,0 +1,572 @@
+//! Searches a problem for a legal order of its calls that respects real time.
+//!
+//! The search is depth first with an explicit stack, after Wing and Gong, Lowe ("just-in-time
+//! linearization") and Horn and Kroening. A *configuration* consists of a moment (a position in the
+//! history), the set of open calls that are already linearized, and the state. The search advances
+//! through the moments. When it reaches the return of a call that is not linearized yet, the call
+//! is *blocked*. The search must then linearize some open calls and finally the blocked one, and
+//! each way to do so is a branch. Linearizing this late loses no order: a call that comes after the
+//! blocked one in a legal order can be linearized when a later return needs it.
+//!
+//! A *continuation* is a legal order of the remaining calls. Every rule below preserves this
+//! invariant: if a configuration has a continuation, then one of the branches that are kept has a
+//! continuation that is not longer.
+//!
+//! - **Settle.** An open *pure* call (one that never changes the state, like a read) is linearized
+//!   as soon as it is possible. The call occurs somewhere in the continuation. It can be moved to
+//!   the front, because it is possible there and affects no other call.
+//! - **Unknown outcomes** are optional and are tried last. A call of unknown outcome that would not
+//!   change the present state is left out (unless it can hide a blind call, see *absorb*).
+//! - **Dominance.** A configuration is skipped if a better one was already explored, see `memo`.
+//! - **Symmetry.** Calls with the same operation and the same answer are interchangeable in the
+//!   continuation, so only the one that returns first is tried. Calls of unknown outcome never
+//!   return, so the one that was invoked first is tried.
+//!
+//! The remaining rules apply only if every call has a known precondition and postcondition
+//! ([`Problem::shaped`]). A *blind* call overwrites the state unconditionally, like a write.
+//!
+//! - **Absorb.** When a blind call is linearized, every other open blind call could have come right
+//!   before it without being observed. Each of these calls gets a mark. If a marked call is still
+//!   not linearized when it returns, the search may assume that it was *absorbed*: it came right
+//!   before that blind call, so the state does not change. The search also tries to linearize the
+//!   marked call at its return, where it changes the state, but only if this can matter: a later
+//!   call needs the resulting state, a later call needs any state but the present one, or another
+//!   open blind call has no mark yet.
+//! - **Nobody looks.** An open blind call or call of unknown outcome, other than the blocked one,
+//!   is linearized early only if some open call needs the resulting state, or needs any state but
+//!   the present one. Otherwise no call observes the effect before the next blind call. An answered
+//!   blind call can then be absorbed by that blind call, and a call of unknown outcome can be left
+//!   out.
+//! - **No way back.** If a later answered call needs the present state, and no remaining call could
+//!   restore that state, the search does not leave it.
+//!
+//! A call can start at the same timestamp at which the previous call of its process ended. The
+//! order of such a pair is fixed, so some of the rules do not apply to its two calls (see
+//! `CallRow::previous` and `CallRow::followed`).
+
+mod buffers;
+mod memo;
+mod moves;
+mod slots;
+mod state_uses;
+mod sweeps;
+mod transitions;
+
+use crate::budget::{Budget, Halt};
+use crate::key::{KeyHistory, StateId};
+use crate::problem::{CallRow, Event, NONE, Problem};
+use crate::{Leaves, Needs};
+pub(crate) use buffers::SearchBuffers;
+use buffers::{emptied, filled};
+use memo::Memo;
+use slots::{Slots, slots_in};
+use state_uses::StateUses;
+use sweeps::{Origin, Sweeps};
+use transitions::Transitions;
+
+/// The result of a search.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SearchOutcome {
+    /// A legal order, as indexes into the key's calls. It contains a call of unknown outcome only
+    /// if the call had to take effect.
+    Legal(Vec<u32>),
+    /// No order is legal.
+    Illegal,
+    /// The search ended before it had an answer.
+    Halted(Halt),
+}
+
+/// How far a search got.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Progress {
+    /// The number of configurations explored.
+    pub(crate) explored: u64,
+    /// The farthest moment reached, measured as the number of answered calls that return before it.
+    pub(crate) returns: usize,
+    /// The call whose return blocked the search at that moment, as an index into the key's calls.
+    pub(crate) stuck: Option<u32>,
+}
+
+/// The pruning rules that a search uses. Only tests disable rules, to compare the results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Rules {
+    pub(crate) settle: bool,
+    pub(crate) dominance: bool,
+    pub(crate) symmetry: bool,
+    /// Enables *absorb* and *nobody looks*, which depend on each other.
+    pub(crate) absorb: bool,
+    pub(crate) no_way_back: bool,
+    /// How many configurations the depth-first search may explore without progress before it
+    /// switches to sweeps (`sweeps`). This affects only the search order, not the pruning.
+    pub(crate) patience: usize,
+}
+
+impl Rules {
+    pub(crate) const ALL: Self = Self {
+        settle: true,
+        dominance: true,
+        symmetry: true,
+        absorb: true,
+        no_way_back: true,
+        patience: 500,
+    };
+}
+
+/// Searches a problem for a legal order.
+pub(crate) fn search(
+    history: &KeyHistory<'_>,
+    problem: &Problem,
+    rules: Rules,
+    budget: &mut Budget<'_>,
+) -> (SearchOutcome, Progress) {
+    let mut search = Search::new(history, problem, rules, history.search_buffers.take());
+    let found = match search.run(budget) {
+        Ok(true) => SearchOutcome::Legal(search.order()),
+        Ok(false) => SearchOutcome::Illegal,
+        Err(halt) => SearchOutcome::Halted(halt),
+    };
+    // Calls of unknown outcome do not count as answered, even if they have a return.
+    let answered = |event: &Event| match *event {
+        Event::Return(place) => {
+            let row = &problem.rows[place as usize];
+            (!row.inferred && !row.optional).then_some(row.call)
+        }
+        Event::Invoke(_) => None,
+    };
+    let (passed, left) = problem.events.split_at(search.farthest);
+    let returns = passed.iter().filter_map(answered).count();
+    let blocked = matches!(left.first(), Some(Event::Return(_)));
+    let stuck = if blocked { left.iter().find_map(answered) } else { None };
+    let progress = Progress { explored: search.memo.len() as u64, returns, stuck };
+    history.search_buffers.set(search.into_buffers());
+    (found, progress)
+}
+
+/// The initial capacity of the stacks. Most searches are not deeper.
+const DEPTH: usize = 16;
+
+/// How many classes of calls of unknown outcome can be scanned for free. Each further class costs a
+/// step, because the data no longer fits in the CPU cache.
+const CLASSES_A_STEP: usize = 64;
+
+/// One way to continue from a blocked configuration: the call `row` is linearized next.
+#[derive(Clone, Copy)]
+struct Move {
+    row: u32,
+    /// The state after the move. An absorbed call does not change the state.
+    state: StateId,
+    absorbed: bool,
+}
+
+/// A stack frame: a blocked configuration and its untried moves. Its bit masks are stored in
+/// `Search::saved`.
+struct Frame {
+    /// The number of the configuration in the memo.
+    node: u32,
+    moment: usize,
+    state: StateId,
+    path: usize,
+    next: usize,
+    end: usize,
+}
+
+pub(crate) struct Search<'a> {
+    problem: &'a Problem,
+    rules: Rules,
+    memo: Memo<'a>,
+    /// The number of words in a bit mask of open calls.
+    slot_words: usize,
+    /// The number of words in a configuration: a bit mask of linearized calls, a bit mask of
+    /// absorbable calls, and the counts of used calls of unknown outcome.
+    width: usize,
+    moment: usize,
+    state: StateId,
+    masks: Vec<u64>,
+    slots: Slots,
+    path: Vec<(u32, bool)>,
+    frames: Vec<Frame>,
+    /// The move that led to each configuration in the memo.
+    origins: Vec<Origin>,
+    /// The move that led to the latest configuration.
+    last: Origin,
+    sweeps: Sweeps,
+    saved: Vec<u64>,
+    moves: Vec<Move>,
+    state_uses: StateUses,
+    /// A buffer: for each state, the `stamp` at which some open call last needed it.
+    needed_states: Vec<u64>,
+    /// A buffer: for each class of answered calls, the open call that returns first. An entry is
+    /// valid only if its first number equals `stamp`.
+    first_returning: Vec<(u64, u32)>,
+    /// A buffer: the next unused call of each class of unknown outcome.
+    unused: Vec<u32>,
+    /// A generation counter, incremented each time moves are listed. It invalidates old entries in
+    /// the buffers above.
+    stamp: u64,
+    /// A buffer for listing moves: the open calls that are not linearized yet.
+    candidates: Vec<u32>,
+    farthest: usize,
+    transitions: Transitions<'a>,
+}
+
+impl<'a> Search<'a> {
+    fn new(
+        history: &'a KeyHistory<'a>,
+        problem: &'a Problem,
+        rules: Rules,
+        buffers: SearchBuffers,
+    ) -> Self {
+        let slot_words = problem.slots.div_ceil(64);
+        let width = 2 * slot_words + problem.unknown_words;
+        let states = if problem.shaped { problem.states } else { 0 };
+        let fields = rules.dominance.then_some(&problem.fields[..]);
+        Self {
+            problem,
+            rules,
+            memo: buffers.memo.renew(slot_words, width, fields),
+            slot_words,
+            width,
+            moment: 0,
+            state: problem.initial,
+            masks: filled(buffers.masks, width, 0),
+            slots: buffers.slots.renew(problem.slots),
+            path: emptied(buffers.path, problem.rows.len()),
+            frames: emptied(buffers.frames, DEPTH),
+            origins: emptied(buffers.origins, DEPTH),
+            last: Origin { parent: NONE, chosen: Move { row: NONE, state: 0, absorbed: false } },
+            sweeps: Sweeps::new(),
+            saved: emptied(buffers.saved, DEPTH),
+            moves: emptied(buffers.moves, DEPTH),
+            state_uses: buffers.state_uses.renew(problem),
+            needed_states: filled(buffers.needed_states, states, 0),
+            first_returning: filled(buffers.first_returning, problem.classes, (0, NONE)),
+            unused: buffers.unused,
+            stamp: 0,
+            candidates: buffers.candidates,
+            farthest: 0,
+            transitions: Transitions::new(history, problem),
+        }
+    }
+
+    fn run(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        budget.spend(self.problem.rows.len() as u64 + 1)?;
+        let lost = |state: &StateId| *state != self.state && self.is_lost(*state);
+        if self.problem.shaped && (0..self.problem.states as StateId).any(|state| lost(&state)) {
+            return Ok(false);
+        }
+        if self.advance(budget)? {
+            return Ok(true);
+        }
+        self.open_configuration(budget)?;
+        while !self.frames.is_empty() {
+            let found = self.search_depth_first(budget)? || self.sweep(budget)?;
+            if found {
+                if self.sweeps.has_swept {
+                    self.retrace()?;
+                }
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Searches depth first. Returns true if a legal order is found. Returns false if nothing is
+    /// left to try, or if the search makes no progress.
+    fn search_depth_first(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        while let Some(frame) = self.frames.last_mut() {
+            if frame.next == frame.end {
+                self.close_configuration();
+                continue;
+            }
+            let next = self.moves[frame.next];
+            frame.next += 1;
+            if self.make_move(next, budget)? {
+                return Ok(true);
+            }
+            if self.makes_no_progress() {
+                self.defer_all(budget)?;
+            }
+        }
+        Ok(false)
+    }
+
+    /// Makes a move from the configuration on top of the stack. Returns true if it leads to the end
+    /// of the history.
+    fn make_move(&mut self, next: Move, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        budget.spend(1)?;
+        self.rewind();
+        self.last.chosen = next;
+        if self.apply(next) {
+            if self.advance(budget)? {
+                return Ok(true);
+            }
+            self.open_configuration(budget)?;
+        }
+        Ok(false)
+    }
+
+    /// Advances to the next return of a call that is not linearized yet. Returns true if the end of
+    /// the history is reached.
+    fn advance(&mut self, budget: &mut Budget<'_>) -> Result<bool, Halt> {
+        self.settle();
+        while let Some(event) = self.problem.events.get(self.moment) {
+            match *event {
+                Event::Invoke(place) => {
+                    let row = self.row(place);
+                    if row.answered {
+                        self.slots.occupy(place, row);
+                        let settle = row.is_pure() && self.rules.settle;
+                        if settle && self.may_follow(place) && self.is_possible(place) {
+                            self.linearize_pure(place);
+                        }
+                    }
+                }
+                Event::Return(place) => {
+                    let (bit, optional) = (self.row(place).bit, self.row(place).optional);
+                    if !optional && !self.is_done(place) {
+                        break;
+                    }
+                    self.clear(bit);
+                    self.slots.free(bit);
+                }
+            }
+            self.moment += 1;
+            budget.spend(1)?;
+        }
+        self.farthest = self.farthest.max(self.moment);
+        Ok(self.moment == self.problem.events.len())
+    }
+
+    /// Linearizes every enabled open pure call. Repeats if that unblocks a later call of the same
+    /// process.
+    fn settle(&mut self) {
+        let mut again = self.rules.settle;
+        while again {
+            again = false;
+            for word in 0..self.slot_words {
+                for slot in slots_in(word, self.slots.masks[word].pure & !self.masks[word]) {
+                    let place = self.slots.rows[slot];
+                    if self.is_possible(place) && self.may_follow(place) {
+                        again |= self.row(place).followed;
+                        self.linearize_pure(place);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Applies a move to the present configuration. Returns false if an answered call still needs
+    /// the old state and no remaining call can restore it.
+    fn apply(&mut self, chosen: Move) -> bool {
+        self.path.push((chosen.row, chosen.absorbed));
+        self.mark_done(chosen.row);
+        if !self.problem.shaped {
+            self.state = chosen.state;
+            return true;
+        }
+        let row = self.row(chosen.row);
+        self.state_uses.count(row, u32::wrapping_sub, 1);
+        if chosen.absorbed {
+            return match row.leaves {
+                Leaves::Always(unseen) => unseen == self.state || !self.is_lost(unseen),
+                Leaves::Unchanged | Leaves::Unclear => true,
+            };
+        }
+        if row.is_blind() && self.rules.absorb {
+            self.mark_absorbable();
+        }
+        let left = std::mem::replace(&mut self.state, chosen.state);
+        left == chosen.state || !self.is_lost(left)
+    }
+
+    /// After a blind call is linearized, marks every open blind call that could directly precede it
+    /// as absorbable.
+    fn mark_absorbable(&mut self) {
+        for word in 0..self.slot_words {
+            let skipped = self.slots.masks[word].pure | self.masks[self.slot_words + word];
+            for slot in slots_in(word, self.waiting(word) & !skipped) {
+                let place = self.slots.rows[slot];
+                // The previous call of the same process must be linearized before the blind call,
+                // and must not be the blind call itself.
+                if self.row(place).is_blind()
+                    && self.may_follow(place)
+                    && self.path.last().is_none_or(|(last, _)| self.row(place).previous != *last)
+                {
+                    self.masks[self.slot_words + word] |= 1 << (slot % 64);
+                }
+            }
+        }
+    }
+
+    /// Adds the blocked configuration to the memo and lists its moves. Does nothing if a known
+    /// configuration dominates it.
+    fn open_configuration(&mut self, budget: &mut Budget<'_>) -> Result<(), Halt> {
+        let (is_new, compared) = self.memo.add(self.moment as u32, self.state, &self.masks);
+        budget.spend(compared)?;
+        if !is_new {
+            return Ok(());
+        }
+        let steps = if self.problem.shaped { 0 } else { self.transitions.bytes() };
+        let tables = self.memo.bytes() + steps + self.sweeps.bytes();
+        budget.hold(tables + self.bytes())?;
+        let node = self.origins.len() as u32;
+        self.origins.push(self.last);
+        let next = self.moves.len();
+        self.list_moves();
+        // Charge for the classes of unknown outcome that `list_moves` scanned.
+        let looked_at = self.problem.unknown.len().saturating_sub(CLASSES_A_STEP) as u64;
+        budget.spend(
+            (self.moves.len() - next) as u64 + looked_at + self.transitions.take_uncharged_steps(),
+        )?;
+        self.push_frame(node, next);
+        Ok(())
+    }
+
+    /// Returns the approximate memory use of the stacks in bytes.
+    fn bytes(&self) -> u64 {
+        let saved = 8 * (self.saved.capacity() + 3 * self.moves.capacity() + self.path.capacity());
+        let frames = self.frames.capacity() * size_of::<Frame>();
+        let origins = self.origins.capacity() * size_of::<Origin>();
+        (saved + frames + origins) as u64
+    }
+
+    /// Pushes the present configuration onto the stack. Its moves start at `next`.
+    fn push_frame(&mut self, node: u32, next: usize) {
+        self.frames.push(Frame {
+            node,
+            moment: self.moment,
+            state: self.state,
+            path: self.path.len(),
+            next,
+            end: self.moves.len(),
+        });
+        self.saved.extend_from_slice(&self.masks);
+    }
+
+    fn close_configuration(&mut self) {
+        self.frames.pop();
+        self.saved.truncate(self.frames.len() * self.width);
+        let end = self.frames.last().map_or(0, |frame| frame.end);
+        self.moves.truncate(end);
+    }
+
+    /// Backtracks to the configuration on top of the stack.
+    fn rewind(&mut self) {
+        let Some(frame) = self.frames.last() else { return };
+        self.last.parent = frame.node;
+        let (moment, path) = (frame.moment, frame.path);
+        let saved = (self.frames.len() - 1) * self.width;
+        self.masks.copy_from_slice(&self.saved[saved..saved + self.width]);
+        self.state = frame.state;
+        while self.moment > moment {
+            self.moment -= 1;
+            self.undo_moment();
+        }
+        for (place, _) in self.path.drain(path..) {
+            if self.problem.shaped {
+                self.state_uses.count(&self.problem.rows[place as usize], u32::wrapping_add, 1);
+            }
+        }
+    }
+
+    /// Undoes the effect of the current moment's event on the slots.
+    fn undo_moment(&mut self) {
+        match self.problem.events[self.moment] {
+            Event::Invoke(place) => {
+                let row = self.row(place);
+                if row.answered {
+                    self.slots.free(row.bit);
+                }
+            }
+            Event::Return(place) => self.slots.occupy(place, self.row(place)),
+        }
+    }
+
+    /// Returns whether an answered call still needs this state and no remaining call can restore
+    /// it.
+    fn is_lost(&self, state: StateId) -> bool {
+        self.rules.no_way_back && self.state_uses.is_lost(state)
+    }
+
+    fn row(&self, place: u32) -> &'a CallRow {
+        &self.problem.rows[place as usize]
+    }
+
+    /// Returns whether an answered row is linearized.
+    fn is_done(&self, place: u32) -> bool {
+        let row = self.row(place);
+        (row.returned as usize) < self.moment
+            || self.masks[row.bit as usize / 64] >> (row.bit % 64) & 1 == 1
+    }
+
+    /// Returns one word of the bit mask of the open calls that are not linearized yet.
+    fn waiting(&self, word: usize) -> u64 {
+        self.slots.masks[word].occupied & !self.masks[word]
+    }
+
+    /// Returns whether process order allows the call now: it has no touching predecessor, or that
+    /// predecessor is linearized.
+    fn may_follow(&self, place: u32) -> bool {
+        let previous = self.row(place).previous;
+        previous == NONE || self.is_done(previous)
+    }
+
+    fn mark_done(&mut self, place: u32) {
+        let row = self.row(place);
+        if row.answered {
+            let (word, mask) = (row.bit as usize / 64, 1 << (row.bit % 64));
+            self.masks[word] |= mask;
+            self.masks[self.slot_words + word] &= !mask;
+        } else {
+            let field = self.problem.fields[row.class as usize];
+            field.increment(&mut self.masks[2 * self.slot_words..]);
+        }
+    }
+
+    fn clear(&mut self, bit: u32) {
+        let (word, mask) = (bit as usize / 64, !(1_u64 << (bit % 64)));
+        self.masks[word] &= mask;
+        self.masks[self.slot_words + word] &= mask;
+    }
+
+    /// Linearizes a pure call.
+    fn linearize_pure(&mut self, place: u32) {
+        self.path.push((place, false));
+        self.mark_done(place);
+        if self.problem.shaped {
+            self.state_uses.count(self.row(place), u32::wrapping_sub, 1);
+        }
+    }
+
+    /// Returns whether a call is possible in the present state. Returns false if this is unclear.
+    fn is_possible(&self, place: u32) -> bool {
+        match self.row(place).needs {
+            Needs::Nothing => true,
+            Needs::Exactly(state) => state == self.state,
+            Needs::AnythingBut(state) => state != self.state,
+            Needs::Unclear => false,
+        }
+    }
+
+    /// Returns the order that was found.
+    ///
+    /// `path` records an absorbed call, such as a write that no read saw, when the call returns. In
+    /// the order, that call must come earlier: right before the write that overwrote its value.
+    fn order(&self) -> Vec<u32> {
+        let mut order: Vec<u32> = Vec::with_capacity(self.path.len());
+        let mut last_blind = 0;
+        for &(place, absorbed) in &self.path {
+            let row = self.row(place);
+            if absorbed {
+                order.insert(last_blind, row.call);
+                last_blind += 1;
+            } else {
+                if row.is_blind() {
+                    last_blind = order.len();
+                }
+                order.push(row.call);
+            }
+        }
+        order
+    }
+}

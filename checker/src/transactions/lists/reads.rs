@@ -1,0 +1,231 @@
+//! Finds the non-cycle anomalies in a history of lists. A few reads prove each of them.
+
+use crate::transactions::anomaly::{Access, Anomaly, AnomalyKind, Proof};
+use crate::transactions::history::{History, KeyId, NONE, OddRead, Outcome, TxnId, ValueId};
+use crate::transactions::level::Level;
+use crate::transactions::versions::Versions;
+
+/// Collects the first anomaly of each kind.
+pub(super) struct ListReads<'a> {
+    history: &'a History,
+    versions: &'a Versions,
+    found: Vec<Anomaly>,
+}
+
+/// A summary of a transaction's operations on a key so far.
+#[derive(Clone, Copy)]
+struct KeyAccessSummary {
+    txn: TxnId,
+    /// The version after the transaction's last operation on the key.
+    version: u32,
+    /// The version after the transaction's last read of the key. Before any read, the version after
+    /// its first operation on the key.
+    base: u32,
+    /// The last version that the transaction read, or `NONE`.
+    read: u32,
+    /// The last version that the transaction wrote, or `NONE`.
+    written: u32,
+    /// Whether another transaction's append lies between this transaction's operations.
+    has_gap: bool,
+}
+
+/// Returns the non-cycle anomalies, at most one of each kind.
+pub(super) fn list_reads(history: &History, versions: &Versions) -> Vec<Anomaly> {
+    let mut reads = ListReads { history, versions, found: Vec::new() };
+    reads.check_values();
+    reads.check_transactions();
+    reads.check_odd_reads();
+    reads.found
+}
+
+impl ListReads<'_> {
+    fn add(
+        &mut self,
+        kind: AnomalyKind,
+        (txn, key, value): (TxnId, KeyId, Option<ValueId>),
+        other: Option<TxnId>,
+        also: impl IntoIterator<Item = TxnId>,
+    ) {
+        let transactions = [txn].into_iter().chain(other).chain(also).collect();
+        self.add_proof(kind, transactions, Proof::Access { txn, key, value, other });
+    }
+
+    fn add_proof(&mut self, kind: AnomalyKind, mut transactions: Vec<TxnId>, proof: Proof) {
+        if self.found.iter().any(|anomaly| anomaly.kind == kind) {
+            return;
+        }
+        let rules_out = match kind {
+            AnomalyKind::DuplicateElements | AnomalyKind::UnwrittenValue => Level::ReadUncommitted,
+            AnomalyKind::Internal => Level::ReadAtomic,
+            _ => Level::ReadCommitted,
+        };
+        transactions.retain(|txn| *txn != NONE);
+        self.found.push(Anomaly { kind, rules_out, transactions, proof });
+    }
+
+    /// Returns the versions at which a value occurs first and last in the longest list of a key.
+    fn versions_of(&self, key: KeyId, value: ValueId) -> Option<(u32, u32)> {
+        let mut longest = self.history.longest[key as usize].iter();
+        let (first, last) = (
+            longest.clone().position(|other| *other == value)?,
+            longest.rposition(|other| *other == value)?,
+        );
+        let version = |place| self.versions.first[key as usize] + place as u32 + 1;
+        Some((version(first), version(last)))
+    }
+
+    fn value_of(&self, key: KeyId, version: u32) -> Option<ValueId> {
+        let place = version.checked_sub(self.versions.first[key as usize] + 1)?;
+        self.history.longest[key as usize].get(place as usize).copied()
+    }
+
+    /// Finds values in lists that occur twice, or that no committed transaction appended.
+    fn check_values(&mut self) {
+        let versions = self.versions;
+        for &(key, value) in
+            versions.duplicates.first().into_iter().chain(versions.unwritten.first())
+        {
+            let Some((first, last)) = self.versions_of(key, value) else { continue };
+            let Some(reader) = versions.witness(key, last) else { continue };
+            let access = (reader, key, Some(value));
+            if first == last {
+                self.add(AnomalyKind::UnwrittenValue, access, None, []);
+            } else {
+                self.add(AnomalyKind::DuplicateElements, access, None, versions.any_writer(first));
+            }
+        }
+        for &(version, failed) in &versions.aborted {
+            let key = versions.first.partition_point(|first| *first <= version) as KeyId - 1;
+            let value = self.value_of(key, version);
+            if let Some(reader) = versions.witness(key, version) {
+                self.add(AnomalyKind::G1a, (reader, key, value), Some(failed), []);
+            }
+            let tail = versions.tail_version(key);
+            let later = (version + 1..tail).find(|later| versions.writer[*later as usize] != NONE);
+            if let Some(later) = later {
+                let writer = versions.writer[later as usize];
+                let reader = versions.witness(key, later);
+                self.add(AnomalyKind::DirtyUpdate, (writer, key, value), Some(failed), reader);
+                break;
+            }
+        }
+    }
+
+    /// Checks each transaction's operations on a key for internal consistency.
+    fn check_transactions(&mut self) {
+        let empty = KeyAccessSummary {
+            txn: NONE,
+            version: 0,
+            base: 0,
+            read: NONE,
+            written: NONE,
+            has_gap: false,
+        };
+        let mut keys = vec![empty; self.history.longest.len()];
+        for txn in 0..self.history.len() as TxnId {
+            if !self.versions.committed[txn as usize] {
+                continue;
+            }
+            for (place, op) in self.history.ops_of(txn) {
+                let version = self.versions.of_op[place];
+                let seen = &mut keys[op.key() as usize];
+                if seen.txn != txn {
+                    *seen = KeyAccessSummary { txn, version, base: version, ..empty };
+                } else if op.is_write() {
+                    self.check_write(op.key(), version, seen);
+                } else {
+                    self.check_read(place, version, seen);
+                }
+                if op.is_write() {
+                    seen.written = version;
+                } else {
+                    (seen.read, seen.base) = (version, version);
+                }
+                seen.version = version;
+            }
+        }
+    }
+
+    fn check_read(&mut self, place: usize, version: u32, seen: &mut KeyAccessSummary) {
+        if version != seen.version || seen.has_gap {
+            // The proof needs another transaction that wrote between the two versions. Without that
+            // write, the versions may be equal.
+            let (low, high) = (seen.base.min(seen.version), seen.base.max(seen.version));
+            let between = version.min(low)..=version.max(high);
+            let mut writers = between.filter_map(|version| self.versions.any_writer(version));
+            let foreign = writers.rfind(|writer| *writer != seen.txn);
+            let transactions = [seen.txn].into_iter().chain(foreign).collect();
+            let proof = self.history.own_conflict(seen.txn, place);
+            self.add_proof(AnomalyKind::Internal, transactions, proof);
+        }
+        seen.has_gap = false;
+    }
+
+    fn check_write(&mut self, key: KeyId, version: u32, seen: &mut KeyAccessSummary) {
+        let tail = self.versions.tail_version(key);
+        if version != tail && seen.read != NONE && version <= seen.read {
+            let value = self.value_of(key, version);
+            self.add(AnomalyKind::FutureRead, (seen.txn, key, value), None, []);
+        } else if version < seen.version {
+            let reader = self.versions.witness(key, seen.version);
+            let value = self.value_of(key, version);
+            self.add(AnomalyKind::IncompatibleOrder, (seen.txn, key, value), reader, []);
+        }
+        seen.has_gap |= version != seen.version + 1;
+        if seen.written != NONE && seen.written != tail {
+            let readers = self.versions.readers(seen.written);
+            if let Some(reader) = readers.iter().find(|reader| **reader != seen.txn) {
+                let value = self.value_of(key, seen.written);
+                self.add(AnomalyKind::G1b, (*reader, key, value), Some(seen.txn), []);
+            }
+        }
+    }
+
+    /// Returns the length of the first read of `key` by `txn` that has more than `place` elements.
+    fn length_shown(&self, txn: TxnId, key: KeyId, place: usize) -> usize {
+        let ops = self.history.ops_of(txn).map(|(_, op)| op);
+        let mut reads = ops.filter(|op| !op.is_write() && op.key() == key);
+        reads.find(|op| op.data as usize > place).map_or(0, |op| op.data as usize)
+    }
+
+    /// Checks the reads that disagree with the longest list of their key.
+    fn check_odd_reads(&mut self) {
+        for OddRead { txn, key, list } in &self.history.odd_reads {
+            let longest = &self.history.longest[*key as usize];
+            let Some(place) = list.iter().zip(longest).position(|(one, other)| one != other) else {
+                continue;
+            };
+            let writer = |value| self.versions.odd_writer(*key, value);
+            let first = self.versions.first[*key as usize];
+            let other = self.versions.witness(*key, first + place as u32 + 1);
+            let both = [writer(list[place]), self.versions.any_writer(first + place as u32 + 1)];
+            if let Some(other) = other {
+                let transactions = [*txn, other].into_iter().chain(both.into_iter().flatten());
+                let shown = &longest[..self.length_shown(other, *key, place)];
+                let proof = Proof::Conflict {
+                    key: *key,
+                    first: (*txn, Access::Read(list.clone())),
+                    second: (other, Access::Read(shown.to_vec())),
+                };
+                self.add_proof(AnomalyKind::IncompatibleOrder, transactions.collect(), proof);
+            }
+            let mut sorted = list.clone();
+            sorted.sort_unstable();
+            if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
+                let access = (*txn, *key, Some(pair[0]));
+                self.add(AnomalyKind::DuplicateElements, access, None, writer(pair[0]));
+            }
+            for value in list {
+                match writer(*value) {
+                    None => {
+                        self.add(AnomalyKind::UnwrittenValue, (*txn, *key, Some(*value)), None, []);
+                    }
+                    Some(failed) if self.history.outcome[failed as usize] == Outcome::Fail => {
+                        self.add(AnomalyKind::G1a, (*txn, *key, Some(*value)), Some(failed), []);
+                    }
+                    Some(_) => {}
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,289 @@
+//! Deduces the order of most versions from the order of the processes, before any search.
+//!
+//! Of two transactions that wrote a key, T1 wrote the earlier version if T1 began before T2
+//! committed, or if T1 committed before some reader of T2's version began. Then T1 and all readers
+//! of its version precede T2. These dependencies order further versions, so the rule is applied in
+//! rounds. Vector clocks find the last such T1 of each process, which is the only one that matters.
+//!
+//! The versions that stay unordered were written at nearly the same time, so the solver has only
+//! local choices left. Without this step, a history that has no times makes the solver assume
+//! orders that turn out wrong thousands of transactions later.
+
+mod clocks;
+
+use crate::hash::Table;
+use crate::transactions::accesses::{Accesses, INITIAL};
+use crate::transactions::dependencies::Kind;
+use crate::transactions::graph::cycle::shortest_cycle;
+use crate::transactions::graph::paths::Paths;
+use crate::transactions::graph::{Edge, Graph};
+use crate::transactions::history::{KeyId, NONE};
+use crate::transactions::solver::{Contradiction, Solver, Visibility};
+use crate::{Budget, Halt};
+use clocks::{Clocks, raise};
+use std::cmp::Reverse;
+
+/// How many steps the search for a short cycle may take.
+const CYCLE_STEPS: u64 = 300_000;
+
+/// Decides a level for which all transactions see one order. `graph` holds the certain
+/// dependencies, and has no cycle. Returns `None` if the level holds.
+pub(super) fn decide(
+    graph: Graph,
+    accesses: &Accesses,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Contradiction>, Halt> {
+    let clocks = Clocks::new(&graph);
+    let bytes = graph.len() * (4 * clocks.width() + 400);
+    budget.with_reserved(bytes as u64, |budget| solve(graph, clocks, accesses, budget))
+}
+
+/// Estimates the position of each vertex from the order of the processes in `graph`. Returns `None`
+/// if the graph has a cycle or too many processes, or if memory is short.
+pub(super) fn guess_ranks(graph: &Graph, budget: &mut Budget<'_>) -> Option<Vec<u32>> {
+    let (clocks, sorted) = (Clocks::new(graph), graph.sort(|_| 0));
+    let is_tracked =
+        sorted.len() == graph.len() && sorted.iter().all(|vertex| clocks.spot(*vertex).is_some());
+    let bytes = 4 * graph.len() * clocks.width();
+    budget
+        .with_reserved(bytes as u64, |_| Ok(is_tracked.then(|| clocks.ranks(graph, &sorted))))
+        .ok()?
+}
+
+fn solve(
+    mut graph: Graph,
+    mut clocks: Clocks,
+    accesses: &Accesses,
+    budget: &mut Budget<'_>,
+) -> Result<Option<Contradiction>, Halt> {
+    let mut keys = Key::all(&graph, accesses, &clocks);
+    let mut deductions = Deductions { first: 0, list: Vec::new(), position: vec![0; graph.len()] };
+    keys.iter().for_each(|key| key.add_initial_reads(&mut graph));
+    deductions.first = graph.edges.len();
+    let sorted = loop {
+        let sorted = graph.sort(|_| 0);
+        if sorted.len() < graph.len() {
+            return deductions.contradiction(&graph, budget).map(Some);
+        }
+        for (position, vertex) in (0..).zip(&sorted) {
+            deductions.position[*vertex as usize] = position;
+        }
+        let known = graph.edges.len();
+        budget.spend(known as u64)?;
+        clocks.update(&graph, &sorted);
+        let mut round =
+            Round { graph: &mut graph, clocks: &clocks, deductions: &mut deductions, known };
+        for key in &mut keys {
+            budget.spend(key.versions.len() as u64)?;
+            round.order_versions(key);
+        }
+        if graph.edges.len() == known {
+            break sorted;
+        }
+    };
+    let ranks = clocks.ranks(&graph, &sorted);
+    let solver = Solver::new(graph, accesses, Visibility::Everything, &ranks, budget);
+    let Some(mut solver) = solver else { return Ok(None) };
+    let Some(mut found) = solver.solve()? else { return Ok(None) };
+    deductions.support(&solver.into_graph(), &mut found, budget)?;
+    Ok(Some(found))
+}
+
+/// A written version of a key. Transactions are identified by their indexes in the graph.
+struct Version {
+    writer: u32,
+    readers: Vec<u32>,
+    /// The sum of the version's horizon in the last round. A round skips the version unless the
+    /// horizon has grown.
+    horizon: u32,
+}
+
+/// The versions of a key.
+struct Key {
+    key: KeyId,
+    initial_readers: Vec<u32>,
+    versions: Vec<Version>,
+    /// For each tracked process that wrote the key: the process, and for each of its versions the
+    /// number of the commit in the process and the index in `versions`.
+    processes: Vec<(usize, Vec<(u32, u32)>)>,
+}
+
+impl Key {
+    fn all(graph: &Graph, accesses: &Accesses, clocks: &Clocks) -> Vec<Self> {
+        let keys = accesses.by_key().into_iter().map(|of_key| {
+            let writers = of_key.accesses.iter().filter(|(_, read)| read.is_none());
+            let mut versions: Vec<_> = writers
+                .map(|(writer, _)| Version { writer: *writer, readers: Vec::new(), horizon: NONE })
+                .collect();
+            versions.sort_unstable_by_key(|version| version.writer);
+            let mut initial_readers = Vec::new();
+            for (reader, writer) in of_key.accesses {
+                match writer.map(|writer| versions.binary_search_by_key(&writer, |v| v.writer)) {
+                    Some(Ok(version)) => versions[version].readers.push(reader),
+                    _ if writer == Some(INITIAL) => initial_readers.push(reader),
+                    _ => {}
+                }
+            }
+            let mut spots: Vec<_> = (0..)
+                .zip(&versions)
+                .filter_map(|(index, version)| Some((clocks.spot(version.writer)?, index)))
+                .collect();
+            spots.sort_unstable();
+            let processes = spots
+                .chunk_by(|one, other| one.0.0 == other.0.0)
+                .map(|all| (all[0].0.0, all.iter().map(|(spot, index)| (spot.1, *index)).collect()))
+                .collect();
+            initial_readers.sort_unstable_by_key(|reader| Reverse(clocks.spot(*reader)));
+            // The last reader of a process stands for the earlier ones.
+            let process = |reader: u32| clocks.spot(graph.start(reader)).map(|spot| spot.0);
+            initial_readers
+                .dedup_by(|one, last| process(*one).is_some() && process(*one) == process(*last));
+            Self { key: of_key.key, initial_readers, versions, processes }
+        });
+        keys.collect()
+    }
+
+    /// Adds that the readers of the initial value precede the first writer of each process.
+    fn add_initial_reads(&self, graph: &mut Graph) {
+        for (_, versions) in &self.processes {
+            let writer = self.versions[versions[0].1 as usize].writer;
+            for reader in self.initial_readers.iter().filter(|reader| **reader != writer) {
+                graph.connect(*reader, writer, Kind::Overwrite, self.key);
+            }
+        }
+    }
+}
+
+/// One application of the rule to all versions.
+struct Round<'a> {
+    graph: &'a mut Graph,
+    clocks: &'a Clocks,
+    deductions: &'a mut Deductions,
+    /// How many edges the clocks know.
+    known: usize,
+}
+
+impl Round<'_> {
+    fn order_versions(&mut self, key: &mut Key) {
+        let (mut horizon, mut earlier) = (Vec::new(), Vec::new());
+        for index in 0..key.versions.len() {
+            self.horizon(&key.versions[index], &mut horizon);
+            let sum = horizon.iter().sum();
+            if std::mem::replace(&mut key.versions[index].horizon, sum) == sum {
+                continue;
+            }
+            earlier.extend(key.processes.iter().filter_map(|(process, versions)| {
+                let within = versions.partition_point(|(commit, _)| *commit <= horizon[*process]);
+                let last =
+                    versions[..within].iter().rfind(|(_, other)| *other as usize != index)?;
+                let writer = key.versions[last.1 as usize].writer;
+                Some((self.deductions.position[writer as usize], writer, last.1))
+            }));
+            // A version that precedes another earlier version needs no edges of its own.
+            while let Some((_, latest, version)) = earlier.iter().max().copied() {
+                self.add(key.key, &key.versions[version as usize], &key.versions[index]);
+                earlier.retain(|(_, other, _)| {
+                    *other != latest && !self.clocks.reaches(self.first_vertex(*other), latest)
+                });
+            }
+        }
+    }
+
+    /// Returns the earliest vertex of a transaction that the clocks track.
+    fn first_vertex(&self, place: u32) -> u32 {
+        if self.clocks.has_starts { self.graph.start(place) } else { place }
+    }
+
+    /// Computes for each process the last commit whose version must precede this version.
+    fn horizon(&self, version: &Version, horizon: &mut Vec<u32>) {
+        // In its process, the commit of a transaction directly follows the start.
+        let to_commit = u32::from(self.clocks.has_starts);
+        horizon.clear();
+        horizon.extend(self.clocks.of(version.writer).iter().map(|count| count + to_commit));
+        for reader in &version.readers {
+            raise(horizon, self.clocks.of(self.graph.start(*reader)));
+        }
+    }
+
+    /// Adds the new dependencies that follow from the order of two versions.
+    fn add(&mut self, key: KeyId, earlier: &Version, later: &Version) {
+        let readers = earlier.readers.iter().filter(|reader| **reader != later.writer);
+        let overwrites = readers.map(|reader| (*reader, Kind::Overwrite));
+        for (from, kind) in [(earlier.writer, Kind::Write)].into_iter().chain(overwrites) {
+            let (from, to) = self.graph.ends(from, later.writer, kind);
+            if self.clocks.reaches(from, to) {
+                continue;
+            }
+            let reads =
+                later.readers.iter().map(|reader| (earlier.writer, self.graph.start(*reader)));
+            let mut paths =
+                [(self.first_vertex(earlier.writer), later.writer)].into_iter().chain(reads);
+            if let Some(path) = paths.find(|(from, to)| self.clocks.reaches(*from, *to)) {
+                self.deductions.list.push(Deduction { path, known: self.known as u32 });
+                self.graph.add(from, to, kind, key);
+            }
+        }
+    }
+}
+
+/// Why an edge was added.
+struct Deduction {
+    /// The ends of a path that rules out the other order of the two versions.
+    path: (u32, u32),
+    /// The path uses only edges with lower numbers than this.
+    known: u32,
+}
+
+/// The reasons of the deduced edges.
+struct Deductions {
+    /// The number of the first deduced edge.
+    first: usize,
+    list: Vec<Deduction>,
+    /// The position of each vertex in the last topological order.
+    position: Vec<u32>,
+}
+
+impl Deductions {
+    /// Returns the contradiction in a graph that has a cycle.
+    fn contradiction(&self, graph: &Graph, budget: &mut Budget<'_>) -> Result<Contradiction, Halt> {
+        let cycle =
+            budget.at_most(CYCLE_STEPS, |budget| shortest_cycle(graph, Kind::Overwrite, budget));
+        let edges = cycle.unwrap_or_default();
+        let (links, support) = (graph.links(&edges), graph.accessors(&edges).collect());
+        let mut found = Contradiction { links, support, edges };
+        self.support(graph, &mut found, budget)?;
+        Ok(found)
+    }
+
+    /// Adds the transactions that show why the deduced edges of a contradiction exist.
+    fn support(
+        &self,
+        graph: &Graph,
+        found: &mut Contradiction,
+        budget: &mut Budget<'_>,
+    ) -> Result<(), Halt> {
+        let mut met = Table::<(u32, u32), ()>::default();
+        while let Some(edge) = found.edges.pop() {
+            let Some(Deduction { path: (from, to), known }) = self.of(edge) else { continue };
+            if met.insert((*from, *to), ()).is_some() {
+                continue;
+            }
+            let cost = |number: u32, edge: &Edge| {
+                let is_between = self.position[edge.to as usize] <= self.position[*to as usize];
+                // An edge of a later round needs a longer proof.
+                let cost = self.of(number).map_or(1, |deduction| deduction.known);
+                (number < *known && is_between).then_some(if edge.key == NONE { 0 } else { cost })
+            };
+            let path = Paths::new(graph, *from, cost, budget)?.edges(graph, *to);
+            let ends = [*from, *to].into_iter().filter_map(|vertex| graph.place(vertex));
+            found.support.extend(ends.map(|place| graph.transactions[place as usize]));
+            found.support.extend(graph.accessors(&path));
+            found.edges.extend(path);
+        }
+        Ok(())
+    }
+
+    fn of(&self, edge: u32) -> Option<&Deduction> {
+        self.list.get((edge as usize).checked_sub(self.first)?)
+    }
+}

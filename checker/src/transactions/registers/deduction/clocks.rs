@@ -1,0 +1,124 @@
+//! Vector clocks, which tell in constant time whether a path leads from one vertex to another.
+
+use crate::sort;
+use crate::transactions::dependencies::Kind;
+use crate::transactions::graph::{Edge, Graph};
+use crate::transactions::history::NONE;
+
+/// The most processes that a clock tracks. Paths that begin in other processes are not noticed.
+const MOST_PROCESSES: usize = 128;
+
+/// For each vertex and process, how many vertices of the process have a path to the vertex.
+pub(super) struct Clocks {
+    /// For each vertex, its process, or `NONE`, and its number in the process, counted from 1.
+    spots: Vec<(u32, u32)>,
+    /// The number of vertices of each process.
+    lengths: Vec<u32>,
+    counts: Vec<u32>,
+    /// Whether the processes order the starts of their transactions, or only the commits.
+    pub(super) has_starts: bool,
+}
+
+impl Clocks {
+    /// Finds the longest processes of a graph. Call [`update`](Self::update) to set the clocks.
+    pub(super) fn new(graph: &Graph) -> Self {
+        let is_process = |kind| kind == Kind::Process;
+        let next = |vertex: &u32| {
+            graph.leaving(*vertex).find_map(|(_, edge)| is_process(edge.kind).then_some(edge.to))
+        };
+        let count = graph.transactions.len() as u32;
+        let joins_commits = |edge: &Edge| is_process(edge.kind) && edge.from.max(edge.to) < count;
+        let has_starts = graph.is_split && !graph.edges.iter().any(joins_commits);
+        // An edge of a process begins at a commit. The edge from a start to its commit is not one.
+        let mut processes: Vec<Vec<u32>> = (0..count)
+            .map(|place| if has_starts { graph.start(place) } else { place })
+            .filter(|first| {
+                !graph.entering(*first).any(|edge| is_process(edge.kind) && edge.from < count)
+            })
+            .map(|first| std::iter::successors(Some(first), next).collect())
+            .collect();
+        sort::by_key(&mut processes, |vertices| !(vertices.len() as u64));
+        processes.truncate(MOST_PROCESSES);
+        let mut spots = vec![(NONE, 0); graph.len()];
+        for (process, vertices) in (0..).zip(&processes) {
+            for (number, vertex) in (1..).zip(vertices) {
+                spots[*vertex as usize] = (process, number);
+            }
+        }
+        let lengths = processes.iter().map(|vertices| vertices.len() as u32).collect();
+        Self { spots, lengths, counts: Vec::new(), has_starts }
+    }
+
+    /// Returns how many processes a clock tracks.
+    pub(super) fn width(&self) -> usize {
+        self.lengths.len()
+    }
+
+    /// Returns the process of a vertex and its number in the process, if the process is tracked.
+    pub(super) fn spot(&self, vertex: u32) -> Option<(usize, u32)> {
+        let (process, number) = self.spots[vertex as usize];
+        (process != NONE).then_some((process as usize, number))
+    }
+
+    /// Returns the clock of a vertex. The clock does not count the vertex itself.
+    pub(super) fn of(&self, vertex: u32) -> &[u32] {
+        &self.counts[vertex as usize * self.width()..][..self.width()]
+    }
+
+    /// Returns whether a path is known to lead from one vertex to another.
+    pub(super) fn reaches(&self, from: u32, to: u32) -> bool {
+        self.spot(from).is_some_and(|(process, number)| self.of(to)[process] >= number)
+    }
+
+    /// Sets the clocks. `sorted` holds all vertices in topological order.
+    pub(super) fn update(&mut self, graph: &Graph, sorted: &[u32]) {
+        self.spread(sorted.iter(), |vertex| graph.entering(vertex).map(|edge| edge.from));
+    }
+
+    /// Estimates for each vertex how many vertices precede it: halfway between the vertices that
+    /// must precede it and those that may.
+    pub(super) fn ranks(mut self, graph: &Graph, sorted: &[u32]) -> Vec<u32> {
+        let sums = |clocks: &Self| -> Vec<u32> {
+            (0..graph.len() as u32).map(|vertex| clocks.of(vertex).iter().sum()).collect()
+        };
+        self.update(graph, sorted);
+        let before = sums(&self);
+        for (process, number) in self.spots.iter_mut().filter(|spot| spot.0 != NONE) {
+            *number = self.lengths[*process as usize] + 1 - *number;
+        }
+        self.spread(sorted.iter().rev(), |vertex| graph.leaving(vertex).map(|(_, edge)| edge.to));
+        let all: u32 = self.lengths.iter().sum();
+        before.iter().zip(sums(&self)).map(|(before, after)| before.midpoint(all - after)).collect()
+    }
+
+    fn spread<'a, Sources: Iterator<Item = u32>>(
+        &mut self,
+        vertices: impl Iterator<Item = &'a u32>,
+        sources: impl Fn(u32) -> Sources,
+    ) {
+        let width = self.width();
+        self.counts.resize(self.spots.len() * width, 0);
+        let mut clock = vec![0; width];
+        for vertex in vertices {
+            clock.fill(0);
+            for source in sources(*vertex) {
+                let spot = self.spot(source);
+                if spot.is_some_and(|(process, number)| clock[process] >= number) {
+                    continue;
+                }
+                raise(&mut clock, self.of(source));
+                if let Some((process, number)) = spot {
+                    clock[process] = number;
+                }
+            }
+            self.counts[*vertex as usize * width..][..width].copy_from_slice(&clock);
+        }
+    }
+}
+
+/// Raises each entry of `clock` to that of `other`.
+pub(super) fn raise(clock: &mut [u32], other: &[u32]) {
+    for (own, other) in clock.iter_mut().zip(other) {
+        *own = (*own).max(*other);
+    }
+}

@@ -1,0 +1,276 @@
+//! Numbers the versions of all lists, and finds the writer and the readers of each version.
+//!
+//! Lists only grow, so all earlier versions of a key are prefixes of the longest list that was
+//! read. A key whose longest list has `n` elements gets `n + 2` consecutive numbers: one for the
+//! empty list, one for each element, and one for the *tail*. The tail stands for the appends that
+//! no read shows. These appends come after all others, in an unknown order.
+
+mod positions;
+
+use super::history::{History, KeyId, NONE, Outcome, TxnId, ValueId};
+use crate::hash::Table;
+use positions::Positions;
+use std::ops::Range;
+
+/// The transactions whose appends to a key appear in no read.
+#[derive(Default)]
+pub(super) struct Tail {
+    /// In ascending order.
+    pub(super) txns: Vec<TxnId>,
+    /// A transaction of the tail that also read the last known version, or `None`.
+    pub(super) reader: Option<TxnId>,
+}
+
+/// The versions of all keys. The versions of a key have consecutive numbers.
+pub(super) struct Versions {
+    /// The first version of each key, followed by the total number of versions.
+    pub(super) first: Vec<u32>,
+    /// The transaction that installed each version. `NONE` for empty lists, for tails, and for
+    /// versions without a committed writer.
+    pub(super) writer: Vec<TxnId>,
+    /// Where the readers of each version begin in `readers`.
+    readers_from: Vec<u32>,
+    readers: Vec<TxnId>,
+    pub(super) tails: Table<KeyId, Tail>,
+    /// For each operation of the history, its version.
+    pub(super) of_op: Vec<u32>,
+    /// Whether each transaction committed: its outcome is ok, or a read shows one of its appends.
+    pub(super) committed: Vec<bool>,
+    /// Values that a list shows twice.
+    pub(super) duplicates: Vec<(KeyId, ValueId)>,
+    /// Values that a list shows although no transaction appended them.
+    pub(super) unwritten: Vec<(KeyId, ValueId)>,
+    /// The ranges of versions without a committed writer.
+    gaps: Vec<Range<u32>>,
+    /// Versions written by failed transactions, each with its writer.
+    pub(super) aborted: Vec<(u32, TxnId)>,
+    /// The transaction that appended each value in an `OddRead`, or `NONE`.
+    odd_writers: Table<(KeyId, ValueId), TxnId>,
+    /// Values that were appended to a key more than once, and read.
+    pub(super) ambiguous: Vec<(KeyId, ValueId)>,
+}
+
+impl Versions {
+    /// Numbers the versions of a history of lists.
+    pub(super) fn new(history: &History) -> Self {
+        let mut duplicates = Vec::new();
+        let positions =
+            Positions::new(&history.longest, |key, value| duplicates.push((key, value)));
+        let mut first = Vec::with_capacity(history.longest.len() + 1);
+        let mut count = 0_u32;
+        for list in &history.longest {
+            first.push(count);
+            count += list.len() as u32 + 2;
+        }
+        first.push(count);
+        let mut new = Self {
+            first,
+            writer: vec![NONE; count as usize],
+            readers_from: vec![0; count as usize + 1],
+            readers: Vec::new(),
+            tails: Table::default(),
+            of_op: vec![0; history.ops.len()],
+            committed: vec![false; history.len()],
+            duplicates,
+            unwritten: Vec::new(),
+            gaps: Vec::new(),
+            aborted: Vec::new(),
+            odd_writers: Table::default(),
+            ambiguous: Vec::new(),
+        };
+        new.match_writes(history, &positions);
+        new.check_writers(history);
+        if !history.odd_reads.is_empty() {
+            new.match_odd_reads(history);
+        }
+        new.match_reads(history);
+        new
+    }
+
+    /// Returns the number of a key's tail.
+    #[inline]
+    pub(super) fn tail_version(&self, key: KeyId) -> u32 {
+        self.first[key as usize + 1] - 1
+    }
+
+    /// Returns the committed transactions that read a version, with one entry for each read.
+    #[inline]
+    pub(super) fn readers(&self, version: u32) -> &[TxnId] {
+        let version = version as usize;
+        &self.readers[self.readers_from[version] as usize..self.readers_from[version + 1] as usize]
+    }
+
+    /// Returns the writer of the next committed version, or `None` if only the tail follows.
+    #[inline]
+    pub(super) fn next_writer(&self, version: u32, tail: u32) -> Option<TxnId> {
+        let next = version + 1;
+        match self.writer[next as usize] {
+            _ if next >= tail => None,
+            NONE => self.writer_after_gap(next, tail),
+            writer => Some(writer),
+        }
+    }
+
+    #[cold]
+    fn writer_after_gap(&self, version: u32, tail: u32) -> Option<TxnId> {
+        let gap = self.gaps.partition_point(|gap| gap.end <= version);
+        let end = self.gaps.get(gap)?.end;
+        (end < tail).then(|| self.writer[end as usize])
+    }
+
+    /// Returns the transaction that wrote a version, whether it committed or not.
+    pub(super) fn any_writer(&self, version: u32) -> Option<TxnId> {
+        let committed = Some(self.writer[version as usize]).filter(|writer| *writer != NONE);
+        committed.or_else(|| {
+            let aborted = self.aborted.binary_search_by_key(&version, |aborted| aborted.0).ok()?;
+            Some(self.aborted[aborted].1)
+        })
+    }
+
+    /// Returns a transaction whose read shows this version of a key, or a later one.
+    pub(super) fn witness(&self, key: KeyId, version: u32) -> Option<TxnId> {
+        (version..self.tail_version(key)).find_map(|later| self.readers(later).first().copied())
+    }
+
+    /// Finds the version of each operation, the writer of each version, and the tails.
+    fn match_writes(&mut self, history: &History, positions: &Positions) {
+        for txn in 0..history.len() as TxnId {
+            let outcome = history.outcome[txn as usize];
+            let (mut is_shown, mut has_unread) = (outcome == Outcome::Ok, false);
+            for (place, op) in history.ops_of(txn) {
+                let key = op.key();
+                if !op.is_write() {
+                    self.of_op[place] = self.first[key as usize] + op.data;
+                    continue;
+                }
+                let Some(position) = positions.of(key, op.data) else {
+                    self.of_op[place] = self.tail_version(key);
+                    has_unread = true;
+                    continue;
+                };
+                let version = self.first[key as usize] + position;
+                self.of_op[place] = version;
+                is_shown = true;
+                let writer = &mut self.writer[version as usize];
+                if *writer == NONE {
+                    *writer = txn;
+                } else if !choose_writer(history, writer, txn) {
+                    self.ambiguous.push((key, op.data));
+                }
+            }
+            let is_committed = is_shown && outcome != Outcome::Fail;
+            self.committed[txn as usize] = is_committed;
+            if is_committed && has_unread {
+                self.add_to_tails(history, txn);
+            }
+        }
+    }
+
+    fn add_to_tails(&mut self, history: &History, txn: TxnId) {
+        for (place, op) in history.ops_of(txn) {
+            if op.is_write() && self.of_op[place] == self.tail_version(op.key()) {
+                let tail = self.tails.entry(op.key()).or_default();
+                if tail.txns.last() != Some(&txn) {
+                    tail.txns.push(txn);
+                }
+            }
+        }
+    }
+
+    /// Finds versions without a writer, and removes writers that failed.
+    fn check_writers(&mut self, history: &History) {
+        for (key, list) in (0..).zip(&history.longest) {
+            for (version, value) in (self.first[key as usize] + 1..).zip(list) {
+                let writer = &mut self.writer[version as usize];
+                if *writer == NONE {
+                    self.unwritten.push((key, *value));
+                } else if !self.committed[*writer as usize] {
+                    self.aborted.push((version, *writer));
+                    *writer = NONE;
+                } else {
+                    continue;
+                }
+                match self.gaps.last_mut() {
+                    Some(gap) if gap.end == version => gap.end += 1,
+                    _ => self.gaps.push(version..version + 1),
+                }
+            }
+        }
+        // Only the first occurrence of a repeated value has a writer.
+        self.duplicates.sort_unstable();
+        let duplicates = &self.duplicates;
+        self.unwritten.retain(|value| duplicates.binary_search(value).is_err());
+    }
+
+    /// Returns the transaction that appended a value in an `OddRead`.
+    pub(super) fn odd_writer(&self, key: KeyId, value: ValueId) -> Option<TxnId> {
+        self.odd_writers.get(&(key, value)).copied().filter(|writer| *writer != NONE)
+    }
+
+    /// Finds the writers of the values that each `OddRead` shows.
+    fn match_odd_reads(&mut self, history: &History) {
+        let mut is_odd = vec![false; history.longest.len()];
+        for read in &history.odd_reads {
+            is_odd[read.key as usize] = true;
+            self.odd_writers.extend(read.list.iter().map(|value| ((read.key, *value), NONE)));
+        }
+        for txn in 0..history.len() as TxnId {
+            for (_, op) in history.ops_of(txn) {
+                if op.is_write()
+                    && is_odd[op.key() as usize]
+                    && let Some(writer) = self.odd_writers.get_mut(&(op.key(), op.data))
+                    && !choose_writer(history, writer, txn)
+                {
+                    self.ambiguous.push((op.key(), op.data));
+                }
+            }
+        }
+    }
+
+    /// Builds `readers` with a counting sort by version, and finds the reader of each tail.
+    fn match_reads(&mut self, history: &History) {
+        for (op, version) in history.ops.iter().zip(&self.of_op) {
+            if !op.is_write() {
+                self.readers_from[*version as usize] += 1;
+            }
+        }
+        let mut sum = 0;
+        for from in &mut self.readers_from {
+            sum += *from;
+            *from = sum;
+        }
+        self.readers = vec![NONE; sum as usize];
+        for txn in (0..history.len() as TxnId).rev() {
+            for (place, op) in history.ops_of(txn) {
+                if op.is_write() {
+                    continue;
+                }
+                let version = self.of_op[place];
+                let from = &mut self.readers_from[version as usize];
+                *from -= 1;
+                self.readers[*from as usize] = txn;
+                if self.next_writer(version, self.tail_version(op.key())).is_none()
+                    && let Some(tail) = self.tails.get_mut(&op.key())
+                    && tail.txns.binary_search(&txn).is_ok()
+                {
+                    tail.reader = Some(txn);
+                }
+            }
+        }
+    }
+}
+
+/// Records the writer of a value that was read. Returns false if another transaction may have
+/// written the value, too.
+///
+/// Clients often retry a failed transaction with the same values. In a correct system, a read never
+/// returns the write of the failed attempt.
+#[cold]
+fn choose_writer(history: &History, writer: &mut TxnId, txn: TxnId) -> bool {
+    let failed = |txn: TxnId| history.outcome[txn as usize] == Outcome::Fail;
+    if *writer == NONE || failed(*writer) {
+        *writer = txn;
+        return true;
+    }
+    failed(txn)
+}
