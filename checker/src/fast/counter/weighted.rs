@@ -7,13 +7,17 @@
 //!   the difference between any two reads, from the adds that must and may have been counted.
 //!   `bounds` treats an add as if a fraction of it could be counted. That makes little difference
 //!   if the amounts are small or many adds are open.
-//! - `order` and `guided` (for a counter that only grows) and `walk` (for other counters) run a
-//!   beam search for a legal order. The order is replayed before it is reported, so correctness
-//!   does not depend on their heuristics. `order` is fast with few clients or small amounts.
-//!   `guided` first estimates what later reads need, which saves time if there are many clients.
+//! - `beam` searches for a legal order of a counter that only grows. It has two strategies. `order`
+//!   is fast with few clients or small amounts. `guided` first estimates what later reads need,
+//!   which saves time if there are many clients.
+//! - `walk` searches for a legal order of other counters. Their values do not determine the order of
+//!   the reads, so `beam` does not apply.
+//!
+//! An order is replayed before it is reported, so correctness does not depend on the heuristics.
 //!
 //! If none of these algorithms decides, the general search takes over.
 
+mod beam;
 mod beliefs;
 mod bounds;
 mod cheapest;
@@ -24,6 +28,7 @@ mod order;
 mod subsets;
 #[cfg(test)]
 mod tests;
+mod trail;
 mod walk;
 
 pub(super) use history::{Add, History, Read, UNENDED};

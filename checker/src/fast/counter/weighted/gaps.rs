@@ -2,13 +2,7 @@
 //! adds fill each gap, the legal order follows.
 
 use super::history::{Add, History, Read, UNENDED};
-use crate::Halt;
-use std::collections::VecDeque;
 use std::ops::Range;
-
-/// How many gaps the search can backtrack over. More are seldom needed: adds that are open at the
-/// same time are counted within fewer gaps, unless there are hundreds of clients.
-pub(super) const KEPT: usize = 512;
 
 /// All reads of one value, and the adds between these reads and those of the next lower value.
 pub(super) struct Gap {
@@ -31,24 +25,42 @@ pub(super) struct Gap {
     pub(super) slack: i64,
 }
 
-/// The adds that are counted in a gap, and the index of the choice for the previous gap.
-pub(super) struct Choice {
-    pub(super) before: u32,
-    pub(super) adds: Vec<u32>,
+/// The gaps of a history.
+pub(super) struct Gaps<'a> {
+    pub(super) adds: &'a [Add],
+    /// The reads, sorted by value.
+    reads: Vec<Read>,
+    /// The gaps, sorted by value.
+    pub(super) all: Vec<Gap>,
 }
 
-/// The `before` of the first [`Choice`], which has no predecessor.
-pub(super) const NONE: u32 = u32::MAX;
+impl<'a> Gaps<'a> {
+    pub(super) fn new(history: &'a History) -> Self {
+        let mut reads = history.reads.clone();
+        reads.sort_unstable_by_key(|read| (read.value, read.start));
+        Self { adds: &history.adds, all: gaps(&history.adds, &reads), reads }
+    }
 
-/// Returns the reads of a history in the order of their values.
-pub(super) fn sorted_reads(history: &History) -> Vec<Read> {
-    let mut reads = history.reads.clone();
-    reads.sort_unstable_by_key(|read| (read.value, read.start));
-    reads
+    /// Returns a legal order, as call indices: for each gap, the adds that are `counted` in it and
+    /// then its reads. The other adds follow the last read, unless their outcome is unknown.
+    pub(super) fn order(&self, counted: Vec<Vec<u32>>) -> Vec<u32> {
+        let mut is_left: Vec<bool> = self.adds.iter().map(|add| add.end < UNENDED).collect();
+        let mut order = Vec::with_capacity(self.adds.len() + self.reads.len());
+        for (gap, mut adds) in self.all.iter().zip(counted) {
+            adds.sort_unstable();
+            for add in adds {
+                is_left[add as usize] = false;
+                order.push(self.adds[add as usize].place);
+            }
+            order.extend(self.reads[gap.reads.clone()].iter().map(|read| read.place));
+        }
+        order.extend(self.adds.iter().zip(is_left).filter_map(|(add, is)| is.then_some(add.place)));
+        order
+    }
 }
 
 /// Returns the gaps between reads that are sorted by value.
-pub(super) fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
+fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
     let mut gaps: Vec<Gap> = Vec::new();
     let mut value = 0;
     for (place, read) in reads.iter().enumerate() {
@@ -82,73 +94,4 @@ pub(super) fn gaps(adds: &[Add], reads: &[Read]) -> Vec<Gap> {
         gap.slack = slack;
     }
     gaps
-}
-
-/// Fills one gap after another, and returns the partial solutions after the last one. Returns `None`
-/// if there are none.
-///
-/// `after` extends the partial solutions in a layer by one gap. Its last argument is the beam
-/// width, initially `width`. If a gap cannot be filled, the search backtracks and retries with the
-/// next width from `wider`. Each retry backtracks twice as far as the one before.
-pub(super) fn fill<Layer>(
-    gaps: usize,
-    first: Layer,
-    (width, wider): (usize, &[usize]),
-    mut after: impl FnMut(usize, &Layer, usize) -> Result<Option<Layer>, Halt>,
-) -> Result<Option<Layer>, Halt> {
-    let mut layers = VecDeque::from([first]);
-    let (mut gap, mut kept, mut farthest, mut back, mut tries) = (0, width, 0, 0, 0);
-    while gap < gaps {
-        if gap > farthest {
-            (kept, back, tries, farthest) = (width, 0, 0, gap);
-        }
-        let layer = layers.back().expect("the last is never dropped");
-        if let Some(next) = after(gap, layer, kept)? {
-            layers.push_back(next);
-            if layers.len() > KEPT {
-                layers.pop_front();
-            }
-            gap += 1;
-            continue;
-        }
-        let Some(most) = wider.get(tries) else { return Ok(None) };
-        (kept, tries) = (*most, tries + 1);
-        back = (2 * back).max(16);
-        let again = back.min(layers.len() - 1);
-        layers.truncate(layers.len() - again);
-        gap -= again;
-    }
-    Ok(layers.pop_back())
-}
-
-/// Returns a legal order, as call indices: for each gap, the adds that were chosen for it and then
-/// its reads. `last` is the choice for the last gap. The uncounted adds are those in `left` and
-/// those from index `started` on. They follow the last read, unless their outcome is unknown.
-pub(super) fn order(
-    history: &History,
-    reads: &[Read],
-    gaps: &[Gap],
-    (choices, last): (&mut [Choice], u32),
-    (left, started): (&[u32], usize),
-) -> Vec<u32> {
-    let mut chosen = Vec::new();
-    let mut choice = last;
-    while choice != NONE {
-        let Choice { before, adds } = &mut choices[choice as usize];
-        choice = *before;
-        chosen.push(std::mem::take(adds));
-    }
-    let place = |add: u32| history.adds[add as usize].place;
-    let mut order = Vec::with_capacity(history.adds.len() + reads.len());
-    for (gap, mut adds) in gaps.iter().zip(chosen.into_iter().rev()) {
-        adds.sort_unstable();
-        order.extend(adds.into_iter().map(place));
-        order.extend(reads[gap.reads.clone()].iter().map(|read| read.place));
-    }
-    let mut left = left.to_vec();
-    left.extend(started as u32..history.adds.len() as u32);
-    left.retain(|add| history.adds[*add as usize].end < UNENDED);
-    left.sort_unstable();
-    order.extend(left.into_iter().map(place));
-    order
 }

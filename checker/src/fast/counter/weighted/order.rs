@@ -1,29 +1,18 @@
-//! Finds a legal order for a counter that only grows.
-//!
-//! The reads of such a counter come in the order of their values. The adds between two successive
-//! values sum to their difference and form a *gap*. The gaps are filled one after another. This is
-//! a beam search: it tries several sets of adds for each gap, and keeps the cheapest partial
-//! solutions:
+//! A strategy of the beam search for a growing counter with few clients or small amounts.
 //!
 //! - The later an add ends, the more it costs to count the add now. So adds that end soon are
 //!   counted soon, which leaves choices for later. Adds of unknown outcome can wait forever and
 //!   cost the most.
 //! - An add that ended before a read of the gap starts has to be counted now.
 //! - A choice is dropped if some later read would then have to count more than it shows.
-//!
-//! If no choice is left, the search backtracks a few gaps and retries with a wider beam.
 
-use super::gaps::{Choice, Gap, NONE, fill, gaps, order, sorted_reads};
+use super::beam::{Choices, Strategy, search};
+use super::gaps::{Gap, Gaps};
 use super::history::{Add, History, UNENDED};
-use super::subsets::{Item, Subset, subsets};
+use super::subsets::{Item, subsets};
 use crate::{Budget, Halt};
+use std::ops::Range;
 
-/// The beam width of the first attempt. With few clients, there are seldom more partial solutions
-/// than this.
-const WIDTH: usize = 4;
-/// The beam width of each retry. Each retry also backtracks twice as far, which helps more than a
-/// wider beam if the amounts are small.
-const WIDER: [usize; 7] = [16, 16, 32, 64, 64, 256, 1_024];
 /// How many sets of adds to try per gap and partial solution.
 const CHOICES: usize = 3;
 /// The maximum number of adds of unknown outcome that are kept as candidates for later reads.
@@ -38,11 +27,9 @@ const RESERVE: usize = 8;
 const MOST_ITEMS: usize = 96;
 /// Approximate bytes held per add.
 const BYTES_PER_ADD: usize = 256;
-/// Approximate bytes held per [`Choice`].
-const BYTES_PER_CHOICE: usize = 64;
 
 /// A partial solution: a choice of adds that explains all reads up to some value.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct PartialSolution {
     /// Started adds that are not counted yet, sorted by end.
     open: Vec<u32>,
@@ -52,110 +39,22 @@ struct PartialSolution {
     ahead: Vec<u32>,
     /// The sum of the counted adds of unknown outcome.
     extra: i64,
-    cost: i64,
-    choice: u32,
 }
 
-/// The partial solutions that explain all reads up to some value.
-struct Layer {
-    states: Vec<PartialSolution>,
-    /// The number of adds that started early enough to be counted by these reads.
-    started: usize,
-}
-
-struct GapFiller<'a> {
+struct Deadlines<'a> {
     adds: &'a [Add],
     gaps: &'a [Gap],
-    choices: Vec<Choice>,
 }
 
 /// Finds a legal order, as call indices. `None` means that no order was found, although there may
 /// be one.
 pub(super) fn find(history: &History, budget: &mut Budget<'_>) -> Result<Option<Vec<u32>>, Halt> {
-    let reads = sorted_reads(history);
-    budget.spend((history.adds.len() + reads.len()) as u64)?;
-    let gaps = gaps(&history.adds, &reads);
-    let mut filler = GapFiller { adds: &history.adds, gaps: &gaps, choices: Vec::new() };
-    let Some(last) = filler.fill(budget)? else { return Ok(None) };
-    let PartialSolution { open, choice, .. } = &last.states[0];
-    let chosen = (&mut filler.choices[..], *choice);
-    Ok(Some(order(history, &reads, &gaps, chosen, (open, last.started))))
+    budget.spend((history.adds.len() + history.reads.len()) as u64)?;
+    let gaps = Gaps::new(history);
+    search(&gaps, &Deadlines { adds: gaps.adds, gaps: &gaps.all }, budget)
 }
 
-impl GapFiller<'_> {
-    /// Finds the adds that each read has counted. Returns the partial solutions that are left after
-    /// the last value, or `None` if there are none.
-    fn fill(&mut self, budget: &mut Budget<'_>) -> Result<Option<Layer>, Halt> {
-        let first = PartialSolution {
-            open: Vec::new(),
-            unknown: Vec::new(),
-            ahead: Vec::new(),
-            extra: 0,
-            cost: 0,
-            choice: NONE,
-        };
-        let first = Layer { states: vec![first], started: 0 };
-        fill(self.gaps.len(), first, (WIDTH, &WIDER), |gap, layer, width| {
-            let next = self.after(gap, layer, width, budget)?;
-            budget.hold(
-                (BYTES_PER_CHOICE * self.choices.len() + BYTES_PER_ADD * self.adds.len()) as u64,
-            )?;
-            Ok((!next.states.is_empty()).then_some(next))
-        })
-    }
-
-    /// Extends the partial solutions to the next value. Returns the cheapest results.
-    fn after(
-        &mut self,
-        gap: usize,
-        layer: &Layer,
-        width: usize,
-        budget: &mut Budget<'_>,
-    ) -> Result<Layer, Halt> {
-        let until = self.gaps[gap].until;
-        let new = self.adds[layer.started..].iter().take_while(|add| add.start <= until).count();
-        let started = layer.started + new;
-        let (mut known, unknown): (Vec<u32>, Vec<u32>) =
-            (layer.started as u32..started as u32).partition(|add| self.end(*add) < UNENDED);
-        known.sort_unstable_by_key(|add| self.end(*add));
-        let mut states = Vec::with_capacity(layer.states.len());
-        let mut choices: Vec<(i64, usize, Subset)> = Vec::new();
-        for (place, state) in layer.states.iter().enumerate() {
-            let mut state = state.clone();
-            budget.spend((state.open.len() + state.ahead.len() + new) as u64)?;
-            state.open.extend(&known);
-            state.open.sort_by_key(|add| self.end(*add));
-            state.unknown.extend(&unknown);
-            let old = state.unknown.len().saturating_sub(MOST_UNKNOWN);
-            state.unknown.drain(..old);
-            for subset in self.choices_for(gap, &state, CHOICES * width, budget)? {
-                choices.push((state.cost + subset.cost, place, subset));
-            }
-            states.push(state);
-        }
-        choices.sort_unstable();
-        let mut next: Vec<PartialSolution> = Vec::new();
-        for (cost, place, subset) in choices {
-            if next.len() == width {
-                break;
-            }
-            let state = &states[place];
-            budget.spend((state.open.len() + state.ahead.len()) as u64)?;
-            let Some(mut state) = self.with(gap, state, &subset.adds, budget)? else { continue };
-            if next.iter().any(|other| other.open == state.open && other.unknown == state.unknown) {
-                continue;
-            }
-            self.choices.push(Choice { before: state.choice, adds: subset.adds });
-            (state.choice, state.cost) = (self.choices.len() as u32 - 1, cost);
-            next.push(state);
-        }
-        let least = next.first().map_or(0, |state| state.cost);
-        for state in &mut next {
-            state.cost -= least;
-        }
-        Ok(Layer { states: next, started })
-    }
-
+impl Deadlines<'_> {
     fn end(&self, add: u32) -> u32 {
         self.adds[add as usize].end
     }
@@ -163,15 +62,49 @@ impl GapFiller<'_> {
     fn sum(&self, adds: &[u32]) -> i64 {
         adds.iter().map(|add| self.adds[*add as usize].amount).sum()
     }
+}
 
-    /// Returns candidate sets of adds that fill a gap.
-    fn choices_for(
+impl Strategy for Deadlines<'_> {
+    type State = PartialSolution;
+    type Cost = i64;
+
+    /// With few clients, there are seldom more partial solutions than this.
+    const WIDTH: usize = 4;
+    /// If the amounts are small, backtracking farther helps more than a wider beam.
+    const WIDER: &'static [usize] = &[16, 16, 32, 64, 64, 256, 1_024];
+
+    fn is_like(a: &PartialSolution, b: &PartialSolution) -> bool {
+        a.open == b.open && a.unknown == b.unknown
+    }
+
+    fn admit(
+        &self,
+        states: &mut [PartialSolution],
+        started: Range<u32>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(), Halt> {
+        let new = started.len();
+        let (mut known, unknown): (Vec<u32>, Vec<u32>) =
+            started.partition(|add| self.end(*add) < UNENDED);
+        known.sort_unstable_by_key(|add| self.end(*add));
+        for state in states {
+            budget.spend((state.open.len() + state.ahead.len() + new) as u64)?;
+            state.open.extend(&known);
+            state.open.sort_by_key(|add| self.end(*add));
+            state.unknown.extend(&unknown);
+            let old = state.unknown.len().saturating_sub(MOST_UNKNOWN);
+            state.unknown.drain(..old);
+        }
+        Ok(())
+    }
+
+    fn choices(
         &self,
         gap: usize,
         state: &PartialSolution,
-        most: usize,
+        width: usize,
         budget: &mut Budget<'_>,
-    ) -> Result<Vec<Subset>, Halt> {
+    ) -> Result<Choices<i64>, Halt> {
         let Gap { sum, from, until, .. } = self.gaps[gap];
         let item = |add: u32| {
             let Add { end, amount, .. } = self.adds[add as usize];
@@ -201,30 +134,30 @@ impl GapFiller<'_> {
             let items: Vec<Item> = items.map(|add| item(*add)).take(MOST_ITEMS).collect();
             let counted = &state.open[..due];
             let cost: i64 = counted.iter().map(|add| item(*add).cost).sum();
-            for mut subset in subsets(&items, rest, most, budget)? {
-                subset.cost += cost;
-                subset.adds.extend(counted);
-                found.push(subset);
+            for (more_cost, mut adds) in subsets(&items, rest, CHOICES * width, budget)? {
+                adds.extend(counted);
+                found.push((cost + more_cost, adds));
             }
             if limit == until {
                 break;
             }
             let next = (due + more).min(state.open.len());
             rest -= self.sum(&state.open[due..next]);
-            (due, more) = (next, if most > CHOICES * WIDTH { 1 } else { more * 2 });
+            (due, more) = (next, if width > Self::WIDTH { 1 } else { more * 2 });
         }
+        found.sort_unstable();
         Ok(found)
     }
 
-    /// Extends a partial solution with the `chosen` adds. Returns `None` if the result cannot lead
-    /// to a legal order.
-    fn with(
+    fn count(
         &self,
         gap: usize,
         state: &PartialSolution,
         chosen: &[u32],
+        _kept: usize,
         budget: &mut Budget<'_>,
     ) -> Result<Option<PartialSolution>, Halt> {
+        budget.spend((state.open.len() + state.ahead.len()) as u64)?;
         let from = self.gaps[gap].from;
         let left = |adds: &[u32]| {
             adds.iter().copied().filter(|add| !chosen.contains(add)).collect::<Vec<u32>>()
@@ -256,7 +189,11 @@ impl GapFiller<'_> {
             }
         }
         let unknown = left(&state.unknown);
-        Ok(Some(PartialSolution { open, unknown, ahead, extra, ..*state }))
+        Ok(Some(PartialSolution { open, unknown, ahead, extra }))
+    }
+
+    fn bytes(&self, _: &[PartialSolution]) -> u64 {
+        (BYTES_PER_ADD * self.adds.len()) as u64
     }
 }
 

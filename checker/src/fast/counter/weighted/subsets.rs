@@ -1,5 +1,6 @@
-//! Chooses adds that sum to a given amount.
+//! Chooses adds that sum to a given amount. No amount is negative.
 
+use super::beam::Choices;
 use crate::{Budget, Halt};
 
 /// The maximum size of a bit set of reachable sums, in 64-bit words. Above this size the search
@@ -21,16 +22,9 @@ pub(super) struct Item {
     pub(super) cost: i64,
 }
 
-/// A set of adds, as indices, and its total cost.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Subset {
-    pub(super) cost: i64,
-    pub(super) adds: Vec<u32>,
-}
-
 /// The subset sums that are reachable with each suffix of the items.
 struct Sums {
-    least: i64,
+    /// Larger sums are not needed.
     most: i64,
     words: usize,
     /// One bit set of reachable sums per suffix and subset size. The last size stands for subsets
@@ -40,19 +34,11 @@ struct Sums {
 
 impl Sums {
     fn new(items: &[Item], sum: i64, budget: &mut Budget<'_>) -> Result<Option<Self>, Halt> {
-        let part = |sign: i64| items.iter().map(|item| (item.amount * sign).max(0)).sum::<i64>();
-        let (up, down) = (part(1), part(-1));
-        if sum > up || sum < -down {
+        if sum > items.iter().map(|item| item.amount).sum() {
             return Ok(None);
         }
-        // Partial sums outside this range cannot lead to `sum`.
-        let (least, most) = match (up, down) {
-            (_, 0) => (0, sum),
-            (0, _) => (sum, 0),
-            _ => (-down, up),
-        };
-        let words = (most - least) as usize / 64 + 1;
-        let mut sums = Self { least, most, words, bits: Vec::new() };
+        let words = sum as usize / 64 + 1;
+        let mut sums = Self { most: sum, words, bits: Vec::new() };
         if words > MOST_WORDS {
             sums.words = 0;
             return Ok(Some(sums));
@@ -60,9 +46,8 @@ impl Sums {
         let row = (LISTED + 2) * words;
         budget.spend((row * items.len()) as u64 / 16)?;
         sums.bits = vec![0; row * (items.len() + 1)];
-        let zero = -least as usize;
         for size in [0, LISTED + 1] {
-            sums.bits[row * items.len() + size * words + zero / 64] |= 1 << (zero % 64);
+            sums.bits[row * items.len() + size * words] = 1;
         }
         for place in (0..items.len()).rev() {
             let (these, those) = sums.bits[place * row..].split_at_mut(row);
@@ -73,7 +58,7 @@ impl Sums {
                 join_shifted(
                     &mut these[size * words..(size + 1) * words],
                     from,
-                    items[place].amount,
+                    items[place].amount as usize,
                 );
             }
         }
@@ -82,43 +67,27 @@ impl Sums {
 
     /// Returns false if no `size` items from index `place` on can sum to `sum`.
     fn may(&self, place: usize, size: usize, sum: i64) -> bool {
-        if sum < self.least || sum > self.most {
+        if sum < 0 || sum > self.most {
             return false;
         }
         if self.words == 0 {
             return true;
         }
-        let bit = (sum - self.least) as usize;
+        let bit = sum as usize;
         let word = (place * (LISTED + 2) + size) * self.words + bit / 64;
         self.bits[word] >> (bit % 64) & 1 == 1
     }
 }
 
 /// Shifts the bit set `from` by `by` and ORs it into `to`.
-fn join_shifted(to: &mut [u64], from: &[u64], by: i64) {
-    let (words, bits) = (by.unsigned_abs() / 64, by.unsigned_abs() % 64);
-    let words = words as usize;
-    if words >= to.len() {
-        return;
+fn join_shifted(to: &mut [u64], from: &[u64], by: usize) {
+    let (Some(to), bits) = (to.get_mut(by / 64..), by % 64) else { return };
+    for (to, from) in to.iter_mut().zip(from) {
+        *to |= from << bits;
     }
-    let to_end = to.len() - words;
-    if by >= 0 {
-        for (to, from) in to[words..].iter_mut().zip(from) {
-            *to |= from << bits;
-        }
-        if bits > 0 {
-            for (to, from) in to[words..].iter_mut().skip(1).zip(from) {
-                *to |= from >> (64 - bits);
-            }
-        }
-    } else {
-        for (to, from) in to[..to_end].iter_mut().zip(&from[words..]) {
-            *to |= from >> bits;
-        }
-        if bits > 0 {
-            for (to, from) in to[..to_end].iter_mut().zip(&from[words + 1..]) {
-                *to |= from << (64 - bits);
-            }
+    if bits > 0 {
+        for (to, from) in to.iter_mut().skip(1).zip(from) {
+            *to |= from >> (64 - bits);
         }
     }
 }
@@ -130,7 +99,7 @@ pub(super) fn subsets(
     sum: i64,
     most: usize,
     budget: &mut Budget<'_>,
-) -> Result<Vec<Subset>, Halt> {
+) -> Result<Choices<i64>, Halt> {
     let Some(sums) = Sums::new(items, sum, budget)? else { return Ok(Vec::new()) };
     let before =
         |place: usize| items[..place].iter().rposition(|other| other.amount == items[place].amount);
@@ -159,7 +128,7 @@ struct Search<'a> {
     /// For each item, the index of the previous item with the same amount.
     alike: Vec<Option<usize>>,
     chosen: Vec<usize>,
-    found: Vec<Subset>,
+    found: Choices<i64>,
     steps: u64,
 }
 
@@ -170,7 +139,7 @@ impl Search<'_> {
             if sum == 0 {
                 let chosen = self.chosen.iter().map(|place| &self.items[*place]);
                 let cost = chosen.clone().map(|item| item.cost).sum();
-                self.found.push(Subset { cost, adds: chosen.map(|item| item.add).collect() });
+                self.found.push((cost, chosen.map(|item| item.add).collect()));
             }
             return;
         }

@@ -16,7 +16,8 @@ mod due;
 
 use super::history::{History, UNENDED};
 use super::order::cost;
-use crate::{Budget, Halt};
+use super::trail::{START, Trail};
+use crate::{Budget, Halt, sort};
 use std::collections::BTreeMap;
 
 /// The initial beam width: how many partial solutions are extended each time a call ends.
@@ -52,8 +53,8 @@ struct Call {
     value: Option<i64>,
 }
 
-#[derive(Clone, Debug)]
 /// A legal order of some of the calls, and the open calls that can follow.
+#[derive(Clone, Default)]
 struct LegalPrefix {
     sum: i64,
     /// The number of calls that have been opened so far. Calls are opened in the order of their
@@ -81,12 +82,6 @@ impl LegalPrefix {
     }
 }
 
-/// One extension of the order: some adds (none in the first step) and the reads that they explain.
-struct Step {
-    before: u32,
-    calls: Vec<u32>,
-}
-
 /// Partial solutions, by the earliest end among their open calls.
 type PrefixesByEnd = BTreeMap<u32, Vec<LegalPrefix>>;
 
@@ -94,7 +89,8 @@ struct Walk {
     calls: Vec<Call>,
     /// Prefix sums over `calls`, of the positive amounts and of the negative amounts.
     parts: Vec<[i64; 2]>,
-    steps: Vec<Step>,
+    /// Each step has some adds (none in the first step) and the reads that they explain.
+    steps: Trail,
 }
 
 /// Finds a legal order, as call indices. `None` means that no order was found, although there may
@@ -118,19 +114,9 @@ fn search(
     budget: &mut Budget<'_>,
 ) -> Result<Option<Vec<u32>>, Halt> {
     let mut walk = Walk::new(history);
-    let mut first = LegalPrefix {
-        sum: 0,
-        started: 0,
-        adds: Vec::new(),
-        unknown: Vec::new(),
-        reads: Vec::new(),
-        explained: 0,
-        used: 0,
-        promise: 0,
-        step: 0,
-    };
+    let mut first = LegalPrefix::default();
     let explained = walk.open(&mut first, budget)?;
-    walk.steps.push(Step { before: 0, calls: explained });
+    first.step = walk.steps.push(START, explained);
     let mut prefixes = PrefixesByEnd::from([(walk.next_end(&first), vec![first])]);
     let mut places: Vec<PrefixesByEnd> = Vec::new();
     let (mut width, mut farthest, mut ends, mut back) = (WIDTH, 0, 0, 1);
@@ -149,7 +135,8 @@ fn search(
             continue;
         };
         if end == UNENDED {
-            return Ok(Some(walk.order(list[0].step)));
+            let calls = walk.steps.into_path(list[0].step).into_iter().flatten();
+            return Ok(Some(calls.map(|call| walk.calls[call as usize].place).collect()));
         }
         if ends % ENDS == 0 {
             let mut place = prefixes.clone();
@@ -192,28 +179,14 @@ impl Walk {
             value: Some(read.value),
         });
         let mut calls: Vec<Call> = adds.chain(reads).collect();
-        calls.sort_unstable_by_key(|call| (call.start, call.place));
+        sort::by_keys(&mut calls, |call| (call.start.into(), call.place.into()));
         let (mut up, mut down) = (0, 0);
         let mut parts = vec![[0, 0]];
         for call in &calls {
             (up, down) = (up + call.amount.max(0), down + call.amount.min(0));
             parts.push([up, down]);
         }
-        Self { calls, parts, steps: Vec::new() }
-    }
-
-    fn order(&mut self, mut step: u32) -> Vec<u32> {
-        let mut parts = Vec::new();
-        loop {
-            let Step { before, calls } = &mut self.steps[step as usize];
-            parts.push(std::mem::take(calls));
-            if step == 0 {
-                break;
-            }
-            step = *before;
-        }
-        let calls = parts.into_iter().rev().flatten();
-        calls.map(|call| self.calls[call as usize].place).collect()
+        Self { calls, parts, steps: Trail::default() }
     }
 
     /// Returns the earliest end of an open call. Calls that started by then can come next.
@@ -295,7 +268,7 @@ impl Walk {
     ) -> Result<(), Halt> {
         let mut tried: Vec<LegalPrefix> = Vec::new();
         while tried.len() < width && !list.is_empty() {
-            list.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
+            rank(&mut list);
             let most = (width / 4).min(width - tried.len());
             let mut now: Vec<LegalPrefix> = Vec::new();
             for prefix in std::mem::take(&mut list) {
@@ -308,16 +281,9 @@ impl Walk {
             }
             for prefix in &now {
                 for next in self.after(prefix, budget)? {
-                    let next_end = self.next_end(&next);
-                    if next_end == end {
-                        list.push(next);
-                        continue;
-                    }
-                    let later = prefixes.entry(next_end).or_default();
-                    later.push(next);
-                    if later.len() > 8 * width {
-                        later.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
-                        later.truncate(2 * width);
+                    match self.next_end(&next) {
+                        next_end if next_end == end => list.push(next),
+                        later => defer(next, prefixes.entry(later).or_default(), width),
                     }
                 }
             }
@@ -338,25 +304,62 @@ impl Walk {
         let mut amounts: Vec<i64> = Vec::new();
         let mut next = Vec::new();
         for add in adds {
-            let (amount, ends) = (self.calls[add as usize].amount, self.calls[add as usize].end);
+            let amount = self.calls[add as usize].amount;
             if amounts.contains(&amount) {
                 continue;
             }
             amounts.push(amount);
-            let mut prefix = prefix.clone();
-            prefix.sum += amount;
-            let list = if ends == UNENDED { &mut prefix.unknown } else { &mut prefix.adds };
-            list.retain(|other| *other != add);
-            prefix.used += i64::from(ends == UNENDED);
-            let mut calls = vec![add];
-            calls.extend(self.open(&mut prefix, budget)?);
-            let end = self.next_end(&prefix);
-            budget.spend(4 * (prefix.adds.len() + prefix.reads.len()) as u64)?;
-            let Some(promise) = self.promise(&prefix, end) else { continue };
-            self.steps.push(Step { before: prefix.step, calls });
-            (prefix.promise, prefix.step) = (promise, self.steps.len() as u32 - 1);
-            next.push(prefix);
+            let (mut prefix, mut calls) = (prefix.clone(), Vec::with_capacity(1));
+            self.place(add, &mut prefix, &mut calls, budget)?;
+            next.extend(self.finish_step(prefix, calls, budget)?);
         }
         Ok(next)
+    }
+
+    /// Appends an open add to a partial solution, and then the reads that the add explains. Records
+    /// these calls in `calls`.
+    fn place(
+        &self,
+        add: u32,
+        prefix: &mut LegalPrefix,
+        calls: &mut Vec<u32>,
+        budget: &mut Budget<'_>,
+    ) -> Result<(), Halt> {
+        let Call { amount, end, .. } = self.calls[add as usize];
+        prefix.sum += amount;
+        prefix.used += i64::from(end == UNENDED);
+        let list = if end == UNENDED { &mut prefix.unknown } else { &mut prefix.adds };
+        list.retain(|other| *other != add);
+        calls.push(add);
+        calls.extend(self.open(prefix, budget)?);
+        Ok(())
+    }
+
+    /// Scores a partial solution that `calls` were appended to, and records them as one step.
+    /// Returns `None` if some read can no longer be explained.
+    fn finish_step(
+        &mut self,
+        prefix: LegalPrefix,
+        calls: Vec<u32>,
+        budget: &mut Budget<'_>,
+    ) -> Result<Option<LegalPrefix>, Halt> {
+        budget.spend(4 * (prefix.adds.len() + prefix.reads.len()) as u64)?;
+        let Some(promise) = self.promise(&prefix, self.next_end(&prefix)) else { return Ok(None) };
+        Ok(Some(LegalPrefix { promise, step: self.steps.push(prefix.step, calls), ..prefix }))
+    }
+}
+
+/// Sorts partial solutions, the most promising first.
+fn rank(prefixes: &mut [LegalPrefix]) {
+    prefixes.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
+}
+
+/// Adds a partial solution to those that wait for the same end. If they are far more than the beam
+/// can take, the less promising ones are dropped.
+fn defer(prefix: LegalPrefix, waiting: &mut Vec<LegalPrefix>, width: usize) {
+    waiting.push(prefix);
+    if waiting.len() > 8 * width {
+        rank(waiting);
+        waiting.truncate(2 * width);
     }
 }

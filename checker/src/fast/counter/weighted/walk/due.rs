@@ -8,7 +8,7 @@
 use super::super::cheapest::{Item, cheapest};
 use super::super::history::UNENDED;
 use super::super::order::cost;
-use super::{LegalPrefix, PrefixesByEnd, Step, UNKNOWN, Walk};
+use super::{LegalPrefix, PrefixesByEnd, UNKNOWN, Walk, defer, rank};
 use crate::{Budget, Halt};
 
 /// How many sets of adds are tried to reach the value of a read.
@@ -27,7 +27,7 @@ impl Walk {
         width: usize,
         budget: &mut Budget<'_>,
     ) -> Result<(), Halt> {
-        list.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
+        rank(&mut list);
         let mut tried: Vec<LegalPrefix> = Vec::new();
         for prefix in list {
             budget.spend(1 + tried.len() as u64 / 8)?;
@@ -36,11 +36,7 @@ impl Walk {
             }
             for next in self.after_due(&prefix, end, budget)? {
                 let later = prefixes.entry(self.next_end(&next)).or_default();
-                later.push(next);
-                if later.len() > 8 * width {
-                    later.sort_by_key(|prefix| std::cmp::Reverse(prefix.promise));
-                    later.truncate(2 * width);
-                }
+                defer(next, later, width);
             }
             tried.push(prefix);
             if tried.len() == width {
@@ -77,19 +73,9 @@ impl Walk {
                     prefix.reads.iter().any(|read| self.calls[*read as usize].value == Some(sum))
                 };
                 let add = adds.swap_remove(adds.iter().position(is_read).unwrap_or(0));
-                prefix.sum += self.calls[add as usize].amount;
-                prefix.used += i64::from(self.calls[add as usize].end == UNENDED);
-                prefix.adds.retain(|other| *other != add);
-                prefix.unknown.retain(|other| *other != add);
-                calls.push(add);
-                calls.extend(self.open(&mut prefix, budget)?);
+                self.place(add, &mut prefix, &mut calls, budget)?;
             }
-            let end = self.next_end(&prefix);
-            budget.spend(4 * (prefix.adds.len() + prefix.reads.len()) as u64)?;
-            let Some(promise) = self.promise(&prefix, end) else { continue };
-            self.steps.push(Step { before: prefix.step, calls });
-            (prefix.promise, prefix.step) = (promise, self.steps.len() as u32 - 1);
-            next.push(prefix);
+            next.extend(self.finish_step(prefix, calls, budget)?);
         }
         Ok(next)
     }
