@@ -11,7 +11,7 @@ use crate::specs::register::{Op, Register, Ret};
 use crate::tests::has_touching_calls;
 use crate::tests::oracle::is_legal;
 use crate::{Answer, Call, Judgement, Limits, Options, Ruling, Spec, linearizable};
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 /// Rounds all times down to a multiple of `tick`.
 fn round<S: Spec>(calls: &mut [Call<S>], tick: u64) {
@@ -42,7 +42,15 @@ fn share_processes<S: Spec>(calls: &mut [Call<S>]) {
 /// touching calls.
 fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
     let (mut legal, mut illegal) = (0, 0);
+    // Rounding makes many timings equal. For the same operations, each is checked only once.
+    let (mut items, mut checked) = (Vec::new(), HashMap::new());
     every::<S>(menu, size, |calls| {
+        let item = |call: &Call<S>| (call.op.clone(), call.answer.clone().map(|answer| answer.ret));
+        let present: Vec<Item<S>> = calls.iter().map(item).collect();
+        if present != items {
+            items = present;
+            checked.clear();
+        }
         for tick in [2, 3, 8] {
             let mut calls = calls.to_vec();
             round(&mut calls, tick);
@@ -50,10 +58,16 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
             if !has_touching_calls(&calls) {
                 continue;
             }
-            let expected = is_legal(initial, &calls);
-            let judgement = linearizable(initial, calls.clone(), &options());
-            let ruling = if expected { Ruling::Valid } else { Ruling::Invalid };
-            assert_eq!(judgement.ruling, ruling, "{calls:#?}");
+            let times =
+                |call: &Call<S>| (call.start, call.answer.as_ref().map(|answer| answer.end));
+            let timing: Vec<(u64, Option<u64>)> = calls.iter().map(times).collect();
+            let expected = *checked.entry(timing).or_insert_with(|| {
+                let expected = is_legal(initial, &calls);
+                let judgement = linearizable(initial, calls.clone(), &options());
+                let ruling = if expected { Ruling::Valid } else { Ruling::Invalid };
+                assert_eq!(judgement.ruling, ruling, "{calls:#?}");
+                expected
+            });
             *if expected { &mut legal } else { &mut illegal } += 1;
         }
     });

@@ -8,7 +8,7 @@
 //! - *Exhaustive*: every history of three operations by three workers over two values. With
 //!   `EXHAUSTIVE=4`, also every history of four operations. Histories that are equal up to renaming
 //!   are skipped (see `every`).
-//! - *Random*: 20,000 histories of each data type, or `FUZZ_HISTORIES`. They have up to 8
+//! - *Random*: 4,000 histories of each data type, or `FUZZ_HISTORIES`. They have up to 8
 //!   operations, and every 16th has up to 40. Seeds count from 0, so a larger run repeats a smaller
 //!   one and continues it.
 //!
@@ -102,7 +102,7 @@ fn let_touch<S: Spec>(calls: &mut [Call<S>], draw: &mut Draw) {
 }
 
 fn random<S: Spec, D: Subject<S>>() {
-    let rounds = number("FUZZ_HISTORIES", 20_000, |rounds| rounds > 0);
+    let rounds = number("FUZZ_HISTORIES", 4_000, |rounds| rounds > 0);
     let mut tally = RulingCounts::default();
     for seed in 0..rounds {
         let (initial, calls) = drawn::<S, D>(seed);

@@ -162,10 +162,8 @@ fn endless(key: &str) -> Vec<Notice<WithoutShapes<Kv>>> {
 fn a_key_that_needs_too_much_is_undecided_and_holds_nothing() {
     let cases = [
         (Limits { steps: 100_000, ..Limits::default() }, "its 100000 steps are spent"),
-        (
-            Limits { bytes: 1 << 20, ..Limits::default() },
-            "it needs more than is left of 1 MiB of memory",
-        ),
+        // The time to reach a memory limit grows with the square of the limit.
+        (Limits { bytes: 1 << 17, ..Limits::default() }, "it needs more than is left of"),
     ];
     for (limits, reason) in cases {
         let mut it = Checker::new(WithoutShapes(Keyed(EMPTY)), limits);
@@ -175,7 +173,7 @@ fn a_key_that_needs_too_much_is_undecided_and_holds_nothing() {
         assert_eq!((it.held().bytes, it.held().configurations), (0, 0));
         let summary = it.finish();
         assert_eq!((summary.ruling, summary.valid), (Ruling::Unknown, 0));
-        assert_eq!(summary.undecided[0].reason, reason);
+        assert!(summary.undecided[0].reason.starts_with(reason), "{summary:?}");
     }
 }
 
