@@ -70,9 +70,9 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - name: Look at every state of three nodes on a release build, four messages out and two reads among them
-        run: cargo test --release --locked -p cluster --test model -- --include-ignored --nocapture --test-threads=1
+        run: cargo test --release --locked -p cluster --test it model:: -- --include-ignored --nocapture --test-threads=1
       - name: Hunt the two rarest bugs in simulated time
-        run: cargo test --release --locked -p cluster --test raft -- --ignored figure_8_is_found a_late_acknowledgement_is_found
+        run: cargo test --release --locked -p cluster --test it -- --ignored figure_8_is_found a_late_acknowledgement_is_found
   differential:
     runs-on: ubuntu-latest
     timeout-minutes: 60
@@ -87,3 +87,13 @@ jobs:
       - uses: actions/checkout@v4
       - name: See a test fail for every mutant of the checker and of the proxies
         run: .ci/mutants
+  released:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with: { fetch-depth: 0 }
+      - name: Compare the public items of all crates with the last release
+        run: .ci/released
+      - name: Generate the code of the .proto files again
+        run: cargo run --locked --manifest-path cluster/proto/generate/Cargo.toml && git diff --exit-code cluster/proto/generated

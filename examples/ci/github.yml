@@ -1,4 +1,4 @@
-# A night in four shards, for .github/workflows/. Set ARCHIVE to the address of a released archive, and add your nightly.toml.
+# A night in four shards, for .github/workflows/. Set HARNESS to the Git address of your copy of harness, and add your nightly.toml.
 name: nightly
 on:
   schedule:
@@ -7,18 +7,18 @@ on:
 permissions:
   contents: read
 env:
-  ARCHIVE: https://github.com/OWNER/harness/releases/latest/download/harness-x86_64-unknown-linux-gnu.tar.gz
+  HARNESS: https://github.com/OWNER/harness
 jobs:
   shard:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 75
     strategy:
       fail-fast: false
       matrix:
         shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v4
-      - run: curl -fsSL "$ARCHIVE" | sudo tar -xz -C /usr/local/bin --strip-components 1 --wildcards '*/harness'
+      - run: cargo install --locked --git "$HARNESS" harness
       - name: Allow user namespaces, for disk faults
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       # The run number gives every night its own seeds. The job `merge` fails on a bad verdict (1 or 2).
@@ -38,7 +38,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - run: curl -fsSL "$ARCHIVE" | sudo tar -xz -C /usr/local/bin --strip-components 1 --wildcards '*/harness'
+      - run: cargo install --locked --git "$HARNESS" harness
       - uses: actions/download-artifact@v4
         with: { pattern: "shard-*", path: shards }
       - name: Fetch the journals of earlier nights

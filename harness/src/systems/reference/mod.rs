@@ -202,7 +202,7 @@ fn workloads_for(bug: Bug) -> &'static [&'static str] {
 
 fn read_bug_counters(files: &[PathBuf]) -> Vec<BugCount> {
     let counts = |(file, path): (usize, &PathBuf)| {
-        let counts = cluster::bug_marks::read(path).unwrap_or_default().into_iter();
+        let counts = cluster::bug_counters::read(path).unwrap_or_default().into_iter();
         counts.map(move |count| BugCount {
             file,
             bug: count.bug.name(),
