@@ -52,16 +52,17 @@ pub fn rows(what: ListTopic, results: &Path) -> Result<Vec<(String, String)>, Fa
 }
 
 /// Describes a fault: its effect, its requirements, whether this machine meets them, and why `all`
-/// excludes it, if it does.
+/// includes it only in rounds, if so.
 fn about_fault(fault: &dyn Fault) -> String {
     let mut about = fault.about().to_owned();
     if let Some(needs) = fault.needs() {
-        let here =
-            fault.machine().map_or_else(|why| format!("not here: {why}"), |()| "here".to_owned());
+        let here = fault
+            .check_prerequisites()
+            .map_or_else(|why| format!("not here: {why}"), |()| "here".to_owned());
         about.push_str(&format!(" [needs {needs}: {here}]"));
     }
     if let Some(why) = fault.left_out_of_all() {
-        about.push_str(&format!(" [not part of `all`: {why}]"));
+        about.push_str(&format!(" [part of `all` only in rounds: {why}]"));
     }
     about
 }

@@ -164,7 +164,8 @@ impl RunObserver for NemesisHooks {
         let is_round = self.lock().next_announcement.is_some();
         if is_round
             && value["phase"] == "start"
-            && (value["target"] == "leader" || fault == "transfer")
+            && (value["target"] == "leader"
+                || faults::registry::needs(fault, faults::Capability::Transfer))
         {
             // An election is likely, and `worker::handover` must learn of the new leader at once.
             let _ = self.view.watch_leader_changes();

@@ -20,6 +20,7 @@ use crate::systems::{
 };
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
+use faults::Capability;
 use history::{Header, NodeId};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -232,7 +233,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
             segment_bytes: plan.segment_bytes,
             snapshot_every: plan.snapshot_every,
             snapshot_seed: plan.varies_snapshots.then(|| plan.seed.derive("snapshots")),
-            replaceable: plan.schedules().any(|one| one.classes().contains(&"membership")),
+            replaceable: plan.needs(Capability::Membership),
             lease_drift_ppm: plan.lease_drift_ppm,
             pre_vote: plan.pre_vote,
             bug: plan.bug.clone(),
@@ -241,7 +242,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
         },
         slow_node: plan.slow_node,
         clock_shim: plan.has_clock_faults().then_some(shim),
-        relays: plan.faults.iter().any(|class| class == "message"),
+        relays: plan.faults.iter().any(|class| faults::registry::needs(class, Capability::Message)),
         shared_network: plan.shared_network.is_some(),
     })
 }

@@ -5,10 +5,7 @@
 
 use super::Plan;
 use crate::systems::System;
-use faults::Heal;
-
-/// The classes that hold links between nodes.
-const CLASSES: [&str; 2] = ["partition", "flap"];
+use faults::{Fault, Heal};
 
 impl Plan {
     /// Changes every fault that holds links between nodes, so that the held messages are never delivered. Does nothing
@@ -19,7 +16,9 @@ impl Plan {
         }
         let rounds = self.rounds.iter_mut().map(|round| &mut round.schedule);
         let entries = rounds.chain([&mut self.schedule]).flat_map(|one| &mut one.entries);
-        for entry in entries.filter(|entry| CLASSES.contains(&entry.fault.as_str())) {
+        let holds_links =
+            |class: &str| faults::registry::by_name(class).is_some_and(Fault::has_shapes);
+        for entry in entries.filter(|entry| holds_links(&entry.fault)) {
             entry.heal = Some(Heal::Cut);
             // A sender that cannot connect would keep its messages until after the heal.
             if let Some(accept) = entry.how.get_mut("accept") {

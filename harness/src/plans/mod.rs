@@ -28,7 +28,7 @@ use crate::systems::{self, Isolation, Selection, System};
 use crate::values::duration::as_text;
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
-use faults::Power;
+use faults::Capability;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -224,16 +224,19 @@ impl Plan {
     /// harness serves.
     #[must_use]
     pub fn has_disk_faults(&self) -> bool {
-        self.schedules().flat_map(faults::Schedule::classes).any(faults::registry::is_of_disk)
+        self.needs(Capability::Disk)
     }
 
     /// Returns whether the schedule has clock faults. Each node then needs its own clock.
     #[must_use]
     pub fn has_clock_faults(&self) -> bool {
-        let needs = |class: &str| {
-            faults::registry::by_name(class).is_some_and(|fault| fault.power() == Power::Clock)
-        };
-        self.schedules().flat_map(faults::Schedule::classes).any(needs)
+        self.needs(Capability::Clock)
+    }
+
+    /// Returns whether a fault of the schedule needs this capability.
+    pub(crate) fn needs(&self, capability: Capability) -> bool {
+        let mut classes = self.schedules().flat_map(faults::Schedule::classes);
+        classes.any(|class| faults::registry::needs(class, capability))
     }
 
     /// Returns the main schedule, followed by the schedule of each round.

@@ -1,7 +1,7 @@
 //! Fault defaults and schedules for single-node systems.
 
 use crate::systems::System;
-use faults::{Power, Schedule, ScheduleError, Settings};
+use faults::{Capability, Schedule, ScheduleError, Settings};
 
 /// A single server has faults for at most `1 / STRETCH` of the time.
 const FAULT_TIME_DIVISOR: u32 = 3;
@@ -9,7 +9,7 @@ const FAULT_TIME_DIVISOR: u32 = 3;
 /// Returns the default of `--faults`. A single server has no links to cut, so it is killed and paused if it allows that.
 pub(super) fn default_faults(system: &dyn System, nodes: u16) -> &'static str {
     let is_single = nodes == 1 && system.fault_budget(nodes).down > 0;
-    match [Power::Kill, Power::Pause]
+    match [Capability::Kill, Capability::Pause]
         .map(|power| is_single && system.profile().faults.capabilities.contains(&power))
     {
         [true, true] => "kill,pause",

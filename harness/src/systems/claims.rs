@@ -1,6 +1,6 @@
 //! Which faults can be injected into a system, and which of them it claims to survive.
 
-use faults::Power;
+use faults::Capability;
 use faults::disk::Promises;
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use std::time::Duration;
 #[non_exhaustive]
 pub struct FaultProfile {
     /// The ways in which faults can act on the nodes. By default, they can cut links, kill and pause.
-    pub capabilities: Vec<Power>,
+    pub capabilities: Vec<Capability>,
     /// The capabilities that `--faults all` and `--faults swarm` do not use, each with the reason. Their faults can
     /// still be selected by name.
-    pub only_by_name: Vec<(Power, &'static str)>,
+    pub only_by_name: Vec<(Capability, &'static str)>,
     /// The classes of faults that the system does not claim to survive, each with the reason. They are not injected.
     pub not_survived: Vec<(String, &'static str)>,
     /// Whether the system expects a partition to lose the messages between its nodes. If not, a partition may also
@@ -27,7 +27,7 @@ pub struct FaultProfile {
 impl Default for FaultProfile {
     fn default() -> Self {
         Self {
-            capabilities: vec![Power::Cut, Power::Kill, Power::Pause],
+            capabilities: vec![Capability::Cut, Capability::Kill, Capability::Pause],
             only_by_name: Vec::new(),
             not_survived: Vec::new(),
             loses_messages: false,
@@ -39,7 +39,7 @@ impl Default for FaultProfile {
 
 impl FaultProfile {
     /// Returns why faults that need this capability must be selected by name, or `None` if they need not be.
-    pub(crate) fn why_only_by_name(&self, capability: Power) -> Option<&'static str> {
+    pub(crate) fn why_only_by_name(&self, capability: Capability) -> Option<&'static str> {
         self.only_by_name.iter().find(|(one, _)| *one == capability).map(|(_, why)| *why)
     }
 

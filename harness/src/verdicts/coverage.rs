@@ -1,6 +1,6 @@
 //! The check `coverage`: a fault without an effect has not tested anything.
 
-use super::facts::{completed, ok_operations, only_reads};
+use super::facts::{completed, ok_operations};
 use super::{Check, Coverage, Facts, FaultCoverage, Injection, Mark, Verdict};
 use crate::records::Counters;
 use crate::records::Observed;
@@ -137,10 +137,9 @@ pub(crate) fn note_stalled_rounds(
 
 /// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.
 fn never_killed(facts: &Facts<'_>) -> Option<String> {
-    let kills = facts
-        .injections
-        .iter()
-        .filter(|one| matches!(one.fault.as_str(), "kill" | "crash" | "power-loss"));
+    let kills = facts.injections.iter().filter(|one| {
+        faults::registry::by_name(&one.fault).is_some_and(faults::Fault::tests_crashes)
+    });
     let killed: Vec<&str> = kills.flat_map(|one| one.detail.split(' ')).collect();
     let nodes = (1..=facts.nodes).map(|number| format!("n{number}"));
     let spared: Vec<String> = nodes.filter(|node| !killed.contains(&node.as_str())).collect();
@@ -194,8 +193,10 @@ fn measure(facts: &Facts<'_>) -> Coverage {
     let after =
         |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
     let changes = facts.leader_changes();
+    let reads = facts.properties().reads;
     let across = ok_operations(operations).filter(|(op, time)| {
-        only_reads(&op.f) && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
+        reads.contains(&op.f.as_str())
+            && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)
     });
     let totals = counter_totals(facts);
     Coverage {

@@ -4,6 +4,7 @@ use crate::records::event::Phase;
 use crate::records::{Observation, Observed};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use std::time::Duration;
+use workloads::{Properties, Workload};
 
 /// The input of all checks.
 #[derive(Clone, Copy, Debug)]
@@ -117,8 +118,10 @@ pub(crate) fn ok_operations(operations: &[Operation]) -> impl Iterator<Item = (&
     })
 }
 
-/// Returns whether a function is read-only. All workloads use these names for their read-only functions.
-#[must_use]
-pub(crate) fn only_reads(f: &str) -> bool {
-    matches!(f, "read" | "contains")
+impl Facts<'_> {
+    /// Returns the properties of the history's workload, or the defaults if it is not a built-in one.
+    pub(super) fn properties(&self) -> Properties {
+        workloads::by_name(&self.history.header.workload)
+            .map_or(Properties::DEFAULT, Workload::properties)
+    }
 }

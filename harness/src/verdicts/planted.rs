@@ -18,12 +18,12 @@ pub fn planted(workload: &dyn Workload, history: &History, options: &JudgeOption
     let counts = workloads::plant_violations(workload, history, options);
     let unknown =
         history.operations.iter().filter(|one| matches!(one.outcome, Outcome::Info { .. })).count();
-    let advice = match workload.name() {
+    let advice = match workload.properties().advice_if_weak {
         _ if (options.stop)() => "time ran out; `harness check RUN --prove --budget 10m` allows more".to_owned(),
         _ if history.initial_assumed && history.workload_assumed => {
             "the file states no promise; `--workload` and `--initial` do".to_owned()
         }
-        "register" => "repeated values hide violations; `--workload kv` writes each value once".to_owned(),
+        Some(advice) => advice.to_owned(),
         _ if unknown > 0 => format!(
             "{unknown} operations of unknown outcome can explain wrong answers; a run with a longer `--attempt` leaves fewer"
         ),

@@ -4,7 +4,6 @@
 //! The limit is measured from the first attempt after the heal. In a long run, minutes may pass after the heal before a
 //! client writes through a given node. These minutes do not count as a delay.
 
-use super::facts::only_reads;
 use super::{Check, Facts, Verdict};
 use crate::records::MEMBERS_UNCHANGED;
 use crate::records::event::Phase;
@@ -145,6 +144,8 @@ fn served_after(
     live: &[NodeId],
     healed: Nanos,
 ) -> Vec<(String, RecoveryOutcome)> {
+    let properties = facts.properties();
+    let only_reads = move |f: &str| properties.reads.contains(&f);
     let tried = |node: NodeId, reads: bool| {
         let operations = facts.history.operations.iter();
         operations.filter(move |op| {
@@ -163,17 +164,18 @@ fn served_after(
     // A replica may serve only watches and read-only transactions, so also require that some node accepts a change.
     let later =
         facts.history.operations.iter().filter(|op| op.invoked >= healed && !only_reads(&op.f));
+    let changes_nothing = |op: &Operation| changes_nothing(op, properties.subscriptions);
     if later.clone().any(changes_nothing) {
         served.push(("change".to_owned(), first_success(later.filter(|op| !changes_nothing(op)))));
     }
     served
 }
 
-/// Returns whether an operation is a watch, a poll, or a read-only transaction.
-fn changes_nothing(operation: &Operation) -> bool {
+/// Returns whether an operation is a subscription, such as a watch, or a read-only transaction.
+fn changes_nothing(operation: &Operation, subscriptions: &[&str]) -> bool {
     match operation.f.as_str() {
         "txn" => operation.input.as_array().into_iter().flatten().all(|step| step[0] == "r"),
-        f => matches!(f, "watch" | "poll" | "list_committed_offsets"),
+        f => subscriptions.contains(&f),
     }
 }
 

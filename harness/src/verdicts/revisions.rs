@@ -6,11 +6,11 @@
 //! the same revision. Each broken rule is an exact proof that needs no search, even if the values of every single key
 //! look correct. If no rule is broken, the history may still be invalid for other reasons.
 
-use super::facts::only_reads;
 use super::{Check, Injection, Verdict};
 use crate::records::Revision;
-use faults::Power;
+use faults::Capability;
 use std::collections::BTreeMap;
+use workloads::Properties;
 
 /// The maximum number of contradictions to report.
 const MAX_REPORTED: usize = 10;
@@ -59,10 +59,12 @@ pub fn name_known_bug(
     let Some((_, first)) = found.first() else { return };
     let is_pause = |one: &&Injection| {
         let fault = faults::registry::by_name(&one.fault);
-        one.ineffective.is_none() && fault.is_some_and(|fault| fault.power() == Power::Pause)
+        one.ineffective.is_none() && fault.is_some_and(|fault| fault.power() == Capability::Pause)
     };
     let was_paused = injections.iter().filter(is_pause).any(|one| one.start <= first.end);
-    if !was_paused || found.iter().any(|(_, later)| !only_reads(&later.f)) {
+    if !was_paused
+        || found.iter().any(|(_, later)| !Properties::DEFAULT.reads.contains(&later.f.as_str()))
+    {
         return;
     }
     let explained = |check: &&mut Check| {

@@ -24,7 +24,7 @@ pub(crate) fn symptoms(document: &VerdictDocument, workload: &str) -> Vec<Sympto
         |check: &&Check| check.verdict == document.verdict && check.verdict != Verdict::Valid;
     let symptom = |check: &Check| {
         let (promise, kind) = match check.verdict {
-            Verdict::Invalid => (promise(check, workload), kind(check)),
+            Verdict::Invalid => (promise(check, workloads::by_name(workload)), kind(check)),
             _ => (String::new(), without_details(&check.message)),
         };
         Symptom { check: check.name.clone(), promise, kind }

@@ -11,30 +11,6 @@ use faults::{Entry, Heal, PartitionShape, Target, Trigger};
 /// The number of the step that waits for a healthy cluster. The faults follow it.
 const WAIT_STEP: u64 = 3;
 
-/// What to do for each class of faults. `NODES` and `TIME` stand for the target and the duration.
-pub(super) const ACTIONS: [(&str, &str); 20] = [
-    ("partition", "hold back LINKS for TIME"),
-    ("flap", "hold back and release LINKS in turns for TIME"),
-    ("kill", "kill NODES with SIGKILL, and restart on the same data after TIME"),
-    ("crash", "kill NODES with SIGKILL, and restart on the same data within TIME"),
-    ("pause", "stop NODES with SIGSTOP, and send SIGCONT after TIME"),
-    ("starve", "stop and continue NODES every 100 ms for TIME"),
-    ("slow", "delay the traffic of NODES for TIME"),
-    ("unreachable", "block new connections to NODES for TIME"),
-    ("client-cut", "hold back the traffic between clients and NODES for TIME"),
-    ("message", "lose, repeat and reorder the messages of NODES for TIME"),
-    ("membership", "remove NODES from the cluster, and add empty nodes instead after TIME"),
-    ("transfer", "transfer the leadership to NODES"),
-    ("snapshot", "make NODES take a snapshot"),
-    ("clock", "change the clock of NODES for TIME"),
-    ("power-loss", "cut the power of NODES, so that unsynced data is lost, and restart after TIME"),
-    ("disk-error", "make fsync fail on NODES with EIO, and restart after TIME"),
-    ("disk-full", "fill the disk of NODES for TIME"),
-    ("disk-slow", "slow down every fsync of NODES for TIME"),
-    ("disk-hang", "block all disk operations of NODES for TIME"),
-    ("bit-flip", "kill NODES, flip one bit in an older data file, and restart"),
-];
-
 /// Returns the steps in order. `example` is the verdict of a run that followed them.
 pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocument) -> Vec<String> {
     let mut steps = vec![cluster(candidate, plan), clients(candidate, plan)];
@@ -53,7 +29,7 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
     }
     let broken = example.checks.iter().find(|check| check.verdict == Verdict::Invalid);
     let promise =
-        broken.map(|check| explanation::promise(check, &plan.workload)).unwrap_or_default();
+        broken.map(|check| explanation::promise(check, plan.workload())).unwrap_or_default();
     steps.push(format!(
         "Expected: {promise} Observed, for example: {}.",
         explanation::headline(example)
@@ -126,8 +102,9 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
             format!("{} after a new leader is elected", text(after))
         }
     };
-    let action =
-        ACTIONS.iter().find(|(class, _)| *class == entry.fault).map_or("", |(_, action)| action);
+    let action = faults::registry::by_name(&entry.fault)
+        .map(faults::Fault::reproduction_step)
+        .unwrap_or_default();
     let action = action.replace("LINKS", links(entry.shape.unwrap_or(PartitionShape::Isolate)));
     let action =
         action.replace("NODES", &target(entry, nodes)).replace("TIME", &text(entry.duration));

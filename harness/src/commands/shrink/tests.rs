@@ -2,7 +2,7 @@
 
 use super::candidate::Candidate;
 use super::search::{Trials, shrink};
-use super::steps::{ACTIONS, fault};
+use super::steps::fault;
 use crate::commands::batch::RunCommand;
 use crate::values::exit::Failure;
 use faults::{Entry, Random, Target, Trigger};
@@ -91,15 +91,4 @@ fn steps_refer_to_each_other_after_a_fault_is_removed() {
             "400ms after step 3, kill the node of step 4 with SIGKILL, and restart on the same data after 50ms.",
         ]
     );
-}
-
-#[test]
-fn every_class_of_faults_has_words() {
-    for class in faults::registry::all() {
-        assert!(
-            ACTIONS.iter().any(|(name, _)| *name == class.name()),
-            "add {} to ACTIONS",
-            class.name()
-        );
-    }
 }

@@ -29,9 +29,8 @@ pub(crate) fn judges_sessions(
     match (workload.check(), consistency) {
         ("isolation", Some(model)) => has_sessions(model),
         // Without a stated promise, the result lists all levels, including those with sessions.
-        ("isolation", None) => !is_store || workload.name() == "causal",
-        // The offsets of one process's sends must increase.
-        _ => workload.name() == "kafka",
+        ("isolation", None) => !is_store || workload.properties().has_sessions,
+        _ => workload.properties().has_sessions,
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
         verdict: verdict.verdict,
         title: format!("{}: {headline}", verdict.verdict.to_string().to_uppercase()),
         headline,
-        promise: broken.map(|check| explanation::promise(check, &workload)),
+        promise: broken.map(|check| explanation::promise(check, workloads::by_name(&workload))),
         counterexample: inputs
             .counterexample
             .clone()

@@ -110,7 +110,7 @@ impl Inputs {
     fn explain(&mut self) {
         let history = self.history.as_ref();
         let recording = Recording {
-            workload: &self.workload(),
+            workload: workloads::by_name(&self.workload()),
             operations: history.map_or(&[], |history| &history.operations),
             injections: &verdicts::injections(
                 &self.receipts,

@@ -31,7 +31,7 @@ fn consecutive_seeds_share_out_all_values() {
 #[test]
 fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
     let mut played = BTreeSet::new();
-    for seed in 0..5 {
+    for seed in 0..(all().len() as u64 - 7).div_ceil(3) {
         let (chosen, left) = some_of_all(all(), Duration::from_secs(30), Seed(seed));
         assert_eq!((chosen.len(), left.len()), (10, all().len() - 10));
         for core in ["partition", "kill", "pause", "power-loss", "slow", "transfer", "snapshot"] {
@@ -40,8 +40,9 @@ fn a_run_of_all_has_the_core_classes_and_as_many_others_as_fit() {
         assert_eq!(left[0].reason, "30s is enough for 10 classes; other seeds play these");
         played.extend(chosen);
     }
-    assert_eq!(played.len(), all().len(), "five runs play every class");
-    let (chosen, left) = some_of_all(all(), Duration::from_secs(60), Seed(1));
+    assert_eq!(played.len(), all().len(), "consecutive runs play every class");
+    let (chosen, left) =
+        some_of_all(all(), super::TIME_PER_CLASS * u32::try_from(all().len()).unwrap(), Seed(1));
     assert_eq!((chosen.len(), left.len()), (all().len(), 0));
 }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::systems::{self, Installation, SeededBug, Setting, System, Timing};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
-use faults::{Budget, Fault, Power, Schedule, ScheduleError};
+use faults::{Budget, Capability, Fault, Schedule, ScheduleError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -509,11 +509,11 @@ fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Resul
     if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
         return Err(why.to_owned());
     }
-    fault.machine()?;
-    if power == Power::Disk {
+    fault.check_prerequisites()?;
+    if power == Capability::Disk {
         machine::check_disks(system)?;
     }
-    if power == Power::Clock {
+    if power == Capability::Clock {
         let unknown = || format!("system `{}` does not say what its nodes run", system.name());
         faults::clock::preloadable(system.profile().nodes.program.as_ref().ok_or_else(unknown)?)?;
     }

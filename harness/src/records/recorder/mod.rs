@@ -260,9 +260,9 @@ impl Recorder {
     /// When the line cannot be written.
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
         let mut state = self.lock();
-        match (f, value["phase"] == "start") {
-            ("message", true) => state.message_faults_started += 1,
-            ("message", false) => state.message_faults_ended += 1,
+        match (faults::registry::needs(f, faults::Capability::Message), value["phase"] == "start") {
+            (true, true) => state.message_faults_started += 1,
+            (true, false) => state.message_faults_ended += 1,
             _ => {}
         }
         state.record(

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::systems::{self, Installation, KnownBug, NodeProfile, Profile, Setting};
 use faults::disk::Promises;
-use faults::{Budget, Power};
+use faults::{Budget, Capability};
 use std::any::Any;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -189,8 +189,8 @@ impl<T: AsSystem> ClientFactory for T {
 
 impl<T: AsSystem> FaultTolerance for T {
     methods! { it;
-        fn powers() -> &[Power] = &it.profile().faults.capabilities;
-        fn only_by_name(power: Power) -> Option<&'static str> = it.profile().faults.why_only_by_name(power);
+        fn powers() -> &[Capability] = &it.profile().faults.capabilities;
+        fn only_by_name(power: Capability) -> Option<&'static str> = it.profile().faults.why_only_by_name(power);
         fn fault_budget(nodes: u16) -> Budget = it.fault_budget(nodes);
         fn does_not_survive(class: &str) -> Option<&'static str> = it.profile().faults.why_not_survived(class);
         fn disk_promises() -> Promises = it.profile().faults.disk_promises;

@@ -6,7 +6,7 @@ use super::{
     Timing,
 };
 use faults::disk::Promises;
-use faults::{Budget, Power};
+use faults::{Budget, Capability};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -178,9 +178,9 @@ pub trait ClientFactory {
 }
 
 pub trait FaultTolerance {
-    fn powers(&self) -> &[Power];
+    fn powers(&self) -> &[Capability];
 
-    fn only_by_name(&self, _power: Power) -> Option<&'static str> {
+    fn only_by_name(&self, _power: Capability) -> Option<&'static str> {
         None
     }
 

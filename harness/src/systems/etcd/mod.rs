@@ -34,7 +34,7 @@ use super::{
 };
 use crate::values::exit::Failure;
 use faults::disk::Promises;
-use faults::{Budget, Power, netns};
+use faults::{Budget, Capability, netns};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -198,7 +198,12 @@ fn profile(program: &Path) -> Profile {
         clients: ClientProfile { is_store: true, has_revisions: true, ..ClientProfile::default() },
         faults: FaultProfile {
             // Clock faults are not possible: Go programs read the clock from the kernel and not through libc.
-            capabilities: vec![Power::Cut, Power::Kill, Power::Pause, Power::Disk],
+            capabilities: vec![
+                Capability::Cut,
+                Capability::Kill,
+                Capability::Pause,
+                Capability::Disk,
+            ],
             not_survived: vec![(
                 "disk-full".to_owned(),
                 "a member of etcd ends by itself when it finds no space",

@@ -30,7 +30,7 @@ use super::{
     NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Recovery, Selection, System,
 };
 use crate::values::exit::Failure;
-use faults::Power;
+use faults::Capability;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -133,7 +133,7 @@ fn profile() -> Profile {
             ..ClientProfile::default()
         },
         faults: FaultProfile {
-            only_by_name: vec![(Power::Kill, no_kills)],
+            only_by_name: vec![(Capability::Kill, no_kills)],
             loses_messages: true,
             // Maelstrom's protocol sets no recovery limit.
             recovery: Recovery::unclaimed(RECOVERY_LIMIT),

@@ -28,7 +28,7 @@ use super::{
 use crate::values::exit::Failure;
 use connection::StatusProbe;
 use faults::disk::Promises;
-use faults::{Budget, Power};
+use faults::{Budget, Capability};
 use history::NodeId;
 use installation::Installation;
 use std::net::SocketAddr;
@@ -209,7 +209,7 @@ fn profile(has_failover: bool, isolation: Isolation) -> Profile {
         disk_promises: Promises::Ext4,
         ..FaultProfile::default()
     };
-    faults.capabilities.extend((!has_failover).then_some(Power::Disk));
+    faults.capabilities.extend((!has_failover).then_some(Capability::Disk));
     Profile {
         nodes: NodeProfile {
             default_count: Some(if has_failover { 3 } else { 1 }),

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::values::exit::Failure;
 use cluster::bug::Bug;
-use faults::{Budget, Member, Power};
+use faults::{Budget, Capability, Member};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::LazyLock;
@@ -137,7 +137,7 @@ impl System for Reference {
 }
 
 fn profile() -> Profile {
-    use Power::{Clock, Cut, Disk, Kill, Membership, Message, Pause, Snapshot, Transfer};
+    use Capability::{Clock, Cut, Disk, Kill, Membership, Message, Pause, Snapshot, Transfer};
     let about = "the Raft key-value cluster of this workspace, one `harness node` process a node";
     let (heartbeat, election) = (Duration::from_millis(15), Duration::from_millis(45));
     Profile {

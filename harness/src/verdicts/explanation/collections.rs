@@ -3,14 +3,17 @@
 use super::proof::{Diagnosis, Proof, answer, precedes, shown};
 use history::Operation;
 use serde_json::Value;
+use workloads::Object;
 
-pub(super) fn diagnose(proof: &Proof<'_>, workload: &str) -> Option<Diagnosis> {
+pub(super) fn diagnose(proof: &Proof<'_>, object: Object) -> Option<Diagnosis> {
     let seen = answer(proof.culprit)?;
-    match (workload, proof.culprit.f.as_str()) {
-        ("queue" | "unordered-queue", "dequeue") => {
+    match (object, proof.culprit.f.as_str()) {
+        (Object::Queue | Object::UnorderedQueue, "dequeue") => {
             repeated(proof, seen).or_else(|| skipped(proof, seen))
         }
-        ("set" | "g-set" | "broadcast", "read") | (_, "drain") => missing(proof, seen.as_array()?),
+        (Object::Set | Object::GrowingSet, "read") | (_, "drain") => {
+            missing(proof, seen.as_array()?)
+        }
         _ => None,
     }
 }

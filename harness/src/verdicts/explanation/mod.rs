@@ -24,6 +24,7 @@ use crate::records::Observation;
 use crate::values::text::{capitalized, label, printable};
 use history::Operation;
 use proof::{Diagnosis, Proof};
+use workloads::{Culprit, Object, Properties, Workload};
 
 /// How many violations of a check are explained and drawn.
 pub(crate) const EXPLAINED: usize = 20;
@@ -31,9 +32,9 @@ pub(crate) const EXPLAINED: usize = 20;
 const HEADLINE_LIMIT: usize = 200;
 
 /// The recorded data that explanations use. Any part may be empty.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Recording<'a> {
-    pub(crate) workload: &'a str,
+    pub(crate) workload: Option<&'a dyn Workload>,
     pub(crate) operations: &'a [Operation],
     pub(crate) injections: &'a [Injection],
     pub(crate) observations: &'a [Observation],
@@ -69,12 +70,13 @@ fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Expla
     if let Some(explanation) = &violation.explanation {
         return explanation.clone();
     }
-    let culprit = culprit(violation, recording.workload);
+    let properties = recording.workload.map_or(Properties::DEFAULT, Workload::properties);
+    let culprit = culprit(violation, properties.culprit);
     let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
-    let is_register = matches!(recording.workload, "kv" | "register");
+    let is_register = properties.object == Object::Register;
     let diagnosis = match &proof {
         Some(proof) if is_register => register::diagnose(proof),
-        Some(proof) => collections::diagnose(proof, recording.workload),
+        Some(proof) => collections::diagnose(proof, properties.object),
         None => transactions::diagnose(violation),
     };
     let diagnosis = diagnosis.unwrap_or_else(|| general(check, number, proof.as_ref()));
@@ -99,26 +101,23 @@ fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Expla
 }
 
 /// Returns the operation whose answer shows the violation. A cycle has no such operation.
-fn culprit(violation: &Violation, workload: &str) -> Option<u64> {
+fn culprit(violation: &Violation, rule: Culprit) -> Option<u64> {
     let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
     let blocked = &violation.blocked;
-    let row = match workload {
+    let row = match rule {
         _ if !violation.cycle.is_empty() => None,
         _ if !blocked.is_empty() => {
             answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
         }
-        "lock" => answered.rfind(|row| {
+        Culprit::Contradicting => answered.rfind(|row| {
             let named = format!("{} ({}", row.text, row.process);
             violation
                 .sentences
                 .iter()
                 .any(|sentence| sentence.starts_with("But ") && sentence.contains(&named))
         }),
-        "watch" => answered.rfind(|row| row.text.starts_with("watch")),
-        "bank" | "bank-overdraft" | "broadcast" | "g-set" | "g-counter" | "pn-counter" => {
-            answered.rfind(|row| row.text.starts_with("read"))
-        }
-        "unique-ids" | "echo" => answered.next_back(),
+        Culprit::LastOf(f) => answered.rfind(|row| row.text.starts_with(f)),
+        Culprit::Last => answered.next_back(),
         _ => None,
     };
     row.map(|row| row.operation)

@@ -59,7 +59,11 @@ pub(super) fn read(path: &Path, limits: &ReadLimits<'_>) -> Result<History, Fail
         history::read_jsonl_parallel(LimitedReader::new(input.whole(), limits), super::threads())
     } else {
         let bytes = read_rest(path, &mut input, Some(format))?;
-        foreign_options(format, options).read_until(&bytes, &stop)
+        let workload = options.workload.as_deref().and_then(workloads::by_name);
+        match workload.is_some_and(|workload| workload.properties().is_eventual) {
+            true => foreign_options(format, options).read_with_final_reads(&bytes, &stop),
+            false => foreign_options(format, options).read_until(&bytes, &stop),
+        }
     };
     let mut history = read.map_err(|error| malformed(path, &error))?;
     override_with(&mut history, options);

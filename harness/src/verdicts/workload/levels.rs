@@ -2,11 +2,11 @@
 
 use crate::verdicts::{Check, Dependency};
 use serde_json::{Value, json};
-use workloads::IsolationJudgement;
+use workloads::IsolationResult;
 
 /// Adds the promised level, the findings on all levels, and the strongest level that holds. Also adds the cycle of each
 /// violation, and numbers the violation's transactions to match the explanation.
-pub(super) fn add(mut check: Check, judged: &IsolationJudgement) -> Check {
+pub(super) fn add(mut check: Check, judged: &IsolationResult) -> Check {
     for (violation, proof) in check.violations.iter_mut().zip(&judged.proofs) {
         let dependency = |one: &workloads::Dependency| Dependency {
             from: one.from,

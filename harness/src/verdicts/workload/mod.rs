@@ -16,7 +16,7 @@ use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use workloads::{
-    Alternatives, DecodeError, IsolationJudgement, JudgeOptions, TransactionVerdict, Workload,
+    Alternatives, DecodeError, IsolationResult, JudgeOptions, TransactionVerdict, Workload,
 };
 
 /// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
@@ -44,7 +44,7 @@ pub fn workload(
                 Judged::Decided(judgement) => render(workload, facts, judgement, stopped),
                 Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
             };
-            let check = downgrade_if_weak(explained(check, workload, facts), facts);
+            let check = downgrade_if_weak(explained(check, workload, facts), workload, facts);
             Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
         }
         Err(_) => unknown("the checker itself failed, please report it with this history"),
@@ -101,7 +101,7 @@ fn judge(
 pub fn isolation(
     workload: &dyn Workload,
     facts: &Facts<'_>,
-    judged: IsolationJudgement,
+    judged: IsolationResult,
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
     transactions(workload, facts, judged.into(), stopped)
@@ -121,7 +121,7 @@ fn transactions(
 
 fn explained(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
     let recording = Recording {
-        workload: workload.name(),
+        workload: Some(workload),
         operations: &facts.history.operations,
         injections: facts.injections,
         observations: facts.observations,
@@ -170,7 +170,7 @@ fn undecided(workload: &dyn Workload, found: Alternatives) -> Check {
 }
 
 /// Changes the verdict from valid to unknown if the history cannot reveal a bug, or if its last line was not judged.
-fn downgrade_if_weak(mut check: Check, facts: &Facts<'_>) -> Check {
+fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
     if check.verdict != Verdict::Valid {
         return check;
     }
@@ -178,7 +178,9 @@ fn downgrade_if_weak(mut check: Check, facts: &Facts<'_>) -> Check {
         check.verdict = Verdict::Unknown;
         check.message = format!("{}, but the last line was not judged", check.message);
         check.hints.push("if that line is complete, end it with a newline".to_owned());
-    } else if let Some(nothing) = workloads::why_nothing_observed(facts.history) {
+    } else if let Some(nothing) =
+        workloads::why_nothing_observed_with(&workload.properties(), facts.history)
+    {
         check.verdict = Verdict::Unknown;
         check.message = nothing;
     }
@@ -194,7 +196,7 @@ fn render(
     let orders = std::mem::take(&mut judgement.orders);
     replace_stop_reason(&mut judgement, stopped);
     let ruling = ruling(judgement.ruling);
-    let hints = hints(&judgement, workload.name());
+    let hints = hints(&judgement, workload);
     let mut check = Check::new(workload.check(), ruling, judgement.message)
         .fact("algorithms", algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
@@ -230,7 +232,7 @@ fn ruling(ruling: checker::Ruling) -> Verdict {
 }
 
 /// Returns hints on how to decide the keys that are still undecided.
-fn hints(judgement: &Judgement, workload: &str) -> Vec<String> {
+fn hints(judgement: &Judgement, workload: &dyn Workload) -> Vec<String> {
     let ended_by = |halt| judgement.unknown.iter().any(|one| one.halt == Some(halt));
     let mut hints = Vec::new();
     if ended_by(Halt::Stopped) {
@@ -241,20 +243,9 @@ fn hints(judgement: &Judgement, workload: &str) -> Vec<String> {
     }
     if !hints.is_empty() {
         hints.push("fewer clients or more keys lead to fewer concurrent operations".to_owned());
-        hints.extend(easier_values(workload).map(str::to_owned));
+        hints.extend(workload.properties().advice_if_slow.map(str::to_owned));
     }
     hints
-}
-
-/// Returns how to choose values so that a fast algorithm decides the history.
-fn easier_values(workload: &str) -> Option<&'static str> {
-    match workload {
-        "counter" => Some("a counter is decided quickly if all adds have the same amount"),
-        "kv" | "register" | "set" | "queue" | "append" | "porcupine-kv" => {
-            Some("a history is decided fastest if each value is written only once")
-        }
-        _ => None,
-    }
 }
 
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`.
