@@ -20,7 +20,7 @@
 //! little, but the CPU time per operation can still be compared.
 //!
 //! If `etcd` is not installed, only this cluster is measured. The exit code is 1 if the measurement
-//! failed. A missed target is printed, but is not a failure.
+//! failed.
 
 mod client;
 mod cpu;

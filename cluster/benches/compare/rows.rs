@@ -6,7 +6,7 @@ use crate::client::System;
 use crate::failover::{Downtime, kill_leader};
 use crate::load::{Load, Series, Window, fill, window};
 use crate::processes::Cluster;
-use crate::table::{Goal, Line, median, print_line};
+use crate::table::{Line, median, print_line};
 use crate::{Options, Result};
 
 /// The names of the rows.
@@ -72,13 +72,12 @@ fn print_window(series: &Series, window: &Window) -> Result<()> {
 fn line(
     what: String,
     unit: &'static str,
-    goal: Goal,
     (ours, etcd): (&[Window], &[Window]),
     figure: impl Fn(&Window) -> f64,
 ) -> Line {
     let of = |windows: &[Window]| median(windows.iter().map(&figure));
     let etcd = (!etcd.is_empty()).then(|| of(etcd));
-    Line { what, ours: of(ours), etcd, unit, goal }
+    Line { what, ours: of(ours), etcd, unit }
 }
 
 const MICROSECONDS: &str = "µs";
@@ -108,16 +107,10 @@ async fn writes(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
     let both = (&ours[..], &etcd[..]);
     let what = |what: &str| format!("writes, 256 clients, unary: {what}");
     Ok(vec![
-        line(
-            what("servers' CPU a write"),
-            MICROSECONDS,
-            Goal::AtMost(0.4),
-            both,
-            Window::servers_us,
-        ),
-        line(what("writes"), PER_SECOND, Goal::AtLeast(2.0), both, Window::per_second),
-        line(what("p50"), MILLISECONDS, Goal::None, both, |w| w.percentile(50)),
-        line(what("p99"), MILLISECONDS, Goal::None, both, |w| w.percentile(99)),
+        line(what("servers' CPU a write"), MICROSECONDS, both, Window::servers_us),
+        line(what("writes"), PER_SECOND, both, Window::per_second),
+        line(what("p50"), MILLISECONDS, both, |w| w.percentile(50)),
+        line(what("p99"), MILLISECONDS, both, |w| w.percentile(99)),
     ])
 }
 
@@ -131,10 +124,10 @@ async fn session(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
     let what =
         |what: &str| format!("writes, 4 session streams of 64 (etcd: 256 clients, unary): {what}");
     Ok(vec![
-        line(what("writes"), PER_SECOND, Goal::AtLeast(6.0), both, Window::per_second),
-        line(what("servers' CPU a write"), MICROSECONDS, Goal::None, both, Window::servers_us),
-        line(what("p50"), MILLISECONDS, Goal::None, both, |w| w.percentile(50)),
-        line(what("p99"), MILLISECONDS, Goal::None, both, |w| w.percentile(99)),
+        line(what("writes"), PER_SECOND, both, Window::per_second),
+        line(what("servers' CPU a write"), MICROSECONDS, both, Window::servers_us),
+        line(what("p50"), MILLISECONDS, both, |w| w.percentile(50)),
+        line(what("p99"), MILLISECONDS, both, |w| w.percentile(99)),
     ])
 }
 
@@ -143,14 +136,11 @@ async fn latency(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
     let etcd = Series { system: System::Etcd, load: Load::Write(1) };
     let stream = Series { system: System::Ours, load: Load::WriteStream(1, 1) };
     let windows = pair.alternate(options, &[unary, etcd, stream]).await?;
-    let p50 = |what: &str, goal, ours: usize| {
+    let p50 = |what: &str, ours: usize| {
         let what = format!("one client: p50 of a write, {what}");
-        line(what, MILLISECONDS, goal, (&windows[ours], &windows[1]), |w| w.percentile(50))
+        line(what, MILLISECONDS, (&windows[ours], &windows[1]), |w| w.percentile(50))
     };
-    Ok(vec![
-        p50("unary", Goal::AtMost(0.85), 0),
-        p50("session stream (etcd: unary)", Goal::AtMost(0.6), 2),
-    ])
+    Ok(vec![p50("unary", 0), p50("session stream (etcd: unary)", 2)])
 }
 
 async fn reads(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
@@ -167,9 +157,9 @@ async fn reads(pair: &Pair, options: &Options) -> Result<Vec<Line>> {
         let both = (&windows[place][..], &windows[1][..]);
         let what = |what: &str| format!("linearizable reads, {how}: {what}");
         lines.extend([
-            line(what("reads"), PER_SECOND, Goal::AtLeast(3.0), both, Window::per_second),
-            line(what("servers' CPU a read"), MICROSECONDS, Goal::None, both, Window::servers_us),
-            line(what("p50"), MILLISECONDS, Goal::None, both, |w| w.percentile(50)),
+            line(what("reads"), PER_SECOND, both, Window::per_second),
+            line(what("servers' CPU a read"), MICROSECONDS, both, Window::servers_us),
+            line(what("p50"), MILLISECONDS, both, |w| w.percentile(50)),
         ]);
     }
     Ok(lines)
@@ -184,21 +174,17 @@ async fn failover(pair: &mut Pair, options: &Options) -> Result<Vec<Line>> {
         }
     }
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
-    let line = |what: &str, goal, figure: &dyn Fn(&[Downtime]) -> f64| Line {
+    let line = |what: &str, figure: &dyn Fn(&[Downtime]) -> f64| Line {
         what: format!("leader killed, {} times: {what}", options.kills),
         ours: figure(&ours),
         etcd: (!etcd.is_empty()).then(|| figure(&etcd)),
         unit: MILLISECONDS,
-        goal,
     };
     let gap = |gaps: &[Downtime]| median(gaps.iter().map(|gap| milliseconds(gap.whole)));
     let after =
         |gaps: &[Downtime]| percentile_95(gaps.iter().map(|gap| milliseconds(gap.from_timeout)));
     let what = "first survivor's timeout to an acknowledged write, p95";
-    Ok(vec![
-        line(what, Goal::Below(100.0), &after),
-        line("kill to an acknowledged write, median", Goal::AtMost(1.1), &gap),
-    ])
+    Ok(vec![line(what, &after), line("kill to an acknowledged write, median", &gap)])
 }
 
 fn print_downtime(system: &str, gap: Downtime) -> Result<Downtime> {

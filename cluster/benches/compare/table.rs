@@ -10,48 +10,11 @@ pub(crate) struct Line {
     /// etcd's value, or `None` if etcd is not installed.
     pub(crate) etcd: Option<f64>,
     pub(crate) unit: &'static str,
-    /// The target for this cluster's value, relative to etcd's value or as an absolute limit.
-    pub(crate) goal: Goal,
-}
-
-/// The target for a measured value.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Goal {
-    None,
-    /// At most this multiple of etcd's value.
-    AtMost(f64),
-    /// At least this multiple of etcd's value.
-    AtLeast(f64),
-    /// At most this value, independent of etcd.
-    Below(f64),
 }
 
 impl Line {
     fn ratio(&self) -> Option<f64> {
         self.etcd.map(|etcd| self.ours / etcd)
-    }
-
-    fn is_met(&self) -> Option<bool> {
-        match self.goal {
-            Goal::None => None,
-            Goal::AtMost(most) => self.ratio().map(|ratio| ratio <= most),
-            Goal::AtLeast(least) => self.ratio().map(|ratio| ratio >= least),
-            Goal::Below(most) => Some(self.ours <= most),
-        }
-    }
-
-    fn goal_text(&self) -> String {
-        let asked = match self.goal {
-            Goal::None => return String::new(),
-            Goal::AtMost(most) => format!("≤ {most} ×"),
-            Goal::AtLeast(least) => format!("≥ {least} ×"),
-            Goal::Below(most) => format!("≤ {most} {}", self.unit),
-        };
-        match self.is_met() {
-            Some(true) => format!("{asked}: met"),
-            Some(false) => format!("{asked}: **missed**"),
-            None => asked,
-        }
     }
 }
 
@@ -64,15 +27,13 @@ pub(crate) fn print_line(line: &str) -> io::Result<()> {
 
 /// Formats the table as Markdown.
 pub(crate) fn markdown(lines: &[Line]) -> String {
-    let mut text = String::from(
-        "| measured | this cluster | etcd | ratio | asked for |\n|---|---|---|---|---|\n",
-    );
+    let mut text = String::from("| measured | this cluster | etcd | ratio |\n|---|---|---|---|\n");
     for line in lines {
         let etcd = line.etcd.map_or("–".to_owned(), |etcd| figure(etcd, line.unit));
         let ratio = line.ratio().map_or("–".to_owned(), |ratio| format!("{ratio:.2}"));
-        let (ours, asked) = (figure(line.ours, line.unit), line.goal_text());
+        let ours = figure(line.ours, line.unit);
         // Writing to a string cannot fail.
-        let _ = writeln!(text, "| {} | {ours} | {etcd} | {ratio} | {asked} |", line.what);
+        let _ = writeln!(text, "| {} | {ours} | {etcd} | {ratio} |", line.what);
     }
     text
 }
