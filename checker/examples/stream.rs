@@ -13,7 +13,7 @@
 use checker::online::{Checker, Notice, Refusal};
 use checker::specs::keyed::Keyed;
 use checker::specs::register::{Op, Register, Ret};
-use checker::{Limits, Ruling, SequentialSpec};
+use checker::{Limits, SequentialSpec, Verdict};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use std::error::Error;
@@ -208,6 +208,6 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         summary.keys,
         100.0 * growth
     )?;
-    let good = summary.ruling == Ruling::Valid && growth <= 0.2;
+    let good = summary.ruling == Verdict::Valid && growth <= 0.2;
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -20,7 +20,7 @@
 //! process, including the history.
 
 use checker::transactions::{DataType, History, Level, Outcome, Report, ValueId, check};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use std::error::Error;
 use std::fs;
 use std::io::Write;
@@ -249,7 +249,7 @@ fn peak_megabytes() -> Result<u64, Box<dyn Error>> {
 fn expect(system: System, report: &Report) -> Result<(), Box<dyn Error>> {
     for found in &report.levels {
         let is_broken = system == System::Snapshot && found.level.implies(Level::Serializable);
-        let expected = if is_broken { Ruling::Invalid } else { Ruling::Valid };
+        let expected = if is_broken { Verdict::Invalid } else { Verdict::Valid };
         if found.ruling != expected {
             return Err(format!("{found:?}: {:?}", report.anomalies).into());
         }

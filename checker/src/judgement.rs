@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether a history is linearizable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Ruling {
+pub enum Verdict {
     /// Some order of the operations is legal.
     #[default]
     Valid,
@@ -17,10 +17,10 @@ pub enum Ruling {
 
 /// The result of a check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Judgement {
+pub struct CheckResult {
     /// The ruling on the whole history: invalid if any key is invalid, else unknown if any key is
     /// unknown.
-    pub ruling: Ruling,
+    pub ruling: Verdict,
     /// How many keys each algorithm decided.
     pub algorithms: BTreeMap<&'static str, usize>,
     /// How many keys the history has. 1 if it was not split by key.
@@ -137,7 +137,7 @@ pub struct Blocked {
     pub why: String,
 }
 
-impl Judgement {
+impl CheckResult {
     /// Adds violations that the caller found, and updates the ruling and the message. A key may
     /// have several violations.
     pub fn include(&mut self, violations: Vec<Violation>) {
@@ -158,15 +158,15 @@ impl Judgement {
         self.violations
             .sort_by_key(|violation| (violation.operations.len(), violation.operations.clone()));
         if !self.violations.is_empty() {
-            self.ruling = Ruling::Invalid;
+            self.ruling = Verdict::Invalid;
         } else if !self.unknown.is_empty() {
-            self.ruling = Ruling::Unknown;
+            self.ruling = Verdict::Unknown;
         }
         self.message = message(self);
     }
 }
 
-fn message(judgement: &Judgement) -> String {
+fn message(judgement: &CheckResult) -> String {
     let mut violated: Vec<_> =
         judgement.violations.iter().map(|found| found.key.as_deref()).collect();
     let mut met = BTreeSet::new();
@@ -179,16 +179,16 @@ fn message(judgement: &Judgement) -> String {
     };
     let reason = judgement.unknown.first().map_or("", |unknown| unknown.reason.as_str());
     match judgement.ruling {
-        Ruling::Invalid if undecided.is_empty() => {
+        Verdict::Invalid if undecided.is_empty() => {
             format!("no order of the operations{} is legal{rest}", format_keys(&violated))
         }
-        Ruling::Invalid => format!(
+        Verdict::Invalid => format!(
             "no order of the operations{} is legal{rest}; undecided{}: {reason}",
             format_keys(&violated),
             format_keys(&undecided)
         ),
-        Ruling::Unknown => format!("undecided{}: {reason}{rest}", format_keys(&undecided)),
-        Ruling::Valid => match judgement.partitions {
+        Verdict::Unknown => format!("undecided{}: {reason}{rest}", format_keys(&undecided)),
+        Verdict::Valid => match judgement.partitions {
             0 => "there was nothing to check".to_owned(),
             1 => "some order of the operations is legal".to_owned(),
             partitions => format!("{} of {partitions} keys are legal", judgement.valid),

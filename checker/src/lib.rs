@@ -8,7 +8,7 @@
 //!
 //! ```
 //! use checker::specs::register::{Op, Register, Ret};
-//! use checker::{Answer, Call, Coordinates, Limits, Options, Ruling, linearizable};
+//! use checker::{Answer, Call, Coordinates, Limits, Options, Verdict, linearizable};
 //!
 //! let call = |index, start, end, op, ret| {
 //!     Call { index, process: index, start, op, answer: Some(Answer { end, ret }) }
@@ -22,7 +22,7 @@
 //! let (stop, label) = (&|| false, &|_| None);
 //! let options = Options { limits, threads: 2, coordinates, stop, label, certify: false };
 //! let judgement = linearizable(&Register(None), calls, &options);
-//! assert_eq!(judgement.ruling, Ruling::Invalid);
+//! assert_eq!(judgement.ruling, Verdict::Invalid);
 //! assert_eq!(judgement.violations[0].operations, [0, 1, 2]);
 //! assert_eq!(judgement.violations[0].blocked[0].why, "needs 3, finds 7");
 //! ```
@@ -69,7 +69,7 @@
 //! history.complete(writer, Outcome::Ok).write(0, 1).write(1, 1); // appends 1 to keys 0 and 1
 //! history.complete(reader, Outcome::Ok).read_list(0, &[1]).read_list(1, &[]);
 //! let report = check(&history, &[Level::ReadAtomic], checker::Limits::default(), &|| false);
-//! assert_eq!(report.levels[0].ruling, checker::Ruling::Invalid); // it saw half of the writer
+//! assert_eq!(report.levels[0].ruling, checker::Verdict::Invalid); // it saw half of the writer
 //! ```
 //!
 //! # A specification of your own
@@ -79,7 +79,7 @@
 //! history, and [`Spec::shape`] gives the precondition and postcondition of an operation.
 //!
 //! ```
-//! use checker::{Answer, Call, Coordinates, Limits, Options, Ruling, SequentialSpec, Spec};
+//! use checker::{Answer, Call, Coordinates, Limits, Options, Verdict, SequentialSpec, Spec};
 //!
 //! /// A ticket machine: each number once, in order.
 //! #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -117,7 +117,7 @@
 //!
 //! calls[2] = draw(2, 4, 6, 2); // the same ticket twice
 //! let judgement = checker::linearizable(&Tickets(0), calls, &options);
-//! assert_eq!(judgement.ruling, Ruling::Invalid);
+//! assert_eq!(judgement.ruling, Verdict::Invalid);
 //! ```
 //!
 //! # Guarantees
@@ -161,14 +161,13 @@ pub mod transactions;
 
 pub use budget::{Budget, Halt, Limits};
 pub use judgement::{
-    Blocked, Configuration, Earlier, Judgement, Order, Ruling, Step, UnknownKey, Violation,
+    Blocked, CheckResult, Configuration, Earlier, Order, Step, UnknownKey, Verdict, Violation,
 };
 pub use key::coarse::{Span, refine_times, touching_successors};
 pub use linearizable::{
     Coordinates, KeyCalls, Options, Part, linearizable, linearizable_keys, linearizable_parts,
 };
-pub use spec::{Answer, Call, Excerpt, Finding, Leaves, Needs, Shape, Spec};
+pub use spec::{Answer, Call, Excerpt, Finding, Postcondition, Precondition, Shape, Spec};
 pub use stateright::semantics::SequentialSpec;
 
-#[expect(deprecated, reason = "released paths must keep compiling")]
-pub use released::UnknownPartition;
+pub use released::*;

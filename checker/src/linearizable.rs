@@ -13,7 +13,7 @@ use crate::hash::Table;
 use crate::key::{DynCalls, KeyHistory, erase};
 use crate::proof::Decision;
 use crate::route::decide;
-use crate::{Call, Judgement, Order, Spec, UnknownKey};
+use crate::{Call, CheckResult, Order, Spec, UnknownKey};
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -75,7 +75,11 @@ const SIZE_OF_UNKNOWN: usize = 50;
 /// Calls of one process must not overlap. The caller must omit calls that definitely did not take
 /// effect, but must keep a failed compare-and-set: it is an answered call that observed a value.
 #[must_use]
-pub fn linearizable<S: Spec>(initial: &S, calls: Vec<Call<S>>, options: &Options<'_>) -> Judgement {
+pub fn linearizable<S: Spec>(
+    initial: &S,
+    calls: Vec<Call<S>>,
+    options: &Options<'_>,
+) -> CheckResult {
     let keys = split_by_key(calls);
     let is_single_key = keys.len() == 1;
     let part = |(key, calls): (Option<String>, Vec<Call<S>>)| {
@@ -124,7 +128,7 @@ pub fn linearizable_parts<S: Spec, C: Send>(
     parts: Vec<Part<C>>,
     load: &(dyn Fn(C) -> Vec<Call<S>> + Sync),
     options: &Options<'_>,
-) -> Judgement {
+) -> CheckResult {
     let load = |_: Option<&str>, calls| KeyCalls {
         initial: initial.clone(),
         earlier: 0,
@@ -142,7 +146,7 @@ pub fn linearizable_keys<S: Spec, C: Send>(
     parts: Vec<Part<C>>,
     load: &(dyn Fn(Option<&str>, C) -> KeyCalls<S> + Sync),
     options: &Options<'_>,
-) -> Judgement {
+) -> CheckResult {
     let mut erased = Vec::with_capacity(parts.len());
     for Part { key, size, calls } in parts {
         let calls: Load<'_> = Box::new(move |key| {
@@ -158,7 +162,7 @@ pub fn linearizable_keys<S: Spec, C: Send>(
 type Load<'a> = Box<dyn FnOnce(Option<&str>) -> Box<dyn DynCalls + 'a> + Send + 'a>;
 
 /// Decides all keys. This function is not generic, so it is compiled once for all specs.
-fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> Judgement {
+fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> CheckResult {
     parts.sort_by(|a, b| b.size.cmp(&a.size).then_with(|| a.key.cmp(&b.key)));
     let shared = SharedState {
         options,
@@ -190,7 +194,9 @@ fn decide_keys(mut parts: Vec<Part<Load<'_>>>, options: &Options<'_>) -> Judgeme
             shared.decide(key, Box::new(|_| calls), options.limits);
         }
     });
-    Judgement::from_decisions(shared.decisions.into_inner().unwrap_or_else(PoisonError::into_inner))
+    CheckResult::from_decisions(
+        shared.decisions.into_inner().unwrap_or_else(PoisonError::into_inner),
+    )
 }
 
 /// Runs `work` on `workers` threads.
@@ -329,7 +335,7 @@ fn panicked(key: Option<String>, panic: &(dyn Any + Send)) -> Decision {
     })
 }
 
-impl Judgement {
+impl CheckResult {
     fn from_decisions(decisions: Vec<(Option<String>, Decision)>) -> Self {
         let mut judgement = Self { partitions: decisions.len(), ..Self::default() };
         for (key, decision) in decisions {

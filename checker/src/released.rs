@@ -4,3 +4,9 @@
 #[doc(hidden)]
 #[deprecated(note = "renamed to `UnknownKey`")]
 pub type UnknownPartition = crate::UnknownKey;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `CheckResult`, `Postcondition`, `Precondition` and `Verdict`")]
+pub use crate::{
+    CheckResult as Judgement, Postcondition as Leaves, Precondition as Needs, Verdict as Ruling,
+};

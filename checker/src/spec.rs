@@ -55,11 +55,11 @@ pub trait Spec:
     /// Returns the precondition and postcondition of an operation, if they are known without
     /// running it.
     ///
-    /// The default is [`Needs::Unclear`] and [`Leaves::Unclear`], which is always correct.
+    /// The default is [`Precondition::Unclear`] and [`Postcondition::Unclear`], which is always correct.
     /// [`Shape`] defines the other values.
     fn shape(op: &Self::Op, ret: Option<&Self::Ret>) -> Shape<Self> {
         let _ = (op, ret);
-        Shape { needs: Needs::Unclear, leaves: Leaves::Unclear }
+        Shape { needs: Precondition::Unclear, leaves: Postcondition::Unclear }
     }
 
     /// Decides the calls with an algorithm made for this data type. The history starts in the state
@@ -139,14 +139,14 @@ pub struct Excerpt<S> {
 pub struct Shape<S> {
     /// The precondition: the states in which the operation is possible. For an unknown outcome, the
     /// states in which the operation would have an effect.
-    pub needs: Needs<S>,
+    pub needs: Precondition<S>,
     /// The postcondition: the state after the operation, provided that the precondition holds.
-    pub leaves: Leaves<S>,
+    pub leaves: Postcondition<S>,
 }
 
 /// A precondition: the states in which an operation can return its answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Needs<S> {
+pub enum Precondition<S> {
     /// In every state.
     Nothing,
     /// In this state only.
@@ -157,21 +157,21 @@ pub enum Needs<S> {
     Unclear,
 }
 
-impl<S> Needs<S> {
+impl<S> Precondition<S> {
     /// Converts the state to another type.
-    pub fn map<T>(self, f: impl FnOnce(S) -> T) -> Needs<T> {
+    pub fn map<T>(self, f: impl FnOnce(S) -> T) -> Precondition<T> {
         match self {
-            Self::Nothing => Needs::Nothing,
-            Self::Exactly(state) => Needs::Exactly(f(state)),
-            Self::AnythingBut(state) => Needs::AnythingBut(f(state)),
-            Self::Unclear => Needs::Unclear,
+            Self::Nothing => Precondition::Nothing,
+            Self::Exactly(state) => Precondition::Exactly(f(state)),
+            Self::AnythingBut(state) => Precondition::AnythingBut(f(state)),
+            Self::Unclear => Precondition::Unclear,
         }
     }
 }
 
 /// A postcondition: the state after an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Leaves<S> {
+pub enum Postcondition<S> {
     /// The same state as before.
     Unchanged,
     /// Always this state.
@@ -180,13 +180,13 @@ pub enum Leaves<S> {
     Unclear,
 }
 
-impl<S> Leaves<S> {
+impl<S> Postcondition<S> {
     /// Converts the state to another type.
-    pub fn map<T>(self, f: impl FnOnce(S) -> T) -> Leaves<T> {
+    pub fn map<T>(self, f: impl FnOnce(S) -> T) -> Postcondition<T> {
         match self {
-            Self::Unchanged => Leaves::Unchanged,
-            Self::Always(state) => Leaves::Always(f(state)),
-            Self::Unclear => Leaves::Unclear,
+            Self::Unchanged => Postcondition::Unchanged,
+            Self::Always(state) => Postcondition::Always(f(state)),
+            Self::Unclear => Postcondition::Unclear,
         }
     }
 }

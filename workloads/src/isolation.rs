@@ -1,12 +1,12 @@
 //! The results of judging transactions by isolation levels.
 
-use checker::{Judgement, Ruling};
+use checker::{CheckResult, Verdict};
 
 /// The result of judging transactions.
 #[derive(Clone, Debug)]
 pub struct IsolationResult {
     /// The verdict on the promised level, with the violations that rule it out.
-    pub judgement: Judgement,
+    pub judgement: CheckResult,
     /// For each violation, what its transactions did and how they depend on each other. Empty if the general search
     /// found the violations.
     pub proofs: Vec<TransactionProof>,
@@ -41,7 +41,7 @@ impl IsolationResult {
     /// Returns the strongest level that the history satisfies, if all levels were checked.
     #[must_use]
     pub fn strongest(&self) -> Option<&'static str> {
-        self.levels.iter().find(|found| found.ruling == Ruling::Valid).map(|found| found.level)
+        self.levels.iter().find(|found| found.ruling == Verdict::Valid).map(|found| found.level)
     }
 }
 
@@ -51,7 +51,7 @@ pub struct LevelVerdict {
     /// The level, such as `serializable`.
     pub level: &'static str,
     /// Whether the history satisfies it.
-    pub ruling: Ruling,
+    pub ruling: Verdict,
     /// The anomaly that violates the level, such as `G2-item`, or the reason why the ruling is unknown.
     pub reason: Option<String>,
 }

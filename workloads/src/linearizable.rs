@@ -6,7 +6,7 @@ use crate::promise::shortened;
 use crate::{
     DecodeError, Generator, Invocation, JudgeOptions, Properties, Settings, StoreProgram, Workload,
 };
-use checker::{Judgement, Spec};
+use checker::{CheckResult, Spec};
 use history::{History, NodeId, Operation};
 use serde_json::Value;
 use std::sync::OnceLock;
@@ -159,7 +159,7 @@ impl<S: Spec + 'static> Workload for Linearizable<S> {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         decode::refuse_initial_value(history)?;
         decode::judge(self, &(self.initial)(), history, options)
     }

@@ -6,7 +6,7 @@
 //! a read shows an element that was never added, the violation also lists the adds of the read's
 //! other elements. Without these adds, the other elements would be reported as well.
 
-use checker::{Judgement, Ruling, Violation};
+use checker::{CheckResult, Verdict, Violation};
 use history::{History, NodeId, Operation, Outcome, value_text};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ pub(crate) enum WorkloadVerdict {
     Unknown(String),
 }
 
-impl From<WorkloadVerdict> for Judgement {
+impl From<WorkloadVerdict> for CheckResult {
     fn from(found: WorkloadVerdict) -> Self {
         let all = |ruling, message, valid, violations| Self {
             ruling,
@@ -47,12 +47,12 @@ impl From<WorkloadVerdict> for Judgement {
             ..Self::default()
         };
         match found {
-            WorkloadVerdict::Valid(message) => all(Ruling::Valid, message, 1, Vec::new()),
-            WorkloadVerdict::Unknown(message) => all(Ruling::Unknown, message, 0, Vec::new()),
+            WorkloadVerdict::Valid(message) => all(Verdict::Valid, message, 1, Vec::new()),
+            WorkloadVerdict::Unknown(message) => all(Verdict::Unknown, message, 0, Vec::new()),
             WorkloadVerdict::Invalid(findings) => {
                 let messages: Vec<&str> = findings.iter().map(|one| one.message.as_str()).collect();
                 let message = messages.join("; ");
-                all(Ruling::Invalid, message, 0, findings.into_iter().map(violation).collect())
+                all(Verdict::Invalid, message, 0, findings.into_iter().map(violation).collect())
             }
         }
     }
@@ -285,7 +285,7 @@ pub(crate) fn find(history: &History, index: u64) -> Option<&Operation> {
 #[cfg(test)]
 pub(crate) mod tests {
     use crate::{DecodeError, JudgeOptions, by_name};
-    use checker::{Judgement, Limits, Ruling};
+    use checker::{CheckResult, Limits, Verdict};
     use history::{History, read_jsonl};
     use serde_json::Value;
     use std::fmt::Write;
@@ -324,7 +324,7 @@ pub(crate) mod tests {
     }
 
     /// Judges a history by the workload.
-    pub(crate) fn read(workload: &str, lines: &[Line]) -> Result<Judgement, DecodeError> {
+    pub(crate) fn read(workload: &str, lines: &[Line]) -> Result<CheckResult, DecodeError> {
         let options =
             JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
         by_name(workload).expect("it is listed").judge(&history(workload, lines), &options)
@@ -370,13 +370,13 @@ pub(crate) mod tests {
             let kept = violation.operations.iter().copied().collect();
             let file = history::write_counterexample(Vec::new(), whole, &kept).expect("memory");
             let again = judge(&read_jsonl(&file[..]).expect("a history"));
-            assert_eq!(again.ruling, Ruling::Invalid);
+            assert_eq!(again.ruling, Verdict::Invalid);
             assert_eq!(again.violations[0].sentences, violation.sentences, "judged alone");
         }
         let ruling = match judgement.ruling {
-            Ruling::Valid => "valid",
-            Ruling::Invalid => "invalid",
-            Ruling::Unknown => "unknown",
+            Verdict::Valid => "valid",
+            Verdict::Invalid => "invalid",
+            Verdict::Unknown => "unknown",
         };
         let proof = |violation: &checker::Violation| {
             format!("{:?} {}", violation.operations, violation.sentences.join(" "))

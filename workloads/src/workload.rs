@@ -6,7 +6,7 @@ use crate::{
     Completion, DecodeError, Generator, Invocation, IsolationResult, JudgeOptions, KvClient,
     OnlineJudge, Properties, Settings, StoreProgram, TransactionVerdict, execute,
 };
-use checker::{Judgement, Limits};
+use checker::{CheckResult, Limits};
 use history::{Header, History, Nanos, NodeId, Operation};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -81,7 +81,7 @@ pub trait Workload: Sync {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError>;
+    ) -> Result<CheckResult, DecodeError>;
 
     /// Judges `history` by isolation levels. Returns `None` if the operations of this workload are not transactions.
     fn judge_isolation(

@@ -7,7 +7,7 @@
 use crate::recipe::{Family, Recipe};
 use crate::sample::{Tool, bytes_of};
 use crate::table::{bytes, duration};
-use checker::Ruling;
+use checker::Verdict;
 use std::fmt::{self, Display, Formatter};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -17,7 +17,7 @@ use std::{env, fs, thread};
 
 /// The result of one check.
 struct ChildOutput {
-    ruling: Ruling,
+    ruling: Verdict,
     by: String,
     took: Duration,
     peak_bytes: u64,
@@ -43,7 +43,7 @@ pub(crate) enum MeasureError {
     /// The ruling was unknown.
     Undecided,
     /// The check returned this ruling, which is wrong.
-    Wrong(Ruling),
+    Wrong(Verdict),
     /// The check ended without a result.
     Failed(String),
 }
@@ -97,7 +97,7 @@ pub(crate) fn median(
     for _ in 0..times {
         let said = measure(recipe, tool, limits)?;
         match said.ruling {
-            Ruling::Unknown => return Err(MeasureError::Undecided),
+            Verdict::Unknown => return Err(MeasureError::Undecided),
             ruling if ruling != recipe.family.expected() => {
                 return Err(MeasureError::Wrong(ruling));
             }
@@ -191,7 +191,7 @@ fn wait_for_result(
 fn parse(line: &str) -> Option<ChildOutput> {
     let words: Vec<&str> = line.split('\t').collect();
     let [ruling, by, nanos, peak_bytes] = words[..] else { return None };
-    let rulings = [Ruling::Valid, Ruling::Invalid, Ruling::Unknown];
+    let rulings = [Verdict::Valid, Verdict::Invalid, Verdict::Unknown];
     let ruling = rulings.into_iter().find(|known| format!("{known:?}") == ruling)?;
     let took = Duration::from_nanos(nanos.parse().ok()?);
     let peak_bytes = peak_bytes.parse().ok()?;

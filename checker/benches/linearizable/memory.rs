@@ -11,7 +11,7 @@ use crate::recipe::{Family, Recipe};
 use crate::rows::describe;
 use crate::sample::{bytes_of, forget_peak};
 use crate::table::print_line;
-use checker::{Call, Coordinates, Judgement, Limits, Options, Ruling, linearizable};
+use checker::{Call, CheckResult, Coordinates, Limits, Options, Verdict, linearizable};
 use std::process::Command;
 use std::{env, fs, io};
 
@@ -111,21 +111,21 @@ where
     let before = resident("VmRSS:");
     let judgement = check(handed_in, MOST_BYTES);
     let taken = resident("VmHWM:").saturating_sub(before);
-    if judgement.ruling != Ruling::Valid {
+    if judgement.ruling != Verdict::Valid {
         return Err(format!("a legal history is {:?}", judgement.ruling));
     }
     let (mut few, mut enough) = (0, MOST_BYTES);
     while enough - few > 1 + enough / PRECISION {
         let bytes = few.midpoint(enough);
         match check(calls.to_vec(), bytes).ruling {
-            Ruling::Unknown => few = bytes,
+            Verdict::Unknown => few = bytes,
             _ => enough = bytes,
         }
     }
     print_line(&format!("{taken} {enough}")).map_err(|error| error.to_string())
 }
 
-fn check<S: InitialState>(calls: Vec<Call<S>>, bytes: u64) -> Judgement {
+fn check<S: InitialState>(calls: Vec<Call<S>>, bytes: u64) -> CheckResult {
     let options = Options {
         limits: Limits { bytes, steps: u64::MAX },
         threads: 1,

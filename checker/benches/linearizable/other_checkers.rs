@@ -8,7 +8,7 @@
 //! Both only return whether the history is legal.
 
 use crate::families::InitialState;
-use checker::{Call, Ruling};
+use checker::{Call, Verdict};
 use stateright::semantics::{ConsistencyTester, LinearizabilityTester};
 use std::marker::PhantomData;
 use todc_utils::{Action, History, Specification, WGLChecker};
@@ -29,12 +29,12 @@ fn events<S: InitialState>(calls: &[Call<S>]) -> Vec<Event> {
     events
 }
 
-fn ruling(legal: bool) -> Ruling {
-    if legal { Ruling::Valid } else { Ruling::Invalid }
+fn ruling(legal: bool) -> Verdict {
+    if legal { Verdict::Valid } else { Verdict::Invalid }
 }
 
 /// Checks a history with stateright's tester.
-pub(crate) fn stateright<S: InitialState>(calls: &[Call<S>]) -> Result<Ruling, String> {
+pub(crate) fn stateright<S: InitialState>(calls: &[Call<S>]) -> Result<Verdict, String> {
     let mut tester = LinearizabilityTester::new(S::initial());
     for (_, ends, place) in events(calls) {
         let call = &calls[place];
@@ -71,9 +71,9 @@ impl<S: InitialState> Specification for Adapted<S> {
 }
 
 /// Checks a history with `todc-utils`.
-pub(crate) fn todc<S: InitialState>(calls: &[Call<S>]) -> Ruling {
+pub(crate) fn todc<S: InitialState>(calls: &[Call<S>]) -> Verdict {
     if calls.is_empty() {
-        return Ruling::Valid;
+        return Verdict::Valid;
     }
     let operation = |place: usize| {
         let call: &Call<S> = &calls[place];

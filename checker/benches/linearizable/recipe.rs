@@ -1,6 +1,6 @@
 //! The kinds of histories (*families*), and the parameters from which a history is generated.
 
-use checker::Ruling;
+use checker::Verdict;
 
 /// A kind of history. The module `families` describes each kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,10 +74,10 @@ impl Family {
     }
 
     /// Returns the correct ruling on histories of this kind.
-    pub(crate) fn expected(self) -> Ruling {
+    pub(crate) fn expected(self) -> Verdict {
         match self {
-            Self::Stale => Ruling::Invalid,
-            _ => Ruling::Valid,
+            Self::Stale => Verdict::Invalid,
+            _ => Verdict::Valid,
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::families::InitialState;
 use crate::other_checkers;
 use crate::recipe::{Family, Recipe};
 use crate::table::print_line;
-use checker::{Call, Coordinates, Judgement, Limits, Options, Ruling, linearizable};
+use checker::{Call, CheckResult, Coordinates, Limits, Options, Verdict, linearizable};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::thread;
@@ -40,7 +40,7 @@ impl Tool {
 
 /// The result of one check.
 struct ChildOutput {
-    ruling: Ruling,
+    ruling: Verdict,
     /// The names of the algorithms that decided the history.
     by: String,
     took: Duration,
@@ -77,7 +77,7 @@ fn measure<S: InitialState>(make: impl Fn() -> Vec<Call<S>>, tool: Tool) -> Resu
     tell(&format!("{ruling:?}\t{by}\t{}\t{peak_bytes}", took.as_nanos()))
 }
 
-fn check<S: InitialState>(calls: Vec<Call<S>>) -> Judgement {
+fn check<S: InitialState>(calls: Vec<Call<S>>) -> CheckResult {
     let options = Options {
         limits: Limits::default(),
         threads: threads(),
@@ -105,7 +105,7 @@ fn ours<S: InitialState>(
         let chosen: BTreeSet<u64> = violation.operations.iter().copied().collect();
         let mut calls = make();
         calls.retain(|call| chosen.contains(&call.index));
-        if check(calls).ruling != Ruling::Invalid {
+        if check(calls).ruling != Verdict::Invalid {
             return Err("a violation is not illegal by itself".to_owned());
         }
     }
@@ -120,15 +120,15 @@ fn theirs<S: InitialState>(calls: Vec<Call<S>>, tool: Tool) -> Result<ChildOutpu
         keys.entry(S::key(&call.op)).or_default().push(call);
     }
     let asked = thread::scope(|scope| {
-        let ask = || -> Result<(Ruling, Duration), String> {
+        let ask = || -> Result<(Verdict, Duration), String> {
             let begun = Instant::now();
-            let mut ruling = Ruling::Valid;
+            let mut ruling = Verdict::Valid;
             for calls in keys.values() {
                 let said = match tool {
                     Tool::Todc => other_checkers::todc(calls),
                     _ => other_checkers::stateright(calls)?,
                 };
-                if said == Ruling::Invalid {
+                if said == Verdict::Invalid {
                     ruling = said;
                 }
             }

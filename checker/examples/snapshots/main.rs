@@ -27,7 +27,7 @@
 mod store;
 
 use checker::transactions::{History, Level, check};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use std::error::Error;
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -77,7 +77,7 @@ fn measure(history: &History, levels: &[Level], shown: Level) -> Result<String, 
     let report = check(history, levels, Limits::default(), &|| start.elapsed() > PATIENCE);
     let milliseconds = start.elapsed().as_millis();
     for found in &report.levels {
-        if found.ruling == Ruling::Invalid && Level::SnapshotIsolation.implies(found.level) {
+        if found.ruling == Verdict::Invalid && Level::SnapshotIsolation.implies(found.level) {
             return Err(format!("a correct store was accused: {report:?}").into());
         }
     }

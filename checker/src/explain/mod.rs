@@ -11,7 +11,7 @@ mod sentences;
 
 use crate::key::{KeyHistory, StateId, StateSpace};
 use crate::shrink::Counterexample;
-use crate::{Blocked, Configuration, Earlier, Needs, Options, Step, Violation};
+use crate::{Blocked, Configuration, Earlier, Options, Precondition, Step, Violation};
 use longest_order::{LongestOrder, longest_order};
 use sentences::DeadEnd;
 
@@ -127,9 +127,11 @@ fn why(
     }
     let needs = history.effects[place as usize].needs();
     Some(match needs.map(|state| history.calls.describe_state(state)) {
-        Needs::Exactly(needed) => format!("needs {needed}, finds {finds}"),
-        Needs::AnythingBut(avoided) => format!("needs anything but {avoided}, finds {finds}"),
-        Needs::Nothing | Needs::Unclear => {
+        Precondition::Exactly(needed) => format!("needs {needed}, finds {finds}"),
+        Precondition::AnythingBut(avoided) => {
+            format!("needs anything but {avoided}, finds {finds}")
+        }
+        Precondition::Nothing | Precondition::Unclear => {
             format!("finds {finds}, so the result would be {}", space.describe_result(state, place))
         }
     })

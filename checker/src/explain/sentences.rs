@@ -2,7 +2,7 @@
 
 use crate::key::{Effect, KeyHistory, StateId};
 use crate::shrink::Counterexample;
-use crate::{Blocked, Coordinates, Leaves, Needs, Options, sort};
+use crate::{Blocked, Coordinates, Options, Postcondition, Precondition, sort};
 use std::collections::BTreeMap;
 
 /// The maximum number of sentences about real-time precedence. More would not help the reader.
@@ -218,7 +218,7 @@ impl SentenceWriter<'_> {
     /// operations are left out.
     fn no_way_back(&self, place: u32) -> Option<String> {
         let needed = needed_state(self.history, place)?;
-        let is_unclear = |effect: &Effect| effect.leaves() == Leaves::Unclear;
+        let is_unclear = |effect: &Effect| effect.leaves() == Postcondition::Unclear;
         if self.history.calls.earlier() > 0 || self.history.effects.iter().any(is_unclear) {
             return None;
         }
@@ -286,16 +286,16 @@ impl SentenceWriter<'_> {
 fn needed_state(history: &KeyHistory<'_>, place: u32) -> Option<StateId> {
     history.span(place).end?;
     match history.effects[place as usize].needs() {
-        Needs::Exactly(state) => Some(state),
-        Needs::Nothing | Needs::AnythingBut(_) | Needs::Unclear => None,
+        Precondition::Exactly(state) => Some(state),
+        Precondition::Nothing | Precondition::AnythingBut(_) | Precondition::Unclear => None,
     }
 }
 
 /// Returns the state after an operation, if it is always the same.
 fn resulting_state(history: &KeyHistory<'_>, place: u32) -> Option<StateId> {
     match history.effects[place as usize].leaves() {
-        Leaves::Always(state) => Some(state),
-        Leaves::Unchanged | Leaves::Unclear => None,
+        Postcondition::Always(state) => Some(state),
+        Postcondition::Unchanged | Postcondition::Unclear => None,
     }
 }
 

@@ -1,13 +1,13 @@
 //! Gives numbers to the states of a spec, so that other modules need not know their type.
 
 use crate::hash::{hash_of, table_bytes};
-use crate::{Call, Leaves, Needs, Shape, Spec};
+use crate::{Call, Postcondition, Precondition, Shape, Spec};
 use hashbrown::HashTable;
 
 /// A state, as its index in the table of an [`Interner`]. The initial state is 0.
 pub(crate) type StateId = u32;
 
-/// The [`Needs`] and [`Leaves`] of one call, packed into eight bytes, because a loop over a million
+/// The [`Precondition`] and [`Postcondition`] of one call, packed into eight bytes, because a loop over a million
 /// calls is limited by memory bandwidth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Effect {
@@ -16,43 +16,43 @@ pub(crate) struct Effect {
 }
 
 impl Effect {
-    /// Encodes [`Needs::Nothing`] and [`Leaves::Unchanged`].
+    /// Encodes [`Precondition::Nothing`] and [`Postcondition::Unchanged`].
     const NOTHING: u32 = u32::MAX;
     const UNCLEAR: u32 = u32::MAX - 1;
-    /// The flag for [`Needs::AnythingBut`]. The other bits hold the state.
+    /// The flag for [`Precondition::AnythingBut`]. The other bits hold the state.
     const ANYTHING_BUT: u32 = 1 << 31;
     /// The exclusive upper bound on state IDs.
     const MOST_STATES: u32 = Self::ANYTHING_BUT - 2;
 
-    fn new(needs: Needs<StateId>, leaves: Leaves<StateId>) -> Self {
+    fn new(needs: Precondition<StateId>, leaves: Postcondition<StateId>) -> Self {
         let needs = match needs {
-            Needs::Nothing => Self::NOTHING,
-            Needs::Exactly(state) => state,
-            Needs::AnythingBut(state) => state | Self::ANYTHING_BUT,
-            Needs::Unclear => Self::UNCLEAR,
+            Precondition::Nothing => Self::NOTHING,
+            Precondition::Exactly(state) => state,
+            Precondition::AnythingBut(state) => state | Self::ANYTHING_BUT,
+            Precondition::Unclear => Self::UNCLEAR,
         };
         let leaves = match leaves {
-            Leaves::Unchanged => Self::NOTHING,
-            Leaves::Always(state) => state,
-            Leaves::Unclear => Self::UNCLEAR,
+            Postcondition::Unchanged => Self::NOTHING,
+            Postcondition::Always(state) => state,
+            Postcondition::Unclear => Self::UNCLEAR,
         };
         Self { needs, leaves }
     }
 
-    pub(crate) fn needs(self) -> Needs<StateId> {
+    pub(crate) fn needs(self) -> Precondition<StateId> {
         match self.needs {
-            Self::NOTHING => Needs::Nothing,
-            Self::UNCLEAR => Needs::Unclear,
-            state if state & Self::ANYTHING_BUT == 0 => Needs::Exactly(state),
-            state => Needs::AnythingBut(state & !Self::ANYTHING_BUT),
+            Self::NOTHING => Precondition::Nothing,
+            Self::UNCLEAR => Precondition::Unclear,
+            state if state & Self::ANYTHING_BUT == 0 => Precondition::Exactly(state),
+            state => Precondition::AnythingBut(state & !Self::ANYTHING_BUT),
         }
     }
 
-    pub(crate) fn leaves(self) -> Leaves<StateId> {
+    pub(crate) fn leaves(self) -> Postcondition<StateId> {
         match self.leaves {
-            Self::NOTHING => Leaves::Unchanged,
-            Self::UNCLEAR => Leaves::Unclear,
-            state => Leaves::Always(state),
+            Self::NOTHING => Postcondition::Unchanged,
+            Self::UNCLEAR => Postcondition::Unclear,
+            state => Postcondition::Always(state),
         }
     }
 }
@@ -105,15 +105,15 @@ impl<S: Spec> Interner<S> {
 
     pub(super) fn effect(&mut self, shape: Shape<S>) -> Effect {
         let needs = match shape.needs {
-            Needs::Nothing => Needs::Nothing,
-            Needs::Exactly(state) => Needs::Exactly(self.intern(state)),
-            Needs::AnythingBut(state) => Needs::AnythingBut(self.intern(state)),
-            Needs::Unclear => Needs::Unclear,
+            Precondition::Nothing => Precondition::Nothing,
+            Precondition::Exactly(state) => Precondition::Exactly(self.intern(state)),
+            Precondition::AnythingBut(state) => Precondition::AnythingBut(self.intern(state)),
+            Precondition::Unclear => Precondition::Unclear,
         };
         let leaves = match shape.leaves {
-            Leaves::Unchanged => Leaves::Unchanged,
-            Leaves::Always(state) => Leaves::Always(self.intern(state)),
-            Leaves::Unclear => Leaves::Unclear,
+            Postcondition::Unchanged => Postcondition::Unchanged,
+            Postcondition::Always(state) => Postcondition::Always(self.intern(state)),
+            Postcondition::Unclear => Postcondition::Unclear,
         };
         Effect::new(needs, leaves)
     }

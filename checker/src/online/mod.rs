@@ -9,7 +9,7 @@
 //! ```
 //! use checker::online::{Checker, Notice};
 //! use checker::specs::register::{Op, Register, Ret};
-//! use checker::{Limits, Ruling};
+//! use checker::{Limits, Verdict};
 //!
 //! let mut checker = Checker::new(Register(None), Limits::default());
 //! let notices = [
@@ -25,7 +25,7 @@
 //!     checker.push(notice)?;
 //! }
 //! assert_eq!(checker.violation().map(|found| found.operation), Some(4));
-//! assert_eq!(checker.finish().ruling, Ruling::Invalid);
+//! assert_eq!(checker.finish().ruling, Verdict::Invalid);
 //! # Ok::<(), checker::online::Refusal>(())
 //! ```
 //!
@@ -114,7 +114,7 @@ pub use notice::Notice;
 pub use refusal::Refusal;
 pub use summary::{Held, Summary, Undecided, Violation};
 
-use crate::{Halt, Limits, Ruling, Spec};
+use crate::{Halt, Limits, Spec, Verdict};
 use key::Key;
 use linearize::Scratch;
 use retired_set::{RetiredSet, key_number};
@@ -160,7 +160,7 @@ impl<S: Spec> Checker<S> {
     /// keys continue.
     pub fn new(initial: S, limits: Limits) -> Self {
         let summary = Summary {
-            ruling: Ruling::Valid,
+            ruling: Verdict::Valid,
             keys: 0,
             valid: 0,
             violations: Vec::new(),
@@ -242,9 +242,9 @@ impl<S: Spec> Checker<S> {
             self.drop_key(place);
         }
         if !self.summary.violations.is_empty() {
-            self.summary.ruling = Ruling::Invalid;
+            self.summary.ruling = Verdict::Invalid;
         } else if !self.summary.undecided.is_empty() {
-            self.summary.ruling = Ruling::Unknown;
+            self.summary.ruling = Verdict::Unknown;
         }
         self.summary
     }

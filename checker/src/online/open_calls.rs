@@ -8,7 +8,7 @@
 //! The precondition and postcondition of a call are computed once, when the call is added.
 
 use super::masks::{has, set, words};
-use crate::{Leaves, Needs, Shape, Spec};
+use crate::{Postcondition, Precondition, Shape, Spec};
 
 /// What a call can do to a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,10 +44,10 @@ impl<S: Spec> OpenCall<S> {
     pub(super) fn new(index: u64, op: S::Op, ret: Option<S::Ret>, previous: Option<u32>) -> Self {
         let shape = S::shape(&op, ret.as_ref());
         let kind = match (&shape.needs, &shape.leaves) {
-            (Needs::Unclear, _) => CallKind::Other,
-            (_, Leaves::Unchanged) => CallKind::Pure,
-            (Needs::Nothing, Leaves::Always(_)) => CallKind::Blind,
-            (Needs::Exactly(_), Leaves::Always(_)) => CallKind::Swap,
+            (Precondition::Unclear, _) => CallKind::Other,
+            (_, Postcondition::Unchanged) => CallKind::Pure,
+            (Precondition::Nothing, Postcondition::Always(_)) => CallKind::Blind,
+            (Precondition::Exactly(_), Postcondition::Always(_)) => CallKind::Swap,
             _ => CallKind::Other,
         };
         Self { index, op, ret, shape, kind, previous, followed: false, class: 0 }
@@ -61,17 +61,17 @@ impl<S: Spec> OpenCall<S> {
     /// Returns whether the call can always be left out: its outcome is unknown and it changes
     /// nothing.
     pub(super) fn can_be_left_out(&self) -> bool {
-        self.ret.is_none() && self.shape.leaves == Leaves::Unchanged
+        self.ret.is_none() && self.shape.leaves == Postcondition::Unchanged
     }
 
     /// Returns whether the call is possible in a state. Returns `None` if the spec gives no
     /// precondition.
     fn is_possible(&self, state: &S) -> Option<bool> {
         match &self.shape.needs {
-            Needs::Nothing => Some(true),
-            Needs::Exactly(needed) => Some(needed == state),
-            Needs::AnythingBut(avoided) => Some(avoided != state),
-            Needs::Unclear => None,
+            Precondition::Nothing => Some(true),
+            Precondition::Exactly(needed) => Some(needed == state),
+            Precondition::AnythingBut(avoided) => Some(avoided != state),
+            Precondition::Unclear => None,
         }
     }
 
@@ -80,8 +80,8 @@ impl<S: Spec> OpenCall<S> {
     pub(super) fn successors(&self, state: &S, into: &mut Vec<S>) {
         match (self.is_possible(state), &self.shape.leaves, &self.ret) {
             (Some(false), ..) => {}
-            (Some(true), Leaves::Unchanged, _) => into.push(state.clone()),
-            (Some(true), Leaves::Always(after), _) => into.push(after.clone()),
+            (Some(true), Postcondition::Unchanged, _) => into.push(state.clone()),
+            (Some(true), Postcondition::Always(after), _) => into.push(after.clone()),
             (_, _, None) => into.extend(state.successors(&self.op)),
             (_, _, Some(ret)) => {
                 let mut tried = state.clone();
@@ -96,10 +96,10 @@ impl<S: Spec> OpenCall<S> {
     fn distinguishes(&self, before: &S, after: &S) -> bool {
         match &self.shape.needs {
             _ if self.kind == CallKind::Other => true,
-            Needs::Nothing => false,
-            Needs::Exactly(state) => state == after,
-            Needs::AnythingBut(state) => state == before,
-            Needs::Unclear => true,
+            Precondition::Nothing => false,
+            Precondition::Exactly(state) => state == after,
+            Precondition::AnythingBut(state) => state == before,
+            Precondition::Unclear => true,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The results of the online checker.
 
-use crate::Ruling;
+use crate::Verdict;
 
 /// A key for which no order of the operations is legal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub struct Undecided {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Summary {
     /// Invalid if any key is violated, else unknown if any key is undecided.
-    pub ruling: Ruling,
+    pub ruling: Verdict,
     /// The number of keys.
     pub keys: u64,
     /// The number of legal keys.

@@ -18,7 +18,7 @@ mod unknown;
 
 use crate::hash::Table;
 use crate::key::{KeyHistory, StateId};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 use shapes::ShapeNumbers;
 use unknown::StateUse;
 
@@ -37,8 +37,8 @@ pub(crate) enum Event {
 pub(crate) struct CallRow {
     /// The index of the call in [`KeyHistory::calls`].
     pub(crate) call: u32,
-    pub(crate) needs: Needs<StateId>,
-    pub(crate) leaves: Leaves<StateId>,
+    pub(crate) needs: Precondition<StateId>,
+    pub(crate) leaves: Postcondition<StateId>,
     /// The equivalence class: rows in one class are interchangeable in the search. Answered rows
     /// and rows of unknown outcome have separate class numbers.
     pub(crate) class: u32,
@@ -67,12 +67,12 @@ pub(crate) struct CallRow {
 impl CallRow {
     /// Returns whether the call overwrites the state unconditionally, like a write.
     pub(crate) fn is_blind(&self) -> bool {
-        self.needs == Needs::Nothing && matches!(self.leaves, Leaves::Always(_))
+        self.needs == Precondition::Nothing && matches!(self.leaves, Postcondition::Always(_))
     }
 
     /// Returns whether the call never changes the state, like a read.
     pub(crate) fn is_pure(&self) -> bool {
-        self.leaves == Leaves::Unchanged && self.needs != Needs::Unclear
+        self.leaves == Postcondition::Unchanged && self.needs != Precondition::Unclear
     }
 }
 
@@ -106,7 +106,7 @@ struct Scratch {
     answered: ShapeNumbers,
     unknown: ShapeNumbers,
     /// The classes of calls of unknown outcome. Used only if [`Problem::shaped`] is false.
-    operations: Table<(Needs<StateId>, Leaves<StateId>, u32), u32>,
+    operations: Table<(Precondition<StateId>, Postcondition<StateId>, u32), u32>,
     /// Empty classes of an earlier problem, whose allocations are reused.
     classes: Vec<Vec<u32>>,
 }
@@ -206,11 +206,11 @@ impl Problem {
             }
             let answered = call.end.is_some();
             let (needs, leaves) = match knowledge {
-                Knowledge::Nothing => (Needs::Unclear, Leaves::Unclear),
+                Knowledge::Nothing => (Precondition::Unclear, Postcondition::Unclear),
                 Knowledge::Shapes | Knowledge::All => (effect.needs(), effect.leaves()),
             };
             // A call of unknown outcome that changes nothing can always be left out.
-            if !answered && leaves == Leaves::Unchanged {
+            if !answered && leaves == Postcondition::Unchanged {
                 continue;
             }
             rows.push(CallRow {
@@ -230,8 +230,8 @@ impl Problem {
         }
         let shaped = rows.iter().all(|row| {
             row.is_pure()
-                || matches!(row.needs, Needs::Nothing | Needs::Exactly(_))
-                    && matches!(row.leaves, Leaves::Always(_))
+                || matches!(row.needs, Precondition::Nothing | Precondition::Exactly(_))
+                    && matches!(row.leaves, Postcondition::Always(_))
         });
         let mut problem = Self {
             rows,
@@ -273,7 +273,7 @@ impl Problem {
         numbers.resize(self.states, NONE);
         let mut count = 1;
         for row in &self.rows {
-            if let Needs::Exactly(state) | Needs::AnythingBut(state) = row.needs {
+            if let Precondition::Exactly(state) | Precondition::AnythingBut(state) = row.needs {
                 let number = &mut numbers[state as usize];
                 if *number == NONE {
                     *number = count;
@@ -287,12 +287,12 @@ impl Problem {
         };
         for row in &mut self.rows {
             row.needs = match row.needs {
-                Needs::Exactly(state) => Needs::Exactly(number(state)),
-                Needs::AnythingBut(state) => Needs::AnythingBut(number(state)),
+                Precondition::Exactly(state) => Precondition::Exactly(number(state)),
+                Precondition::AnythingBut(state) => Precondition::AnythingBut(number(state)),
                 other => other,
             };
-            if let Leaves::Always(state) = row.leaves {
-                row.leaves = Leaves::Always(number(state));
+            if let Postcondition::Always(state) = row.leaves {
+                row.leaves = Postcondition::Always(number(state));
             }
         }
         self.initial = number(0);

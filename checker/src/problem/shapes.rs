@@ -7,7 +7,7 @@
 use super::NONE;
 use crate::hash::Table;
 use crate::key::StateId;
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// The maximum number of states for which an array is used instead of a hash table.
 const FEW_STATES: usize = 8;
@@ -18,7 +18,7 @@ pub(super) struct ShapeNumbers {
     states: usize,
     /// The numbers in an array, if there are few states. See [`Self::index`].
     few: Vec<u32>,
-    many: Table<(Needs<StateId>, Leaves<StateId>), u32>,
+    many: Table<(Precondition<StateId>, Postcondition<StateId>), u32>,
 }
 
 impl ShapeNumbers {
@@ -35,8 +35,8 @@ impl ShapeNumbers {
     /// Returns the number of a shape. A shape that has no number yet gets the number `next`.
     pub(super) fn number(
         &mut self,
-        need: Needs<StateId>,
-        leave: Leaves<StateId>,
+        need: Precondition<StateId>,
+        leave: Postcondition<StateId>,
         next: u32,
     ) -> u32 {
         let index = self.index(need, leave);
@@ -50,19 +50,19 @@ impl ShapeNumbers {
         *number
     }
 
-    /// Returns the index of a shape in the array. Returns `None` if the shape is [`Needs::Unclear`]
-    /// or [`Leaves::Unclear`].
-    fn index(&self, need: Needs<StateId>, leave: Leaves<StateId>) -> Option<usize> {
+    /// Returns the index of a shape in the array. Returns `None` if the shape is [`Precondition::Unclear`]
+    /// or [`Postcondition::Unclear`].
+    fn index(&self, need: Precondition<StateId>, leave: Postcondition<StateId>) -> Option<usize> {
         let need = match need {
-            Needs::Nothing => 0,
-            Needs::Exactly(state) => 1 + state as usize,
-            Needs::AnythingBut(state) => 1 + self.states + state as usize,
-            Needs::Unclear => return None,
+            Precondition::Nothing => 0,
+            Precondition::Exactly(state) => 1 + state as usize,
+            Precondition::AnythingBut(state) => 1 + self.states + state as usize,
+            Precondition::Unclear => return None,
         };
         let leave = match leave {
-            Leaves::Unchanged => 0,
-            Leaves::Always(state) => 1 + state as usize,
-            Leaves::Unclear => return None,
+            Postcondition::Unchanged => 0,
+            Postcondition::Always(state) => 1 + state as usize,
+            Postcondition::Unclear => return None,
         };
         Some(need * (self.states + 1) + leave)
     }
@@ -72,7 +72,7 @@ impl ShapeNumbers {
 mod tests {
     use super::{FEW_STATES, ShapeNumbers};
     use crate::key::StateId;
-    use crate::{Leaves, Needs};
+    use crate::{Postcondition, Precondition};
 
     #[test]
     fn every_shape_has_a_number_of_its_own() {
@@ -80,11 +80,12 @@ mod tests {
         for states in [1, 2, FEW_STATES, FEW_STATES + 1, 1] {
             numbers.renew(states);
             let each = 0..states as u32;
-            let needs =
-                each.clone().flat_map(|state| [Needs::Exactly(state), Needs::AnythingBut(state)]);
-            let needs: Vec<Needs<StateId>> = needs.chain([Needs::Nothing]).collect();
-            let leaves: Vec<Leaves<StateId>> =
-                each.map(Leaves::Always).chain([Leaves::Unchanged]).collect();
+            let needs = each
+                .clone()
+                .flat_map(|state| [Precondition::Exactly(state), Precondition::AnythingBut(state)]);
+            let needs: Vec<Precondition<StateId>> = needs.chain([Precondition::Nothing]).collect();
+            let leaves: Vec<Postcondition<StateId>> =
+                each.map(Postcondition::Always).chain([Postcondition::Unchanged]).collect();
             for again in [false, true] {
                 let all =
                     needs.iter().flat_map(|need| leaves.iter().map(move |leave| (need, leave)));

@@ -21,7 +21,7 @@
 
 use super::{NONE, Problem};
 use crate::key::{KeyHistory, StateId};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// How the calls of a problem use one state.
 #[derive(Clone, Copy, Debug)]
@@ -59,29 +59,29 @@ impl Problem {
         uses.resize(self.states, UNUSED);
         let mut avoided = None;
         for (place, row) in (0_u32..).zip(&self.rows) {
-            if let Leaves::Always(state) = row.leaves {
+            if let Postcondition::Always(state) = row.leaves {
                 let state = &mut uses[state as usize];
                 (state.writers, state.last_writer) = (state.writers + 1, place);
             }
             let Some(end) = history.span(row.call).end.filter(|_| row.answered) else { continue };
             match row.needs {
-                Needs::Exactly(state) => {
+                Precondition::Exactly(state) => {
                     let state = &mut uses[state as usize];
                     (state.needed, state.helps) = (state.needed.min(end), true);
                 }
-                Needs::AnythingBut(state) => {
+                Precondition::AnythingBut(state) => {
                     let state = &mut uses[state as usize];
                     state.avoided = state.avoided.max(Some(end));
                     avoided = avoided.max(Some(end));
                 }
-                Needs::Nothing | Needs::Unclear => {}
+                Precondition::Nothing | Precondition::Unclear => {}
             }
         }
         self.find_happened(history, &mut uses);
         self.find_helpful(&mut uses);
         let deadlines = &mut self.scratch.deadlines;
         self.rows.retain_mut(|row| {
-            let Leaves::Always(after) = row.leaves else { return true };
+            let Postcondition::Always(after) = row.leaves else { return true };
             let start = history.span(row.call).start;
             if row.inferred {
                 deadlines.push(uses[after as usize].needed.max(start));
@@ -89,7 +89,7 @@ impl Problem {
             if row.answered || uses[after as usize].helps {
                 return true;
             }
-            let Needs::Exactly(before) = row.needs else {
+            let Precondition::Exactly(before) = row.needs else {
                 return avoided.is_some_and(|last| start <= last);
             };
             let Some(last) = uses[before as usize].avoided.filter(|last| start <= *last) else {
@@ -107,7 +107,7 @@ impl Problem {
     fn find_happened(&mut self, history: &KeyHistory<'_>, uses: &mut [StateUse]) {
         let mut changed: Vec<StateId> = Vec::new();
         for row in self.rows.iter().filter(|row| !row.answered) {
-            if let Leaves::Always(state) = row.leaves {
+            if let Postcondition::Always(state) = row.leaves {
                 changed.push(state);
             }
         }
@@ -119,11 +119,11 @@ impl Problem {
             let row = &mut self.rows[last_writer as usize];
             let is_known = row.answered && !row.inferred;
             let started = history.span(row.call).start <= needed;
-            if is_known || !started || row.needs == Needs::Exactly(state) {
+            if is_known || !started || row.needs == Precondition::Exactly(state) {
                 continue;
             }
             (row.answered, row.inferred) = (true, true);
-            if let Needs::Exactly(before) = row.needs {
+            if let Precondition::Exactly(before) = row.needs {
                 let before_it = &mut uses[before as usize];
                 before_it.helps = true;
                 if needed < before_it.needed {
@@ -142,7 +142,9 @@ impl Problem {
             // Iterate backwards, because the state that a call needs usually comes from an earlier
             // call.
             for row in open().rev() {
-                if let (Needs::Exactly(before), Leaves::Always(after)) = (row.needs, row.leaves) {
+                if let (Precondition::Exactly(before), Postcondition::Always(after)) =
+                    (row.needs, row.leaves)
+                {
                     let helps =
                         uses[after as usize].helps || uses[before as usize].avoided.is_some();
                     changed |= helps && !std::mem::replace(&mut uses[before as usize].helps, true);
@@ -153,7 +155,7 @@ impl Problem {
             }
         }
         for row in open() {
-            if let Needs::Exactly(before) = row.needs {
+            if let Precondition::Exactly(before) = row.needs {
                 uses[before as usize].helps = true;
             }
         }

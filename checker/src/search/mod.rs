@@ -55,7 +55,7 @@ mod transitions;
 use crate::budget::{Budget, Halt};
 use crate::key::{KeyHistory, StateId};
 use crate::problem::{CallRow, Event, NONE, Problem};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 pub(crate) use buffers::SearchBuffers;
 use buffers::{emptied, filled};
 use memo::Memo;
@@ -368,8 +368,8 @@ impl<'a> Search<'a> {
         self.state_uses.count(row, u32::wrapping_sub, 1);
         if chosen.absorbed {
             return match row.leaves {
-                Leaves::Always(unseen) => unseen == self.state || !self.is_lost(unseen),
-                Leaves::Unchanged | Leaves::Unclear => true,
+                Postcondition::Always(unseen) => unseen == self.state || !self.is_lost(unseen),
+                Postcondition::Unchanged | Postcondition::Unclear => true,
             };
         }
         if row.is_blind() && self.rules.absorb {
@@ -541,10 +541,10 @@ impl<'a> Search<'a> {
     /// Returns whether a call is possible in the present state. Returns false if this is unclear.
     fn is_possible(&self, place: u32) -> bool {
         match self.row(place).needs {
-            Needs::Nothing => true,
-            Needs::Exactly(state) => state == self.state,
-            Needs::AnythingBut(state) => state != self.state,
-            Needs::Unclear => false,
+            Precondition::Nothing => true,
+            Precondition::Exactly(state) => state == self.state,
+            Precondition::AnythingBut(state) => state != self.state,
+            Precondition::Unclear => false,
         }
     }
 

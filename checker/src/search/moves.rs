@@ -7,7 +7,7 @@ use super::slots::slots_in;
 use super::{Move, Search};
 use crate::key::StateId;
 use crate::problem::{CallRow, Event};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// What the open calls need in the present configuration.
 #[derive(Clone, Copy)]
@@ -44,7 +44,7 @@ impl Search<'_> {
             }
         }
         // Calls that lead to the state that the blocked call needs come first.
-        if let Needs::Exactly(needed) = self.row(blocked).needs {
+        if let Precondition::Exactly(needed) = self.row(blocked).needs {
             self.moves[others..].sort_by_key(|chosen| chosen.state != needed);
         }
         for place in 0..self.unused.len() {
@@ -63,9 +63,9 @@ impl Search<'_> {
             let place = self.candidates[number];
             let row = self.row(place);
             match row.needs {
-                Needs::Exactly(state) => self.needed_states[state as usize] = stamp,
-                Needs::AnythingBut(state) => avoid_present |= state == self.state,
-                Needs::Nothing | Needs::Unclear => {}
+                Precondition::Exactly(state) => self.needed_states[state as usize] = stamp,
+                Precondition::AnythingBut(state) => avoid_present |= state == self.state,
+                Precondition::Nothing | Precondition::Unclear => {}
             }
             if row.optional {
                 if self.may_follow(place) {
@@ -82,7 +82,7 @@ impl Search<'_> {
         for class in 0..self.problem.unknown.len() {
             if let Some(place) = self.first_unused(class) {
                 self.unused.push(place);
-                if let Needs::Exactly(state) = self.row(place).needs {
+                if let Precondition::Exactly(state) = self.row(place).needs {
                     self.needed_states[state as usize] = stamp;
                 }
             }
@@ -105,7 +105,7 @@ impl Search<'_> {
             self.moves.push(Move { row: blocked, state: self.state, absorbed: true });
         }
         self.list_unsettled(blocked);
-        let Leaves::Always(after) = row.leaves else { return };
+        let Postcondition::Always(after) = row.leaves else { return };
         // The move above assumes that this write was overwritten unseen (the rule *absorb*). The
         // write could instead take effect now. That is worth trying only if a later call can see
         // the difference, or if this write could in turn overwrite another open write unseen.
@@ -139,7 +139,7 @@ impl Search<'_> {
 
     fn list_answered(&mut self, place: u32, open_needs: OpenNeeds) {
         let row = self.row(place);
-        let Leaves::Always(after) = row.leaves else { return };
+        let Postcondition::Always(after) = row.leaves else { return };
         if row.followed && self.is_absorbable(row) {
             self.moves.push(Move { row: place, state: self.state, absorbed: true });
         }
@@ -155,7 +155,7 @@ impl Search<'_> {
 
     fn list_unknown(&mut self, place: u32, open_needs: OpenNeeds) {
         let row = self.row(place);
-        let Leaves::Always(after) = row.leaves else { return };
+        let Postcondition::Always(after) = row.leaves else { return };
         // A blind call that does not change the state can still absorb another open blind call.
         let changes = after != self.state || row.is_blind() && self.hides_another(place);
         if changes && self.is_observed(after, open_needs) && self.is_possible(place) {

@@ -4,7 +4,7 @@
 use super::buffers::filled;
 use crate::key::StateId;
 use crate::problem::{CallRow, Problem};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// For each state, the number of unlinearized calls that need it or lead to it.
 #[derive(Default)]
@@ -30,7 +30,7 @@ impl StateUses {
         if problem.shaped {
             for row in &problem.rows {
                 uses.count(row, u32::wrapping_add, 1);
-                if let (true, Needs::Exactly(state)) = (row.optional, row.needs) {
+                if let (true, Precondition::Exactly(state)) = (row.optional, row.needs) {
                     uses.0[state as usize].needed_by_unknown += 1;
                 }
             }
@@ -47,12 +47,14 @@ impl StateUses {
         }
         let apply = |count: &mut u32| *count = change(*count, by);
         match row.needs {
-            Needs::Exactly(state) if row.answered => apply(&mut self.0[state as usize].needed),
-            Needs::Exactly(state) => apply(&mut self.0[state as usize].needed_by_unknown),
-            Needs::AnythingBut(state) => apply(&mut self.0[state as usize].avoided),
-            Needs::Nothing | Needs::Unclear => {}
+            Precondition::Exactly(state) if row.answered => {
+                apply(&mut self.0[state as usize].needed)
+            }
+            Precondition::Exactly(state) => apply(&mut self.0[state as usize].needed_by_unknown),
+            Precondition::AnythingBut(state) => apply(&mut self.0[state as usize].avoided),
+            Precondition::Nothing | Precondition::Unclear => {}
         }
-        if let Leaves::Always(state) = row.leaves {
+        if let Postcondition::Always(state) = row.leaves {
             apply(&mut self.0[state as usize].produced);
         }
     }

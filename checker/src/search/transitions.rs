@@ -4,7 +4,7 @@
 use crate::hash::{Table, table_bytes};
 use crate::key::{KeyHistory, StateId, StateSpace};
 use crate::problem::{CallRow, Problem};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// Computes successor states. The results of running an operation are cached, because the search
 /// applies the same call to the same state many times.
@@ -56,16 +56,16 @@ impl<'a> Transitions<'a> {
     /// Returns the states that a call may lead to from `state`.
     pub(super) fn next_states(&mut self, place: u32, row: &CallRow, state: StateId) -> NextStates {
         let possible = match row.needs {
-            Needs::Nothing => true,
-            Needs::Exactly(needed) => needed == state,
-            Needs::AnythingBut(avoided) => avoided != state,
-            Needs::Unclear => return self.run_operation(place, row, state),
+            Precondition::Nothing => true,
+            Precondition::Exactly(needed) => needed == state,
+            Precondition::AnythingBut(avoided) => avoided != state,
+            Precondition::Unclear => return self.run_operation(place, row, state),
         };
         match row.leaves {
             _ if !possible => NextStates::Nothing,
-            Leaves::Unchanged => NextStates::One(state),
-            Leaves::Always(after) => NextStates::One(after),
-            Leaves::Unclear => self.run_operation(place, row, state),
+            Postcondition::Unchanged => NextStates::One(state),
+            Postcondition::Always(after) => NextStates::One(after),
+            Postcondition::Unclear => self.run_operation(place, row, state),
         }
     }
 

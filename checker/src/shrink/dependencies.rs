@@ -5,7 +5,7 @@ use super::earlier_calls::EarlierCalls;
 use super::left_out::LeftOutCalls;
 use crate::budget::{Budget, Halt};
 use crate::key::{KeyHistory, StateId};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// The properties of a call that determine its dependencies.
 #[derive(Clone, Copy, Debug)]
@@ -14,8 +14,8 @@ pub(super) struct CallSummary {
     start: u64,
     /// When the call ended. `None` if it did not end in the cut history.
     pub(super) end: Option<u64>,
-    pub(super) needs: Needs<StateId>,
-    pub(super) leaves: Leaves<StateId>,
+    pub(super) needs: Precondition<StateId>,
+    pub(super) leaves: Postcondition<StateId>,
     /// The latest end among this call's possible dependencies before the window.
     pub(super) before: Option<u64>,
 }
@@ -28,29 +28,29 @@ impl CallSummary {
         let (end, needs, leaves) = (call.end, effect.needs(), effect.leaves());
         let (place, start, before) = (place as u32, call.start, None);
         let item = Self { place, start, end, needs, leaves, before };
-        (end.is_some() || leaves != Leaves::Unchanged).then_some(item)
+        (end.is_some() || leaves != Postcondition::Unchanged).then_some(item)
     }
 
     /// Returns whether the call depends on no other call: it has no precondition, and its effect
     /// does not depend on the state.
     fn depends_on_nothing(&self) -> bool {
-        self.needs == Needs::Nothing && self.leaves != Leaves::Unclear
+        self.needs == Precondition::Nothing && self.leaves != Postcondition::Unclear
     }
 
     /// Returns whether the call certainly set the state.
     fn is_mutator(&self) -> bool {
-        matches!(self.leaves, Leaves::Always(_)) && self.end.is_some()
+        matches!(self.leaves, Postcondition::Always(_)) && self.end.is_some()
     }
 
     /// Iterates over the states that the call needs or leads to.
     fn states(&mut self) -> impl Iterator<Item = &mut StateId> {
         let needed = match &mut self.needs {
-            Needs::Exactly(state) | Needs::AnythingBut(state) => Some(state),
-            Needs::Nothing | Needs::Unclear => None,
+            Precondition::Exactly(state) | Precondition::AnythingBut(state) => Some(state),
+            Precondition::Nothing | Precondition::Unclear => None,
         };
         let left = match &mut self.leaves {
-            Leaves::Always(state) => Some(state),
-            Leaves::Unchanged | Leaves::Unclear => None,
+            Postcondition::Always(state) => Some(state),
+            Postcondition::Unchanged | Postcondition::Unclear => None,
         };
         needed.into_iter().chain(left)
     }
@@ -110,9 +110,9 @@ impl CallDependencies {
         // The index of a call's group in `state_changers`. Group 0 holds the calls whose effect is
         // unclear.
         let group = |item: &CallSummary| match item.leaves {
-            Leaves::Unchanged => None,
-            Leaves::Unclear => Some(0),
-            Leaves::Always(state) => Some(state as usize + 1),
+            Postcondition::Unchanged => None,
+            Postcondition::Unclear => Some(0),
+            Postcondition::Always(state) => Some(state as usize + 1),
         };
         let mut group_starts = vec![0; states + 2];
         items.iter().filter_map(group).for_each(|group| group_starts[group + 1] += 1);
@@ -255,7 +255,7 @@ impl CallDependencies {
                 if latest.is_some_and(|end| end >= shield) {
                     kept.remove(place);
                     left_out.add(item);
-                    changed |= item.leaves != Leaves::Unchanged;
+                    changed |= item.leaves != Postcondition::Unchanged;
                 }
             }
         }
@@ -296,7 +296,7 @@ impl CallDependencies {
 
     /// Returns whether shields apply to this call, see `shields_reads`.
     fn uses_shields(&self, item: &CallSummary) -> bool {
-        self.shields_reads || !matches!(item.needs, Needs::Exactly(_))
+        self.shields_reads || !matches!(item.needs, Precondition::Exactly(_))
     }
 
     /// Returns the possible dependencies of `item`, before shields are applied. They may include `item`.
@@ -304,13 +304,13 @@ impl CallDependencies {
         let start = |state: StateId| self.group_starts[state as usize];
         let end = |state: StateId| self.group_starts[state as usize + 1];
         match (item.needs, item.leaves) {
-            (Needs::Unclear, _) | (_, Leaves::Unclear) => [&self.state_changers, &[]],
-            (Needs::Nothing, _) => [&[], &[]],
-            (Needs::Exactly(state), _) => [
+            (Precondition::Unclear, _) | (_, Postcondition::Unclear) => [&self.state_changers, &[]],
+            (Precondition::Nothing, _) => [&[], &[]],
+            (Precondition::Exactly(state), _) => [
                 &self.state_changers[..self.group_starts[0]],
                 &self.state_changers[start(state)..end(state)],
             ],
-            (Needs::AnythingBut(state), _) => {
+            (Precondition::AnythingBut(state), _) => {
                 [&self.state_changers[..start(state)], &self.state_changers[end(state)..]]
             }
         }

@@ -7,7 +7,7 @@
 use super::dependencies::CallSummary;
 use crate::hash::Table;
 use crate::key::StateId;
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// The latest end of the calls that led to each state. `u64::MAX` means that a call is still open.
 pub(super) trait EndsByState {
@@ -75,9 +75,9 @@ impl<E: EndsByState> LeftOutCalls<E> {
     pub(super) fn add(&mut self, item: &CallSummary) {
         let end = item.end.unwrap_or(u64::MAX);
         match item.leaves {
-            Leaves::Unchanged => {}
-            Leaves::Unclear => self.unclear = self.unclear.max(Some(end)),
-            Leaves::Always(state) => {
+            Postcondition::Unchanged => {}
+            Postcondition::Unclear => self.unclear = self.unclear.max(Some(end)),
+            Postcondition::Always(state) => {
                 let new = Some((self.by_state.add(state, end), state));
                 let [first, second] = self.latest;
                 self.latest = match (first, second) {
@@ -94,10 +94,10 @@ impl<E: EndsByState> LeftOutCalls<E> {
     pub(super) fn latest_for(&self, item: &CallSummary) -> Option<u64> {
         let [first, second] = self.latest.map(|latest| latest.map(|(end, _)| end));
         let by_state = match (item.needs, item.leaves) {
-            (Needs::Unclear, _) | (_, Leaves::Unclear) => first,
-            (Needs::Nothing, _) => return None,
-            (Needs::Exactly(state), _) => self.by_state.of(state),
-            (Needs::AnythingBut(state), _) => match self.latest[0] {
+            (Precondition::Unclear, _) | (_, Postcondition::Unclear) => first,
+            (Precondition::Nothing, _) => return None,
+            (Precondition::Exactly(state), _) => self.by_state.of(state),
+            (Precondition::AnythingBut(state), _) => match self.latest[0] {
                 Some((_, left)) if left == state => second,
                 _ => first,
             },

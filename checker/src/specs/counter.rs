@@ -4,7 +4,7 @@
 //! [`Ret::Overflow`], which no real system returns.
 
 use crate::fast::counter::{counter, excerpt};
-use crate::{Budget, Call, Excerpt, Finding, Halt, Leaves, Needs, Shape, Spec};
+use crate::{Budget, Call, Excerpt, Finding, Halt, Postcondition, Precondition, Shape, Spec};
 use stateright::semantics::SequentialSpec;
 
 /// The value of the counter.
@@ -66,11 +66,11 @@ impl Spec for Counter {
     fn shape(op: &Op, ret: Option<&Ret>) -> Shape<Self> {
         let (needs, leaves) = match (op, ret) {
             (Op::Read, Some(Ret::Value(value))) => {
-                (Needs::Exactly(Self(*value)), Leaves::Unchanged)
+                (Precondition::Exactly(Self(*value)), Postcondition::Unchanged)
             }
-            (Op::Read, None) => (Needs::Nothing, Leaves::Unchanged),
+            (Op::Read, None) => (Precondition::Nothing, Postcondition::Unchanged),
             // Whether an add overflows, and the value after it, depend on the value before it.
-            _ => (Needs::Unclear, Leaves::Unclear),
+            _ => (Precondition::Unclear, Postcondition::Unclear),
         };
         Shape { needs, leaves }
     }

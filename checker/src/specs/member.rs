@@ -5,7 +5,7 @@
 //! as easy to check as a register with two values. A read of the whole set involves all elements at
 //! once and requires [`Set`](super::set::Set).
 
-use crate::{Leaves, Needs, Shape, Spec};
+use crate::{Postcondition, Precondition, Shape, Spec};
 use stateright::semantics::SequentialSpec;
 
 /// Whether the element is in the set.
@@ -62,15 +62,19 @@ impl Spec for Member {
 
     fn shape(op: &Op, ret: Option<&Ret>) -> Shape<Self> {
         let (needs, leaves) = match (op, ret) {
-            (Op::Add, None | Some(Ret::Done)) => (Needs::Nothing, Leaves::Always(Self(true))),
-            (Op::Remove, None | Some(Ret::Done)) => (Needs::Nothing, Leaves::Always(Self(false))),
-            (Op::Contains, Some(Ret::Bool(found))) => {
-                (Needs::Exactly(Self(*found)), Leaves::Unchanged)
+            (Op::Add, None | Some(Ret::Done)) => {
+                (Precondition::Nothing, Postcondition::Always(Self(true)))
             }
-            (Op::Contains, None) => (Needs::Nothing, Leaves::Unchanged),
+            (Op::Remove, None | Some(Ret::Done)) => {
+                (Precondition::Nothing, Postcondition::Always(Self(false)))
+            }
+            (Op::Contains, Some(Ret::Bool(found))) => {
+                (Precondition::Exactly(Self(*found)), Postcondition::Unchanged)
+            }
+            (Op::Contains, None) => (Precondition::Nothing, Postcondition::Unchanged),
             // The answer is of the wrong kind for this operation, which is never legal. The general
             // search finds that when it tries the call.
-            _ => (Needs::Unclear, Leaves::Unclear),
+            _ => (Precondition::Unclear, Postcondition::Unclear),
         };
         Shape { needs, leaves }
     }

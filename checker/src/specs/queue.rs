@@ -6,7 +6,7 @@
 use super::register::Value;
 use super::text::listed;
 use crate::fast::queue::queue;
-use crate::{Budget, Call, Finding, Halt, Leaves, Needs, Shape, Spec};
+use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
 use stateright::semantics::SequentialSpec;
 use std::collections::VecDeque;
 
@@ -75,15 +75,22 @@ impl<T: Value> Spec for Queue<T> {
     fn shape(op: &Op<T>, ret: Option<&Ret<T>>) -> Shape<Self> {
         let empty = || Self(VecDeque::new());
         let (needs, leaves) = match (op, ret) {
-            (Op::Enqueue(_), None | Some(Ret::Done)) => (Needs::Nothing, Leaves::Unclear),
-            (Op::Dequeue, Some(Ret::Item(None))) => (Needs::Exactly(empty()), Leaves::Unchanged),
-            (Op::Dequeue, None) => (Needs::AnythingBut(empty()), Leaves::Unclear),
-            (Op::Drain, None) => (Needs::AnythingBut(empty()), Leaves::Always(empty())),
-            (Op::Drain, Some(Ret::Items(items))) => {
-                (Needs::Exactly(Self(items.iter().cloned().collect())), Leaves::Always(empty()))
+            (Op::Enqueue(_), None | Some(Ret::Done)) => {
+                (Precondition::Nothing, Postcondition::Unclear)
             }
+            (Op::Dequeue, Some(Ret::Item(None))) => {
+                (Precondition::Exactly(empty()), Postcondition::Unchanged)
+            }
+            (Op::Dequeue, None) => (Precondition::AnythingBut(empty()), Postcondition::Unclear),
+            (Op::Drain, None) => {
+                (Precondition::AnythingBut(empty()), Postcondition::Always(empty()))
+            }
+            (Op::Drain, Some(Ret::Items(items))) => (
+                Precondition::Exactly(Self(items.iter().cloned().collect())),
+                Postcondition::Always(empty()),
+            ),
             // A dequeue that returned an item only shows what was at the front of the queue.
-            _ => (Needs::Unclear, Leaves::Unclear),
+            _ => (Precondition::Unclear, Postcondition::Unclear),
         };
         Shape { needs, leaves }
     }

@@ -3,7 +3,7 @@
 //! The state is the value, or `None` if there is no value. This is the specification of one key of
 //! a key-value store.
 
-use crate::{Leaves, Needs, Shape, Spec};
+use crate::{Postcondition, Precondition, Shape, Spec};
 use stateright::semantics::SequentialSpec;
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
@@ -89,26 +89,28 @@ impl<V: Value> Spec for Register<V> {
     fn shape(op: &Op<V>, ret: Option<&Ret<V>>) -> Shape<Self> {
         let (needs, leaves) = match (op, ret) {
             (Op::Read, Some(Ret::Value(value))) => {
-                (Needs::Exactly(Self(value.clone())), Leaves::Unchanged)
+                (Precondition::Exactly(Self(value.clone())), Postcondition::Unchanged)
             }
-            (Op::Read, None) => (Needs::Nothing, Leaves::Unchanged),
+            (Op::Read, None) => (Precondition::Nothing, Postcondition::Unchanged),
             (Op::Write(value), None | Some(Ret::Done)) => {
-                (Needs::Nothing, Leaves::Always(Self(Some(value.clone()))))
+                (Precondition::Nothing, Postcondition::Always(Self(Some(value.clone()))))
             }
-            (Op::Delete, None | Some(Ret::Done)) => (Needs::Nothing, Leaves::Always(Self(None))),
+            (Op::Delete, None | Some(Ret::Done)) => {
+                (Precondition::Nothing, Postcondition::Always(Self(None)))
+            }
             (Op::Cas(from, to), None | Some(Ret::Swapped)) => {
-                let needs = Needs::Exactly(Self(from.clone()));
+                let needs = Precondition::Exactly(Self(from.clone()));
                 match from.as_ref() == Some(to) {
-                    true => (needs, Leaves::Unchanged),
-                    false => (needs, Leaves::Always(Self(Some(to.clone())))),
+                    true => (needs, Postcondition::Unchanged),
+                    false => (needs, Postcondition::Always(Self(Some(to.clone())))),
                 }
             }
             (Op::Cas(from, _), Some(Ret::Mismatch)) => {
-                (Needs::AnythingBut(Self(from.clone())), Leaves::Unchanged)
+                (Precondition::AnythingBut(Self(from.clone())), Postcondition::Unchanged)
             }
             // The answer is of the wrong kind for this operation, which is never legal. The general
             // search finds that when it tries the call.
-            _ => (Needs::Unclear, Leaves::Unclear),
+            _ => (Precondition::Unclear, Postcondition::Unclear),
         };
         Shape { needs, leaves }
     }

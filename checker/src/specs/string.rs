@@ -6,7 +6,7 @@
 //! because each read shows the whole string.
 
 use crate::fast::string::string;
-use crate::{Budget, Call, Finding, Halt, Leaves, Needs, Shape, Spec};
+use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
 use stateright::semantics::SequentialSpec;
 
 /// The string.
@@ -84,16 +84,18 @@ impl Spec for Text {
     fn shape(op: &Op, ret: Option<&Ret>) -> Shape<Self> {
         let (needs, leaves) = match (op, ret) {
             (Op::Read, Some(Ret::Value(value))) => {
-                (Needs::Exactly(Self(value.clone())), Leaves::Unchanged)
+                (Precondition::Exactly(Self(value.clone())), Postcondition::Unchanged)
             }
-            (Op::Read, None) => (Needs::Nothing, Leaves::Unchanged),
+            (Op::Read, None) => (Precondition::Nothing, Postcondition::Unchanged),
             (Op::Write(text), None | Some(Ret::Done)) => {
-                (Needs::Nothing, Leaves::Always(Self(text.clone())))
+                (Precondition::Nothing, Postcondition::Always(Self(text.clone())))
             }
-            (Op::Append(_), None | Some(Ret::Done)) => (Needs::Nothing, Leaves::Unclear),
+            (Op::Append(_), None | Some(Ret::Done)) => {
+                (Precondition::Nothing, Postcondition::Unclear)
+            }
             // The answer is of the wrong kind for this operation, which is never legal. The general
             // search finds that when it tries the call.
-            _ => (Needs::Unclear, Leaves::Unclear),
+            _ => (Precondition::Unclear, Postcondition::Unclear),
         };
         Shape { needs, leaves }
     }

@@ -14,7 +14,7 @@
 use super::register::Value;
 use super::text::listed;
 use crate::fast::unordered_queue::unordered_queue;
-use crate::{Budget, Call, Finding, Halt, Leaves, Needs, Shape, Spec};
+use crate::{Budget, Call, Finding, Halt, Postcondition, Precondition, Shape, Spec};
 use stateright::semantics::SequentialSpec;
 use std::collections::BTreeMap;
 
@@ -167,9 +167,13 @@ impl<T: Value + Ord> Spec for UnorderedQueue<T> {
 
     fn shape(op: &Op<T>, ret: Option<&Ret<T>>) -> Shape<Self> {
         let (needs, leaves) = match (op, ret) {
-            (Op::Enqueue(_), None | Some(Ret::Done)) => (Needs::Nothing, Leaves::Unclear),
-            (Op::Dequeue, Some(Ret::Item(None))) => (Needs::Nothing, Leaves::Unchanged),
-            _ => (Needs::Unclear, Leaves::Unclear),
+            (Op::Enqueue(_), None | Some(Ret::Done)) => {
+                (Precondition::Nothing, Postcondition::Unclear)
+            }
+            (Op::Dequeue, Some(Ret::Item(None))) => {
+                (Precondition::Nothing, Postcondition::Unchanged)
+            }
+            _ => (Precondition::Unclear, Postcondition::Unclear),
         };
         Shape { needs, leaves }
     }

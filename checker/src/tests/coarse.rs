@@ -10,7 +10,7 @@ use crate::specs::queue::{self, Queue};
 use crate::specs::register::{Op, Register, Ret};
 use crate::tests::has_touching_calls;
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Call, Judgement, Limits, Options, Ruling, Spec, linearizable};
+use crate::{Answer, Call, CheckResult, Limits, Options, Spec, Verdict, linearizable};
 use std::collections::{HashMap, VecDeque};
 
 /// Rounds all times down to a multiple of `tick`.
@@ -64,7 +64,7 @@ fn compare<S: Spec>(initial: &S, menu: &[Item<S>], size: usize) {
             let expected = *checked.entry(timing).or_insert_with(|| {
                 let expected = is_legal(initial, &calls);
                 let judgement = linearizable(initial, calls.clone(), &options());
-                let ruling = if expected { Ruling::Valid } else { Ruling::Invalid };
+                let ruling = if expected { Verdict::Valid } else { Verdict::Invalid };
                 assert_eq!(judgement.ruling, ruling, "{calls:#?}");
                 expected
             });
@@ -121,7 +121,7 @@ fn busy<S: Spec>(initial: &S, operation: &dyn Fn(u64, &mut Draw) -> S::Op) -> Ve
 }
 
 /// Checks a history with a step limit that allows only a few passes over the calls.
-fn judge<S: Spec>(initial: &S, calls: &[Call<S>]) -> Judgement {
+fn judge<S: Spec>(initial: &S, calls: &[Call<S>]) -> CheckResult {
     let limits = Limits { steps: 100 * OPERATIONS, ..Limits::default() };
     linearizable(initial, calls.to_vec(), &Options { limits, ..options() })
 }
@@ -150,11 +150,11 @@ fn legal_until_answers_are_exchanged<S: Spec>(
         round(&mut calls, tick);
         assert_eq!(has_touching_calls(&calls), tick > 1);
         let judgement = judge(initial, &calls);
-        assert_eq!(judgement.ruling, Ruling::Valid, "tick {tick}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Valid, "tick {tick}: {judgement:?}");
         let mut wrong = wrong.clone();
         round(&mut wrong, tick);
         let judgement = judge(initial, &wrong);
-        assert_eq!(judgement.ruling, Ruling::Invalid, "tick {tick}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "tick {tick}: {judgement:?}");
         let operations = judgement.violations[0].operations.len();
         assert!(operations <= most_operations, "tick {tick}: {operations} operations");
     }
@@ -184,7 +184,7 @@ fn compare_and_sets_are_judged_as_fast_as_with_a_fine_clock() {
         let mut calls = calls.clone();
         round(&mut calls, tick);
         let judgement = judge(&Register(None), &calls);
-        assert_eq!(judgement.ruling, Ruling::Valid, "tick {tick}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Valid, "tick {tick}: {judgement:?}");
     }
 }
 
@@ -226,5 +226,5 @@ fn coordinates_may_reach_the_end_of_all_numbers() {
         answer.iter_mut().for_each(|Answer { end, .. }| *end += u64::MAX - last);
     }
     let judgement = judge(&Queue(VecDeque::new()), &calls);
-    assert_eq!((judgement.ruling, judgement.algorithms["queue"]), (Ruling::Valid, 1));
+    assert_eq!((judgement.ruling, judgement.algorithms["queue"]), (Verdict::Valid, 1));
 }

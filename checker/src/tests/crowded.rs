@@ -8,7 +8,7 @@ use super::simulate::{Calls, simulate};
 use crate::specs::register::{Op, Register, Ret};
 use crate::specs::{set, string};
 use crate::{
-    Answer, Budget, Call, Finding, Judgement, Limits, Options, Ruling, Spec, linearizable,
+    Answer, Budget, Call, CheckResult, Finding, Limits, Options, Spec, Verdict, linearizable,
 };
 
 type Wide = Register<u64>;
@@ -31,7 +31,7 @@ fn crowded(seed: u64, operation: &dyn Fn(u64, &mut Draw) -> Op<u64>) -> Vec<Call
 }
 
 /// Checks a history with a step limit of about a second.
-fn judge(calls: Vec<Call<Wide>>) -> Judgement {
+fn judge(calls: Vec<Call<Wide>>) -> CheckResult {
     let limits = Limits { steps: 20_000_000, ..Limits::default() };
     linearizable(&Register(None), calls, &Options { limits, ..options() })
 }
@@ -45,7 +45,7 @@ fn registers_with_values_that_repeat_are_decided() {
                 false => Op::Write(draw.below(values)),
             });
             let judgement = judge(calls);
-            assert_eq!(judgement.ruling, Ruling::Valid, "{values} values, {seed}: {judgement:?}");
+            assert_eq!(judgement.ruling, Verdict::Valid, "{values} values, {seed}: {judgement:?}");
         }
     }
 }
@@ -70,7 +70,7 @@ fn stale_reads_beside_deletes_are_proven() {
             *ret = old.ret;
         }
         let judgement = judge(calls);
-        assert_eq!(judgement.ruling, Ruling::Invalid, "seed {seed}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "seed {seed}: {judgement:?}");
         let operations = judgement.violations[0].operations.len();
         assert!(operations <= 6, "seed {seed}: {operations} operations");
     }

@@ -8,7 +8,7 @@ use crate::budget::Budget;
 use crate::problem::Problem;
 use crate::search::{Rules, SearchOutcome, search};
 use crate::specs::register::{Op, Register, Ret};
-use crate::{Answer, Call, Judgement, Limits, Options, Ruling, SequentialSpec, linearizable};
+use crate::{Answer, Call, CheckResult, Limits, Options, SequentialSpec, Verdict, linearizable};
 
 type Wide = Register<u64>;
 
@@ -80,7 +80,7 @@ fn operation(time: u64, seen: Option<u64>, draw: &mut Draw) -> Op<u64> {
     }
 }
 
-fn judge(calls: Vec<Call<Wide>>) -> Judgement {
+fn judge(calls: Vec<Call<Wide>>) -> CheckResult {
     // About a tenth of the default limits.
     let limits = Limits { steps: 200_000_000, bytes: 256 << 20 };
     linearizable(&Register(None), calls, &Options { limits, ..options() })
@@ -94,7 +94,7 @@ fn partitions_with_many_clients_on_one_key_are_decided() {
         let judgement = judge(calls);
         assert_eq!(
             judgement.ruling,
-            Ruling::Valid,
+            Verdict::Valid,
             "seed {seed}, {unknown} unknown: {judgement:?}"
         );
     }
@@ -118,7 +118,7 @@ fn violations_among_many_unknown_outcomes_are_decided() {
             answer.ret = old.ret;
         }
         let judgement = judge(calls);
-        assert_eq!(judgement.ruling, Ruling::Invalid, "seed {seed}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "seed {seed}: {judgement:?}");
         sizes.push(judgement.violations[0].operations.len());
     }
     sizes.sort_unstable();

@@ -2,7 +2,7 @@
 
 use super::{EMPTY, Plain, call, options};
 use crate::specs::register::{Op, Register, Ret};
-use crate::{KeyCalls, Part, Ruling, linearizable_keys, linearizable_parts};
+use crate::{KeyCalls, Part, Verdict, linearizable_keys, linearizable_parts};
 
 /// Returns a history with a read of 3 and no write, which is illegal.
 fn read_of_three() -> Vec<crate::Call<Plain>> {
@@ -29,5 +29,5 @@ fn each_key_begins_with_its_own_state() {
 fn without_states_of_their_own_all_keys_begin_alike() {
     let load = |()| read_of_three();
     let judgement = linearizable_parts(&Register(Some(3)), parts(), &load, &options());
-    assert_eq!((judgement.ruling, judgement.valid), (Ruling::Valid, 2));
+    assert_eq!((judgement.ruling, judgement.valid), (Verdict::Valid, 2));
 }

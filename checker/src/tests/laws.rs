@@ -4,7 +4,7 @@
 use super::Plain;
 use crate::specs::keyed::Keyed;
 use crate::specs::register::{Op, Register, Ret};
-use crate::{Leaves, Needs, Spec};
+use crate::{Postcondition, Precondition, Spec};
 use std::collections::HashSet;
 use std::fmt::Debug;
 
@@ -33,16 +33,20 @@ fn obey<S: Spec + Debug>(states: &[S], ops: &[S::Op], rets: &[S::Ret]) {
 fn answered_shape<S: Spec + Debug>(state: &S, op: &S::Op, ret: &S::Ret, valid: bool, after: &S) {
     let shape = S::shape(op, Some(ret));
     match &shape.needs {
-        Needs::Nothing => assert!(valid, "{op:?} {ret:?} on {state:?}"),
-        Needs::Exactly(only) => assert_eq!(valid, only == state, "{op:?} {ret:?} on {state:?}"),
-        Needs::AnythingBut(not) => assert_eq!(valid, not != state, "{op:?} {ret:?} on {state:?}"),
-        Needs::Unclear => {}
+        Precondition::Nothing => assert!(valid, "{op:?} {ret:?} on {state:?}"),
+        Precondition::Exactly(only) => {
+            assert_eq!(valid, only == state, "{op:?} {ret:?} on {state:?}")
+        }
+        Precondition::AnythingBut(not) => {
+            assert_eq!(valid, not != state, "{op:?} {ret:?} on {state:?}")
+        }
+        Precondition::Unclear => {}
     }
     if valid {
         match &shape.leaves {
-            Leaves::Unchanged => assert_eq!(after, state, "{op:?} {ret:?}"),
-            Leaves::Always(left) => assert_eq!(after, left, "{op:?} {ret:?}"),
-            Leaves::Unclear => {}
+            Postcondition::Unchanged => assert_eq!(after, state, "{op:?} {ret:?}"),
+            Postcondition::Always(left) => assert_eq!(after, left, "{op:?} {ret:?}"),
+            Postcondition::Unclear => {}
         }
     }
 }
@@ -53,15 +57,17 @@ fn unknown_shape<S: Spec + Debug>(state: &S, op: &S::Op) {
     let shape = S::shape(op, None);
     for after in state.successors(op) {
         let could = match &shape.needs {
-            Needs::Nothing | Needs::Unclear => true,
-            Needs::Exactly(only) => only == state,
-            Needs::AnythingBut(not) => not != state,
+            Precondition::Nothing | Precondition::Unclear => true,
+            Precondition::Exactly(only) => only == state,
+            Precondition::AnythingBut(not) => not != state,
         };
         match &shape.leaves {
-            Leaves::Unchanged => assert_eq!(after, *state, "{op:?}"),
-            Leaves::Always(left) if could => assert!(after == *left || after == *state, "{op:?}"),
-            Leaves::Always(_) => assert_eq!(after, *state, "{op:?}"),
-            Leaves::Unclear => assert!(could || after == *state, "{op:?}"),
+            Postcondition::Unchanged => assert_eq!(after, *state, "{op:?}"),
+            Postcondition::Always(left) if could => {
+                assert!(after == *left || after == *state, "{op:?}")
+            }
+            Postcondition::Always(_) => assert_eq!(after, *state, "{op:?}"),
+            Postcondition::Unclear => assert!(could || after == *state, "{op:?}"),
         }
     }
 }

@@ -7,8 +7,8 @@ use crate::specs::keyed::Keyed;
 use crate::specs::queue::{self, Queue};
 use crate::specs::register::{Op, Register, Ret};
 use crate::{
-    Answer, Budget, Call, Finding, Halt, Judgement, Limits, Needs, Options, Ruling, Shape, Spec,
-    linearizable,
+    Answer, Budget, Call, CheckResult, Finding, Halt, Limits, Options, Precondition, Shape, Spec,
+    Verdict, linearizable,
 };
 use stateright::semantics::SequentialSpec;
 use std::collections::VecDeque;
@@ -23,14 +23,14 @@ fn endless() -> Vec<Call<WithoutShapes<Plain>>> {
     without_shapes(&calls)
 }
 
-fn with(limits: Limits, stop: &(dyn Fn() -> bool + Sync)) -> Judgement {
+fn with(limits: Limits, stop: &(dyn Fn() -> bool + Sync)) -> CheckResult {
     linearizable(&WithoutShapes(EMPTY), endless(), &Options { limits, stop, ..options() })
 }
 
 #[test]
 fn steps_are_kept() {
     let judgement = with(Limits { steps: 100_000, ..Limits::default() }, &|| false);
-    assert_eq!(judgement.ruling, Ruling::Unknown);
+    assert_eq!(judgement.ruling, Verdict::Unknown);
     assert_eq!((judgement.partitions, judgement.valid), (1, 0));
     let unknown = &judgement.unknown[0];
     assert_eq!(unknown.reason, "the search budget of 100000 steps is spent");
@@ -42,7 +42,7 @@ fn steps_are_kept() {
 fn bytes_are_kept() {
     // The step limit is a safeguard: it ends the test if the checker ignores its memory limit.
     let judgement = with(Limits { bytes: 1 << 20, steps: 20_000_000 }, &|| false);
-    assert_eq!(judgement.ruling, Ruling::Unknown);
+    assert_eq!(judgement.ruling, Verdict::Unknown);
     assert_eq!(judgement.unknown[0].reason, "the check needs more than its 1 MiB of memory");
 }
 
@@ -51,7 +51,7 @@ fn stop_is_obeyed_soon() {
     let asked = AtomicU64::new(0);
     let stop = || asked.fetch_add(1, Ordering::Relaxed) >= 10;
     let judgement = with(Limits::default(), &stop);
-    assert_eq!(judgement.ruling, Ruling::Unknown);
+    assert_eq!(judgement.ruling, Verdict::Unknown);
     assert!(judgement.unknown[0].reason.contains("stopped"));
     assert!(asked.load(Ordering::Relaxed) <= 12, "it went on after it was told to stop");
 }
@@ -83,7 +83,7 @@ fn a_violation_found_in_time_is_not_lost_when_the_shrink_is_stopped() {
     let asked = AtomicU64::new(0);
     let stop = || asked.fetch_add(1, Ordering::Relaxed) >= 1;
     let judgement = linearizable(&EMPTY, calls.to_vec(), &Options { stop: &stop, ..options() });
-    assert_eq!(judgement.ruling, Ruling::Invalid);
+    assert_eq!(judgement.ruling, Verdict::Invalid);
     assert!(!judgement.violations[0].exact);
     assert_eq!(judgement.violations[0].operations, [0, 2]);
 }
@@ -138,7 +138,7 @@ impl Spec for WrongShapes {
     fn shape(op: &Op<u8>, ret: Option<&Ret<u8>>) -> Shape<Self> {
         let Shape { needs, leaves } = Plain::shape(op, ret);
         let needs = match needs {
-            Needs::Exactly(state) => Needs::AnythingBut(WrongShapes(state)),
+            Precondition::Exactly(state) => Precondition::AnythingBut(WrongShapes(state)),
             other => other.map(WrongShapes),
         };
         Shape { needs, leaves: leaves.map(WrongShapes) }
@@ -152,7 +152,7 @@ fn nobody_is_accused_by_the_rules_alone() {
         super::call(2, 3, Op::Read, Ret::Value(Some(1))),
     ];
     let judgement = linearizable::<WrongShapes>(&WrongShapes(EMPTY), retype(&calls), &options());
-    assert_eq!(judgement.ruling, Ruling::Unknown);
+    assert_eq!(judgement.ruling, Verdict::Unknown);
     assert!(judgement.unknown[0].reason.contains("this is a bug"), "{judgement:?}");
 }
 
@@ -194,7 +194,7 @@ fn nobody_is_accused_by_an_algorithm_alone() {
         let calls: Vec<Call<Plain>> = (0..count).map(write).collect();
         let judgement =
             linearizable::<AlwaysIllegal>(&AlwaysIllegal(EMPTY), retype(&calls), &options());
-        assert_eq!(judgement.ruling, Ruling::Unknown, "{count} calls");
+        assert_eq!(judgement.ruling, Verdict::Unknown, "{count} calls");
         assert!(judgement.unknown[0].reason.contains("this is a bug"), "{judgement:?}");
     }
 }
@@ -207,7 +207,7 @@ fn a_key_that_panics_is_unknown_and_named_and_the_others_are_decided() {
         let options = Options { threads, ..options() };
         let initial = Keyed(PanicsOnThirteen(EMPTY));
         let judgement = linearizable(&initial, good(), &options);
-        assert_eq!(judgement.ruling, Ruling::Unknown);
+        assert_eq!(judgement.ruling, Verdict::Unknown);
         assert_eq!((judgement.partitions, judgement.valid), (3, 2));
         assert_eq!(judgement.unknown[0].key.as_deref(), Some("b"));
         assert_eq!(judgement.unknown[0].reason, "the check panicked: thirteen");
@@ -217,7 +217,7 @@ fn a_key_that_panics_is_unknown_and_named_and_the_others_are_decided() {
         let judgement = linearizable(&initial, bad, &options);
         assert_eq!(
             judgement.ruling,
-            Ruling::Invalid,
+            Verdict::Invalid,
             "a violation is certain whatever else is not"
         );
         assert_eq!(judgement.violations[0].key.as_deref(), Some("c"));
@@ -232,7 +232,7 @@ fn keys_do_not_see_each_other() {
         keyed("b", super::call(2, 3, Op::Read, Ret::Value(None))),
     ];
     let judgement = linearizable(&Keyed(EMPTY), calls, &options());
-    assert_eq!((judgement.ruling, judgement.valid), (Ruling::Valid, 2));
+    assert_eq!((judgement.ruling, judgement.valid), (Verdict::Valid, 2));
     assert_eq!(judgement.message, "2 of 2 keys are legal");
 }
 
@@ -276,7 +276,7 @@ fn copies_of_calls_are_counted() {
 #[test]
 fn nothing_to_check_is_no_violation() {
     let judgement = linearizable::<Plain>(&EMPTY, Vec::new(), &options());
-    assert_eq!((judgement.ruling, judgement.partitions), (Ruling::Valid, 0));
+    assert_eq!((judgement.ruling, judgement.partitions), (Verdict::Valid, 0));
     assert_eq!(judgement.message, "there was nothing to check");
 }
 
@@ -301,7 +301,7 @@ fn a_check_takes_the_same_steps_every_time() {
 fn the_largest_coordinates_are_coordinates() {
     let last = |ret| super::call(2, u64::MAX, Op::Read, ret);
     let write = super::call(0, 1, Op::Write(1), Ret::Done);
-    for (value, ruling) in [(Some(1), Ruling::Valid), (None, Ruling::Invalid)] {
+    for (value, ruling) in [(Some(1), Verdict::Valid), (None, Verdict::Invalid)] {
         let calls = [write.clone(), last(Ret::Value(value))];
         assert_eq!(super::judge(&EMPTY, &calls).ruling, ruling, "{value:?}");
     }

@@ -43,7 +43,8 @@ use crate::budget::Budget;
 use crate::key::{KeyHistory, erase};
 use crate::specs::register::{Op, Register, Ret};
 use crate::{
-    Answer, Call, Coordinates, Judgement, Limits, Needs, Options, Ruling, Shape, Span, Spec,
+    Answer, Call, CheckResult, Coordinates, Limits, Options, Precondition, Shape, Span, Spec,
+    Verdict,
 };
 use stateright::semantics::SequentialSpec;
 use std::ops::Deref;
@@ -77,7 +78,7 @@ impl<S: Spec> Spec for WithoutShapes<S> {
 #[test]
 fn mute_specs_promise_nothing() {
     let shape: Shape<WithoutShapes<Plain>> = WithoutShapes::shape(&Op::Read, None);
-    assert_eq!(shape.needs, Needs::Unclear);
+    assert_eq!(shape.needs, Precondition::Unclear);
 }
 
 /// Converts calls to another spec with the same operations.
@@ -108,7 +109,7 @@ pub(crate) fn options() -> Options<'static> {
     }
 }
 
-pub(crate) fn judge<S: Spec>(initial: &S, calls: &[Call<S>]) -> Judgement {
+pub(crate) fn judge<S: Spec>(initial: &S, calls: &[Call<S>]) -> CheckResult {
     crate::linearizable(initial, calls.to_vec(), &options())
 }
 
@@ -150,8 +151,8 @@ pub(crate) fn sort_calls<S: Spec>(calls: &mut [Call<S>]) {
 /// Returns whether the check finds the history valid. Panics if the ruling is unknown.
 pub(crate) fn is_valid<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     let judgement = judge(initial, calls);
-    assert_ne!(judgement.ruling, Ruling::Unknown, "{calls:?}");
-    judgement.ruling == Ruling::Valid
+    assert_ne!(judgement.ruling, Verdict::Unknown, "{calls:?}");
+    judgement.ruling == Verdict::Valid
 }
 
 /// Creates a call in a process of its own. The start is also the index of the call.

@@ -7,7 +7,7 @@
 //!
 //! ```
 //! use checker::transactions::{DataType, History, Level, Outcome, check};
-//! use checker::{Limits, Ruling};
+//! use checker::{Limits, Verdict};
 //!
 //! let (x, y) = (0, 1);
 //! let mut history = History::new(DataType::List);
@@ -17,8 +17,8 @@
 //!
 //! let levels = [Level::SnapshotIsolation, Level::Serializable];
 //! let report = check(&history, &levels, Limits::default(), &|| false);
-//! assert_eq!(report.levels[0].ruling, Ruling::Valid);
-//! assert_eq!(report.levels[1].ruling, Ruling::Invalid);
+//! assert_eq!(report.levels[0].ruling, Verdict::Valid);
+//! assert_eq!(report.levels[1].ruling, Verdict::Invalid);
 //! assert_eq!(report.anomalies[0].name(), "G2-item"); // write skew
 //! ```
 //!

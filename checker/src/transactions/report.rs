@@ -4,7 +4,7 @@ use super::anomaly::{Anomaly, Proof};
 use super::cases::{Cases, Finding};
 use super::history::{History, KeyId, TxnId, ValueId};
 use super::level::{Isolation, Level, Order};
-use crate::{Halt, Ruling};
+use crate::{Halt, Verdict};
 
 /// The result of a check: a ruling for each level, and the anomalies that were found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct LevelRuling {
     /// The level.
     pub level: Level,
     /// Valid if some choice of the unknown outcomes satisfies the level.
-    pub ruling: Ruling,
+    pub ruling: Verdict,
     /// For an invalid level, the index in [`Report::anomalies`] of an anomaly that violates it.
     pub anomaly: Option<usize>,
     /// For an unknown level, the reason.
@@ -145,9 +145,9 @@ impl Findings {
         let anomaly = self.anomalies.iter().position(|anomaly| level.implies(anomaly.rules_out));
         let undecided = self.ambiguous.or(self.halt(level).map(Undecided::Halted));
         let (ruling, undecided) = match (anomaly, undecided) {
-            (Some(_), _) => (Ruling::Invalid, None),
-            (None, Some(undecided)) => (Ruling::Unknown, Some(undecided)),
-            (None, None) => (Ruling::Valid, None),
+            (Some(_), _) => (Verdict::Invalid, None),
+            (None, Some(undecided)) => (Verdict::Unknown, Some(undecided)),
+            (None, None) => (Verdict::Valid, None),
         };
         LevelRuling { level, ruling, anomaly, undecided }
     }

@@ -3,7 +3,7 @@
 use checker::transactions::{
     DataType, History, Level, Names, Outcome, Report, TxnId, Undecided, ValueId, check,
 };
-use checker::{Halt, Limits, Ruling};
+use checker::{Halt, Limits, Verdict};
 
 fn check_all(history: &History) -> Report {
     check(history, &Level::ALL, Limits::default(), &|| false)
@@ -88,10 +88,10 @@ fn what_is_not_decided_is_unknown() {
         (Limits::default(), true, Halt::Stopped),
     ] {
         let report = check(&history, &[Level::Serializable], limits, &|| stop);
-        assert_eq!(report.levels[0].ruling, Ruling::Unknown);
+        assert_eq!(report.levels[0].ruling, Verdict::Unknown);
         assert_eq!(report.levels[0].undecided, Some(Undecided::Halted(halt)));
     }
-    assert_eq!(check_all(&history).levels[0].ruling, Ruling::Valid);
+    assert_eq!(check_all(&history).levels[0].ruling, Verdict::Valid);
 }
 
 /// Completes a transaction that read `value` as the only value of key 0.
@@ -133,7 +133,7 @@ fn a_failed_transaction_may_be_repeated() {
             let reader = history.invoke(2);
             read(&mut history, reader, 7);
             let report = check_all(&history);
-            let is_valid = report.levels.iter().all(|found| found.ruling == Ruling::Valid);
+            let is_valid = report.levels.iter().all(|found| found.ruling == Verdict::Valid);
             assert!(is_valid, "{data_type:?}, {outcomes:?}: {report:?}");
         }
     }
@@ -179,7 +179,7 @@ fn a_violation_is_kept_if_weaker_levels_reach_the_limit() {
     let is_kept = (1..200).any(|steps| {
         let levels = [Level::StrictSerializable, Level::Serializable];
         let report = check(&history, &levels, Limits { steps, ..Limits::default() }, &|| false);
-        [0, 1].map(|place| report.levels[place].ruling) == [Ruling::Invalid, Ruling::Unknown]
+        [0, 1].map(|place| report.levels[place].ruling) == [Verdict::Invalid, Verdict::Unknown]
     });
     assert!(is_kept);
 }

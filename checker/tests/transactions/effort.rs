@@ -4,7 +4,7 @@
 mod store;
 
 use checker::transactions::{AnomalyKind, Level, check};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use store::{Settings, simulate, with_times, without_times};
 
 const SETTINGS: Settings =
@@ -18,7 +18,7 @@ fn a_named_level_is_decided_with_and_without_times() {
         for history in [with_times(&transactions), without_times(&transactions)] {
             for level in [Level::SnapshotIsolation, Level::Causal, Level::ReadAtomic] {
                 let report = check(&history, &[level], LIMITS, &|| false);
-                assert_eq!(report.levels[0].ruling, Ruling::Valid, "{level}, hot: {is_hot}");
+                assert_eq!(report.levels[0].ruling, Verdict::Valid, "{level}, hot: {is_hot}");
             }
         }
     }
@@ -31,7 +31,7 @@ fn old_snapshots_are_decided_with_and_without_times() {
     for history in [with_times(&transactions), without_times(&transactions)] {
         let levels = [Level::SnapshotIsolation, Level::StrongSessionSnapshotIsolation];
         let report = check(&history, &levels, Limits { steps: 5_000_000, ..LIMITS }, &|| false);
-        assert_eq!([0, 1].map(|one| report.levels[one].ruling), [Ruling::Valid, Ruling::Invalid]);
+        assert_eq!([0, 1].map(|one| report.levels[one].ruling), [Verdict::Valid, Verdict::Invalid]);
     }
 }
 
@@ -45,7 +45,7 @@ fn a_stale_read_has_a_short_proof_without_times() {
     reads.last_mut().expect("a read").value = reads[2].value;
     let level = Level::StrongSessionSnapshotIsolation;
     let report = check(&without_times(&transactions), &[level], LIMITS, &|| false);
-    assert_eq!(report.levels[0].ruling, Ruling::Invalid);
+    assert_eq!(report.levels[0].ruling, Verdict::Invalid);
     let anomaly = &report.anomalies[0];
     assert_ne!(anomaly.kind, AnomalyKind::CyclicVersions);
     assert!(anomaly.transactions.len() <= 8, "{anomaly:?}");

@@ -5,7 +5,7 @@ use checker::transactions::{Cases, Report};
 use checker::transactions::{
     DataType, Level, Names, Outcome, Proof, Reason, Step, check_with_cases,
 };
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 
 const X: u32 = 0;
 const Y: u32 = 1;
@@ -218,7 +218,7 @@ fn a_repeated_value_hides_only_its_key() {
         for found in &report.levels {
             let is_broken = found.level.implies(Level::Serializable)
                 || found.level.implies(Level::RepeatableRead);
-            let expected = if is_broken { Ruling::Invalid } else { Ruling::Unknown };
+            let expected = if is_broken { Verdict::Invalid } else { Verdict::Unknown };
             assert_eq!(found.ruling, expected, "{data_type:?}, {}", found.level);
         }
     }

@@ -11,7 +11,7 @@ mod recorded;
 mod sentences;
 
 use checker::transactions::{Anomaly, AnomalyKind, DataType, Level, Report, check};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use random::Random;
 use recorded::Recorded;
 
@@ -32,13 +32,13 @@ fn compare(data_type: DataType) -> String {
         let report = check(&recorded.history(), &Level::ALL, Limits::default(), &|| false);
         for (found, broken) in report.levels.iter().zip(&mut broken) {
             let expected = match oracle::satisfies(&recorded, found.level) {
-                Some(true) => Ruling::Valid,
-                Some(false) => Ruling::Invalid,
+                Some(true) => Verdict::Valid,
+                Some(false) => Verdict::Invalid,
                 None => continue,
             };
             let level = found.level;
             assert_eq!(found.ruling, expected, "seed {seed}, {level}: {recorded:?}\n{report:?}");
-            *broken += u32::from(found.ruling == Ruling::Invalid);
+            *broken += u32::from(found.ruling == Verdict::Invalid);
         }
         proofs_stand_alone(&recorded, &report, seed);
     }
@@ -59,7 +59,7 @@ fn proofs_stand_alone(recorded: &Recorded, report: &Report, seed: u64) {
         let ruling = again.levels[0].ruling;
         assert_eq!(
             ruling,
-            Ruling::Invalid,
+            Verdict::Invalid,
             "seed {seed}: {anomaly:?} is not in {part:?}\nof {recorded:?}"
         );
     }

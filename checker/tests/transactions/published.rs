@@ -6,7 +6,7 @@
 use crate::files;
 use crate::recorded::Recorded;
 use checker::transactions::{DataType, Level, Report, check};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use std::path::PathBuf;
 
 /// Anomalies for which this checker reports a more severe class. Each entry holds the file, the
@@ -70,8 +70,8 @@ fn fields(row: &str) -> Vec<String> {
 
 fn holds(report: &Report, level: Level) -> bool {
     let found = report.levels.iter().find(|found| found.level == level).expect("all were asked");
-    assert_ne!(found.ruling, Ruling::Unknown, "{found:?}");
-    found.ruling == Ruling::Valid
+    assert_ne!(found.ruling, Verdict::Unknown, "{found:?}");
+    found.ruling == Verdict::Valid
 }
 
 /// Compares with the verdicts of a brute-force search.

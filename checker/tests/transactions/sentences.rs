@@ -12,7 +12,7 @@ mod operations;
 use crate::random::{self, Random};
 use crate::recorded::Recorded;
 use checker::transactions::{Anomaly, DataType, Level, Names, Report, check_with_cases};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use facts::Counterexample;
 use std::collections::BTreeMap;
 
@@ -52,7 +52,7 @@ fn check_names(report: &Report) -> Result<(), String> {
         }
         let mut names = report.anomalies.iter().map(Anomaly::name);
         if let Some(name) =
-            names.find(|name| found.ruling != Ruling::Invalid && forbids(level, name))
+            names.find(|name| found.ruling != Verdict::Invalid && forbids(level, name))
         {
             return Err(format!("{level} is not violated, although it forbids {name}"));
         }

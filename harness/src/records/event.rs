@@ -2,7 +2,7 @@
 //!
 //! The phases emit events, and the terminal or another listener renders them. Events are not evidence: everything
 //! that a verdict needs is in the files of the run folder. Every variant has one line in the golden file
-//! `harness/testdata/status_lines.txt`, so a change of the output shows as a diff of that file.
+//! `harness/testdata/snapshots/status_lines.snap`, so a change of the output shows as a diff of that file.
 
 use history::NodeId;
 use serde::{Deserialize, Serialize};

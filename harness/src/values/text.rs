@@ -70,7 +70,7 @@ fn is_right_to_left(c: char) -> bool {
     matches!(c, '\u{590}'..='\u{8ff}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}')
 }
 
-/// Returns [`printable`] text, escaped for an HTML or XML element or attribute.
+/// Returns [`printable`] text, escaped for an XML element or attribute.
 pub(crate) fn escape(text: &str) -> String {
     escape_whole(&printable(text))
 }

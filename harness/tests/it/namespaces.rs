@@ -5,7 +5,7 @@
 
 use crate::deployment::{Cluster, eventually, paths, read, start, write};
 use faults::netns::probe;
-use faults::{Heal, Link, NetworkPlan, Power};
+use faults::{Capability, Heal, Link, NetworkPlan};
 use harness::deploy::{DeployError, Settings};
 use harness::deployment::supervisor::evidence;
 use harness::system::reference::Reference;
@@ -99,7 +99,7 @@ impl ClientFactory for Housed {
 }
 
 impl FaultTolerance for Housed {
-    fn powers(&self) -> &'static [Power] {
+    fn powers(&self) -> &'static [Capability] {
         Reference.powers()
     }
 

@@ -6,7 +6,7 @@
 
 use crate::promise::{FINAL, answer_and_end};
 use crate::{DecodeError, JudgeOptions, Workload};
-use checker::{Earlier, Judgement, Ruling};
+use checker::{CheckResult, Earlier, Verdict};
 use history::{Header, History, Operation, Order};
 
 /// Judges a history by a workload.
@@ -17,12 +17,12 @@ pub fn judge(
     workload: &dyn Workload,
     history: &History,
     options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
+) -> Result<CheckResult, DecodeError> {
     if workload.properties().is_eventual
         && let Some(marked) = with_final_reads(history)
     {
         let mut judgement = workload.judge(&marked, options)?;
-        if judgement.ruling == Ruling::Valid {
+        if judgement.ruling == Verdict::Valid {
             judgement.message += "; no read is marked `:final?`, so only the very last ones count";
         }
         return Ok(judgement);
@@ -87,10 +87,10 @@ mod tests {
         };
         let lines =
             |last| [Ok("add", "1", "1"), Ok("read", "null", "[]"), Ok("read", "null", last)];
-        assert_eq!(told(&lines("[1]")), Ruling::Valid);
-        assert_eq!(told(&lines("[]")), Ruling::Invalid);
+        assert_eq!(told(&lines("[1]")), Verdict::Valid);
+        assert_eq!(told(&lines("[]")), Verdict::Invalid);
         let mut later = lines("[]").to_vec();
         later.push(Ok("add", "2", "2"));
-        assert_eq!(told(&later), Ruling::Unknown);
+        assert_eq!(told(&later), Verdict::Unknown);
     }
 }

@@ -5,7 +5,7 @@
 //! check.
 
 use crate::{JudgeOptions, OnlineError, OnlineJudge, Workload};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::{Event, Header, History, Nanos, Order};
 
 /// The minimum number of new events between two checks.
@@ -54,7 +54,7 @@ impl OnlineJudge for PrefixJudge {
         {
             let options =
                 JudgeOptions { limits: self.limits, stop: &|| false, threads: 1, certify: false };
-            self.is_violated = self.workload.judge(&history, &options)?.ruling == Ruling::Invalid;
+            self.is_violated = self.workload.judge(&history, &options)?.ruling == Verdict::Invalid;
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use crate::properties::{Object, Properties};
 use crate::{
     ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
 };
-use checker::Judgement;
+use checker::CheckResult;
 use checker::specs::counter::Counter;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -59,7 +59,7 @@ impl Workload for Counters {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let start = decode::initial(history, initial_sum)?;
         decode::judge(&CounterDecoder, &Counter(start), history, options)
     }

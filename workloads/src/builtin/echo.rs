@@ -10,7 +10,7 @@ use crate::promise::{
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
 
@@ -72,7 +72,7 @@ impl Workload for Echo {
         vec![echo(&format!("after the faults, {node}, {attempt}"))]
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
         let (mut right, mut wrong) = (0, 0);
         let mut first = None;
         for operation in &history.operations {

@@ -17,7 +17,7 @@ use crate::promise::{
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -157,7 +157,7 @@ impl Workload for EventualCounter {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let initial = decode::initial(history, initial_sum)?;
         let mut adds: Vec<(&Operation, i128)> = Vec::new();
         let (mut failures, mut wrong) = (Vec::new(), ImpossibleAnswers::default());

@@ -20,7 +20,7 @@ use crate::promise::{
 };
 use crate::properties::{AnswerSource, Culprit, Object, Properties};
 use crate::{Caller, Datum, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -170,7 +170,7 @@ impl Workload for GrowingSet {
         QUIET_PERIOD
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
         let (mut seen, mut wrong) = (SetHistory::default(), ImpossibleAnswers::default());
         let initial = &history.header.initial;
         let refuse = |why| DecodeError::of_initial(initial, format!("it {why}"));

@@ -3,7 +3,7 @@
 use crate::decode::string::{FUNCTIONS, StringDecoder, text};
 use crate::properties::{DISTINCT_VALUES, Properties};
 use crate::{DecodeError, Generator, JudgeOptions, Settings, Workload, decode};
-use checker::Judgement;
+use checker::CheckResult;
 use checker::specs::string::Text;
 use history::{History, Operation};
 
@@ -39,7 +39,7 @@ impl Workload for PorcupineKv {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let initial = decode::initial(history, |value| text(value, "the initial value"))?;
         decode::judge(&StringDecoder, &Text(initial), history, options)
     }

@@ -11,7 +11,7 @@ use crate::properties::{AnswerSource, DISTINCT_VALUES, Object, Properties};
 use crate::{
     ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
 };
-use checker::Judgement;
+use checker::CheckResult;
 use checker::specs::{queue::Queue, unordered_queue::UnorderedQueue};
 use history::{History, NodeId, Operation};
 use serde_json::Value;
@@ -83,7 +83,7 @@ impl Workload for Queues {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let items = decode::initial(history, decode::initial_items)?;
         match self {
             Self::Ordered => QueueDecoder::judge(&Queue(items.into()), history, options),

@@ -12,7 +12,7 @@ use crate::decode::register::{self, RegisterDecoder};
 use crate::generator::keyed::{FunctionWeights, KeyedGenerator, Values};
 use crate::properties::{DISTINCT_VALUES, Object, Properties};
 use crate::{DecodeError, Generator, JudgeOptions, OnlineJudge, Settings, Workload, decode};
-use checker::{Judgement, Limits};
+use checker::{CheckResult, Limits};
 use history::{Header, History, Operation};
 
 /// A workload of registers.
@@ -80,7 +80,7 @@ impl Workload for Registers {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let registers = RegisterDecoder { functions: self.functions() };
         let initial = decode::initial(history, |value| registers.initial_state(value))?;
         decode::judge(&registers, &initial, history, options)

@@ -11,7 +11,7 @@ use crate::properties::{DISTINCT_VALUES, Object, Properties};
 use crate::{
     ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode,
 };
-use checker::Judgement;
+use checker::CheckResult;
 use checker::specs::{member::Member, set::Set};
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ impl Workload for Sets {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let items = decode::initial(history, decode::initial_items)?;
         let is_empty = items.is_empty() && history.header.initial_values.is_empty();
         if is_empty && !history.operations.iter().any(|operation| operation.f == "read") {

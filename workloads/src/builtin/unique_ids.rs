@@ -12,7 +12,7 @@ use crate::promise::{
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation, value_text};
 use serde_json::Value;
 use std::collections::HashMap;
@@ -83,7 +83,7 @@ impl Workload for UniqueIds {
         })
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
         let mut given: HashMap<String, &Operation> = HashMap::new();
         let mut again = 0;
         let mut first = None;

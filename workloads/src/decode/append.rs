@@ -128,10 +128,10 @@ fn micro(value: &Value) -> Result<Micro<Datum>, String> {
 #[cfg(test)]
 mod tests {
     use crate::{JudgeOptions, by_name};
-    use checker::{Limits, Ruling};
+    use checker::{Limits, Verdict};
     use history::read_jsonl;
 
-    fn ruling(lines: &[&str]) -> Ruling {
+    fn ruling(lines: &[&str]) -> Verdict {
         let text = format!("{{\"history\":1,\"workload\":\"append\"}}\n{}\n", lines.join("\n"));
         let history = read_jsonl(text.as_bytes()).expect("a history");
         let (limits, stop) = (Limits::default(), &|| false);
@@ -154,7 +154,7 @@ mod tests {
             };
             [line(2, "invoke", "null"), line(3, "ok", "[]")]
         };
-        for (key, expected) in [("a", Ruling::Invalid), ("b", Ruling::Valid)] {
+        for (key, expected) in [("a", Verdict::Invalid), ("b", Verdict::Valid)] {
             let read = read(key);
             assert_eq!(ruling(&[append[0], append[1], &read[0], &read[1]]), expected, "{key}");
         }

@@ -8,7 +8,7 @@
 use super::{Decode, DecodeError, Decoded, answer, call, impossible_answer, label};
 use crate::JudgeOptions;
 use checker::{
-    Call, Coordinates, Judgement, KeyCalls, Options, Part, Violation, linearizable_keys,
+    Call, CheckResult, Coordinates, KeyCalls, Options, Part, Violation, linearizable_keys,
 };
 use history::{History, Operation, Order, Outcome};
 use serde_json::Value;
@@ -74,7 +74,7 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
         parts: Vec<KeyPositions>,
         spans: Option<&Spans>,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         self.check(options, |options, found| {
             let load = |key: Option<&str>, places: Vec<u32>| KeyCalls {
                 initial: self.initial(key).clone(),
@@ -90,8 +90,8 @@ impl<'a, D: Decode> KeyedHistory<'a, D> {
     pub(super) fn check(
         &self,
         options: &JudgeOptions<'_>,
-        run: impl FnOnce(&Options<'_>, &ConversionProblems) -> Judgement,
-    ) -> Result<Judgement, DecodeError> {
+        run: impl FnOnce(&Options<'_>, &ConversionProblems) -> CheckResult,
+    ) -> Result<CheckResult, DecodeError> {
         let coordinates = match self.history.order {
             Order::Time => Coordinates::Nanoseconds,
             Order::Position => Coordinates::Positions,

@@ -30,7 +30,7 @@ pub(crate) mod string;
 
 use crate::promise::{direct_violation, find, route, shortened, wrong_answer};
 use crate::{Datum, JudgeOptions};
-use checker::{Answer, Blocked, Call, Judgement, SequentialSpec, Spec, Violation};
+use checker::{Answer, Blocked, Call, CheckResult, SequentialSpec, Spec, Violation};
 use history::{History, Operation, Outcome, Process};
 use serde_json::Value;
 
@@ -121,7 +121,7 @@ pub(crate) fn judge<D: Decode>(
     initial: &D::Spec,
     history: &History,
     options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
+) -> Result<CheckResult, DecodeError> {
     let keys = keys::KeyedHistory::new(decode, initial, history)?;
     let parts = keys::parts(decode, history);
     match process_order::refined(history, &parts) {

@@ -13,7 +13,7 @@ use super::{
 use crate::{Datum, DecodeError, JudgeOptions};
 use checker::specs::queue::{Op, Queue, Ret};
 use checker::specs::unordered_queue::{self, UnorderedQueue};
-use checker::{Judgement, Ruling, UnknownKey};
+use checker::{CheckResult, UnknownKey, Verdict};
 use history::{History, Name, Operation, Outcome, Process};
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
@@ -69,7 +69,7 @@ impl QueueDecoder {
         initial: &Queue<Datum>,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         let mut judgement = super::judge(&Self, initial, history, options)?;
         if judgement.violations.is_empty() {
             return Ok(judgement);
@@ -82,7 +82,7 @@ impl QueueDecoder {
             return Ok(judgement);
         }
         let mut apart = super::judge(&Self, initial, &split_drains(history, &drains), options)?;
-        if apart.ruling == Ruling::Invalid {
+        if apart.ruling == Verdict::Invalid {
             for violation in &mut apart.violations {
                 violation.operations.dedup();
             }
@@ -100,7 +100,7 @@ impl QueueDecoder {
             reached: "all of it".to_owned(),
         }));
         if judgement.violations.is_empty() {
-            judgement.ruling = Ruling::Unknown;
+            judgement.ruling = Verdict::Unknown;
             judgement.message = format!("undecided: {DRAINED_IN_STEPS}");
         }
         Ok(judgement)
@@ -260,11 +260,11 @@ fn drained<R>(value: &Value, ret: impl Fn(Vec<Datum>) -> R) -> Response<R> {
 #[cfg(test)]
 mod tests {
     use crate::{JudgeOptions, by_name};
-    use checker::{Judgement, Limits, Ruling};
+    use checker::{CheckResult, Limits, Verdict};
     use history::{ForeignOptions, Format, read_foreign};
 
     /// Judges events in Jepsen's format, one per line, such as `0 invoke enqueue 1`.
-    fn judge(workload: &str, events: &str) -> Judgement {
+    fn judge(workload: &str, events: &str) -> CheckResult {
         let line = |event: &str| {
             let mut cells = event.trim().splitn(4, ' ');
             let [process, kind, f, value] = [(); 4].map(|()| cells.next().expect("four cells"));
@@ -281,7 +281,7 @@ mod tests {
         workload.judge(&history, &options).expect("it makes sense")
     }
 
-    fn unordered(events: &str) -> Ruling {
+    fn unordered(events: &str) -> Verdict {
         judge("unordered-queue", events).ruling
     }
 
@@ -298,8 +298,8 @@ mod tests {
             1 invoke dequeue nil
             1 ok dequeue 10"
         );
-        assert_eq!(judge("queue", &events).ruling, Ruling::Invalid);
-        assert_eq!(unordered(&events), Ruling::Valid);
+        assert_eq!(judge("queue", &events).ruling, Verdict::Invalid);
+        assert_eq!(unordered(&events), Verdict::Valid);
     }
 
     #[test]
@@ -310,8 +310,8 @@ mod tests {
             1 invoke dequeue nil
             1 fail dequeue :empty"
         );
-        assert_eq!(unordered(&events), Ruling::Valid);
-        assert_eq!(judge("queue", &events).ruling, Ruling::Valid);
+        assert_eq!(unordered(&events), Verdict::Valid);
+        assert_eq!(judge("queue", &events).ruling, Verdict::Valid);
     }
 
     /// Each client drains the queue at the end, so the drains overlap. The drain that started last shows which items
@@ -328,11 +328,11 @@ mod tests {
                 1 ok dequeue nil"
             ))
         };
-        assert_eq!(drained("[11]", "[10]"), Ruling::Valid);
-        assert_eq!(drained("[]", "[11 10]"), Ruling::Valid);
-        assert_eq!(drained("[11]", "[]"), Ruling::Invalid, "10 was lost");
-        assert_eq!(drained("[11]", "[10 11]"), Ruling::Invalid, "11 came out twice");
-        assert_eq!(drained("[11]", ":exhausted"), Ruling::Invalid, "10 was lost");
+        assert_eq!(drained("[11]", "[10]"), Verdict::Valid);
+        assert_eq!(drained("[]", "[11 10]"), Verdict::Valid);
+        assert_eq!(drained("[11]", "[]"), Verdict::Invalid, "10 was lost");
+        assert_eq!(drained("[11]", "[10 11]"), Verdict::Invalid, "11 came out twice");
+        assert_eq!(drained("[11]", ":exhausted"), Verdict::Invalid, "10 was lost");
     }
 
     #[test]
@@ -343,7 +343,7 @@ mod tests {
             0 invoke enqueue 12
             0 ok enqueue 12"
         );
-        assert_eq!(unordered(&events), Ruling::Valid);
+        assert_eq!(unordered(&events), Verdict::Valid);
     }
 
     #[test]
@@ -354,7 +354,7 @@ mod tests {
             1 invoke drain nil
             1 ok drain []"
         );
-        assert_eq!(unordered(&events), Ruling::Valid);
+        assert_eq!(unordered(&events), Verdict::Valid);
     }
 
     #[test]
@@ -366,9 +366,9 @@ mod tests {
             );
             judge("queue", &events).ruling
         };
-        assert_eq!(drained("[10 11]"), Ruling::Valid);
-        assert_eq!(drained("[11 10]"), Ruling::Invalid);
-        assert_eq!(drained("[10]"), Ruling::Invalid, "11 was lost");
+        assert_eq!(drained("[10 11]"), Verdict::Valid);
+        assert_eq!(drained("[11 10]"), Verdict::Invalid);
+        assert_eq!(drained("[10]"), Verdict::Invalid, "11 was lost");
     }
 
     /// Two clients that drain a queue at the same time may take turns. This is not a violation.
@@ -385,12 +385,12 @@ mod tests {
             );
             judge("queue", &events)
         };
-        assert_eq!(drained("[10 11 12]", "[]").ruling, Ruling::Valid);
+        assert_eq!(drained("[10 11 12]", "[]").ruling, Verdict::Valid);
         let judgement = drained("[10 12]", "[11]");
-        assert_eq!(judgement.ruling, Ruling::Unknown, "{judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Unknown, "{judgement:?}");
         assert!(judgement.message.contains("overlaps"), "{judgement:?}");
         let judgement = drained("[10 11]", "[11 12]");
-        assert_eq!(judgement.ruling, Ruling::Invalid, "11 came out twice");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "11 came out twice");
         assert_eq!(judgement.violations[0].operations, [2, 6, 7], "{judgement:?}");
     }
 

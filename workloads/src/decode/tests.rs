@@ -3,7 +3,7 @@
 use super::super::{Decoded, call, describe, label};
 use super::*;
 use crate::{JudgeOptions, by_name};
-use checker::Ruling;
+use checker::Verdict;
 use history::{Header, History, Nanos, NodeId, Order, Process};
 use serde_json::json;
 
@@ -134,7 +134,7 @@ fn a_null_that_says_nothing_observes_nothing() {
     history.operations.push(operation("read", Value::Null, ok(Value::Null)));
     let options =
         JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
-    for (is_unknown, ruling) in [(true, Ruling::Valid), (false, Ruling::Invalid)] {
+    for (is_unknown, ruling) in [(true, Verdict::Valid), (false, Verdict::Invalid)] {
         history.null_reads_are_unknown = is_unknown;
         let judged = by_name("kv").expect("it is listed").judge(&history, &options);
         assert_eq!(judged.expect("it makes sense").ruling, ruling);
@@ -187,7 +187,7 @@ fn a_key_may_begin_with_a_value_of_its_own() {
         ("porcupine-kv", "\"x\""),
         ("set", "[7]"),
     ] {
-        for (key, ruling) in [("a", Ruling::Valid), ("b", Ruling::Invalid)] {
+        for (key, ruling) in [("a", Verdict::Valid), ("b", Verdict::Invalid)] {
             let values = format!("{{\"{key}\":{value}}}");
             assert_eq!(judged(workload, "read", value, &values), Ok(ruling), "{workload}");
         }

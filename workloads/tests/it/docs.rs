@@ -1,6 +1,6 @@
 //! Tests that the examples in `docs/histories.md` can be read and are valid.
 
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::read_jsonl;
 use workloads::{JudgeOptions, by_name};
 
@@ -17,7 +17,7 @@ fn the_histories_of_the_docs_are_legal() {
         let (limits, stop) = (Limits::default(), &|| false);
         let options = JudgeOptions { limits, stop, threads: 1, certify: false };
         let judgement = workload.judge(&history, &options).expect("operations of the workload");
-        assert_eq!(judgement.ruling, Ruling::Valid, "{}: {}", workload.name(), judgement.message);
+        assert_eq!(judgement.ruling, Verdict::Valid, "{}: {}", workload.name(), judgement.message);
         judged.push(workload.name());
     }
     assert_eq!(judged, ["kv", "append", "lock"]);

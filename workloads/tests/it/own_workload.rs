@@ -1,6 +1,6 @@
 //! Tests a workload that is not built in, written with public items only.
 
-use checker::{Judgement, Limits, Ruling};
+use checker::{CheckResult, Limits, Verdict};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -97,17 +97,17 @@ fn one(f: &'static str, argument: Value, answer: Value) -> History {
     history([(Invocation::on_key(f, "k", argument), answer)])
 }
 
-fn judge(history: &History) -> Judgement {
+fn judge(history: &History) -> CheckResult {
     workloads::judge(&MAXIMUM, history, &options()).expect("operations of the workload")
 }
 
 #[test]
 fn a_violation_of_its_own_specification_is_found_and_explained() {
     assert!(workloads::by_name("maximum").is_none());
-    assert_eq!(judge(&run(u64::max)).ruling, Ruling::Valid);
+    assert_eq!(judge(&run(u64::max)).ruling, Verdict::Valid);
     let history = run(|_, offer| offer);
     let mut judged = judge(&history);
-    assert_eq!(judged.ruling, Ruling::Invalid);
+    assert_eq!(judged.ruling, Verdict::Invalid);
     assert_eq!(workloads::alternatives(&MAXIMUM, &history, &judged, &options()), None);
     workloads::explain(&MAXIMUM, &history, &mut judged, &options());
     assert!(judged.violations[0].blocked[0].text.starts_with("peek"), "{judged:?}");
@@ -123,7 +123,7 @@ fn a_run_ends_with_the_function_that_has_no_argument() {
 
 #[test]
 fn a_malformed_answer_is_a_violation_and_a_malformed_invocation_an_error() {
-    assert_eq!(judge(&one("peek", Value::Null, json!("x"))).ruling, Ruling::Invalid);
+    assert_eq!(judge(&one("peek", Value::Null, json!("x"))).ruling, Verdict::Invalid);
     let refused = |history| MAXIMUM.judge(&history, &options()).expect_err("refused").to_string();
     assert!(refused(one("offer", json!("x"), json!(1))).ends_with("take the argument \"x\""));
     assert!(refused(one("read", json!(1), json!(1))).ends_with("there are `offer`, `peek`"));

@@ -3,7 +3,7 @@
 use super::NoOrder;
 use crate::budget::Budget;
 use crate::key::{Effect, KeyHistory, StateId};
-use crate::{Leaves, Needs};
+use crate::{Postcondition, Precondition};
 
 /// The end of a call of unknown outcome, later than every other time.
 pub(super) const NEVER: u64 = u64::MAX;
@@ -51,16 +51,18 @@ impl RegisterCall {
     /// Returns the state after the call, if the call changes the state.
     pub(super) fn leaves(&self) -> Option<StateId> {
         match self.effect.leaves() {
-            Leaves::Always(state) if self.effect.needs() != Needs::Exactly(state) => Some(state),
-            Leaves::Always(_) | Leaves::Unchanged | Leaves::Unclear => None,
+            Postcondition::Always(state) if self.effect.needs() != Precondition::Exactly(state) => {
+                Some(state)
+            }
+            Postcondition::Always(_) | Postcondition::Unchanged | Postcondition::Unclear => None,
         }
     }
 
     /// Returns the state that the call needs, if it needs exactly one.
     pub(super) fn needs(&self) -> Option<StateId> {
         match self.effect.needs() {
-            Needs::Exactly(state) => Some(state),
-            Needs::Nothing | Needs::AnythingBut(_) | Needs::Unclear => None,
+            Precondition::Exactly(state) => Some(state),
+            Precondition::Nothing | Precondition::AnythingBut(_) | Precondition::Unclear => None,
         }
     }
 }
@@ -116,13 +118,17 @@ impl RegisterHistory {
 
 fn kind(effect: Effect) -> Option<CallKind> {
     Some(match (effect.needs(), effect.leaves()) {
-        (Needs::Nothing, Leaves::Unchanged) => CallKind::Free,
-        (Needs::Exactly(state), Leaves::Unchanged) => CallKind::Reader(state),
-        (Needs::Exactly(from), Leaves::Always(to)) if from == to => CallKind::Reader(from),
-        (Needs::Exactly(from), Leaves::Always(to)) => CallKind::Cas(from, to),
-        (Needs::AnythingBut(state), Leaves::Unchanged) => CallKind::Mismatch(state),
-        (Needs::Nothing, Leaves::Always(state)) => CallKind::Write(state),
-        (Needs::AnythingBut(_), Leaves::Always(_)) | (Needs::Unclear, _) | (_, Leaves::Unclear) => {
+        (Precondition::Nothing, Postcondition::Unchanged) => CallKind::Free,
+        (Precondition::Exactly(state), Postcondition::Unchanged) => CallKind::Reader(state),
+        (Precondition::Exactly(from), Postcondition::Always(to)) if from == to => {
+            CallKind::Reader(from)
+        }
+        (Precondition::Exactly(from), Postcondition::Always(to)) => CallKind::Cas(from, to),
+        (Precondition::AnythingBut(state), Postcondition::Unchanged) => CallKind::Mismatch(state),
+        (Precondition::Nothing, Postcondition::Always(state)) => CallKind::Write(state),
+        (Precondition::AnythingBut(_), Postcondition::Always(_))
+        | (Precondition::Unclear, _)
+        | (_, Postcondition::Unclear) => {
             return None;
         }
     })

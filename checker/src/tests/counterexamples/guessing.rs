@@ -3,7 +3,10 @@
 
 use crate::specs::register::{Op, Ret};
 use crate::tests::{EMPTY, Plain, call, options, retype};
-use crate::{Call, Judgement, Leaves, Limits, Needs, Options, Ruling, Shape, Spec, linearizable};
+use crate::{
+    Call, CheckResult, Limits, Options, Postcondition, Precondition, Shape, Spec, Verdict,
+    linearizable,
+};
 use stateright::semantics::SequentialSpec;
 
 /// A register that declares no shape for writes of [`FIRST_UNCLEAR`] or more. The search cannot
@@ -30,7 +33,7 @@ impl Spec for UnclearLargeWrites {
     }
     fn shape(op: &Op<u8>, ret: Option<&Ret<u8>>) -> Shape<Self> {
         if matches!(op, Op::Write(FIRST_UNCLEAR..)) {
-            return Shape { needs: Needs::Unclear, leaves: Leaves::Unclear };
+            return Shape { needs: Precondition::Unclear, leaves: Postcondition::Unclear };
         }
         let Shape { needs, leaves } = Plain::shape(op, ret);
         Shape { needs: needs.map(Self), leaves: leaves.map(Self) }
@@ -40,7 +43,7 @@ impl Spec for UnclearLargeWrites {
 /// Checks a history with forty concurrent unclear writes, followed by 128 calls: a write of 0, a
 /// compare-and-set from each value to the next, and a read of the old value `stale`. The
 /// counterexample contains every compare-and-set up to that value, so `stale` determines its size.
-fn chained(stale: u8) -> Judgement {
+fn chained(stale: u8) -> CheckResult {
     let unclear_write =
         |n: u8| call(u64::from(n), 100 + u64::from(n), Op::Write(FIRST_UNCLEAR + n), Ret::Done);
     let mut calls: Vec<Call<Plain>> = (0..40).map(unclear_write).collect();
@@ -59,11 +62,11 @@ fn chained(stale: u8) -> Judgement {
 #[test]
 fn a_guess_too_large_to_confirm_is_no_verdict() {
     let small = chained(5);
-    assert_eq!(small.ruling, Ruling::Invalid, "{small:?}");
+    assert_eq!(small.ruling, Verdict::Invalid, "{small:?}");
     let operations = &small.violations[0].operations;
     assert_eq!(operations.len(), 8, "the write, six cas and the read: {operations:?}");
     let large = chained(70);
-    assert_eq!(large.ruling, Ruling::Unknown, "{large:?}");
+    assert_eq!(large.ruling, Verdict::Unknown, "{large:?}");
     assert_eq!(large.unknown[0].reason, "the search budget of 600000 steps is spent");
 }
 
@@ -72,7 +75,7 @@ fn a_guess_too_large_to_confirm_is_no_verdict() {
 #[test]
 fn sixty_calls_are_confirmed_and_one_more_is_not() {
     let most = chained(57);
-    assert_eq!(most.ruling, Ruling::Invalid, "{most:?}");
+    assert_eq!(most.ruling, Verdict::Invalid, "{most:?}");
     assert_eq!(most.violations[0].operations.len(), 60);
-    assert_eq!(chained(58).ruling, Ruling::Unknown);
+    assert_eq!(chained(58).ruling, Verdict::Unknown);
 }

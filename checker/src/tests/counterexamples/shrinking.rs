@@ -9,7 +9,7 @@ use crate::tests::TypedHistory;
 use crate::tests::draw::{Draw, Family, history};
 use crate::tests::oracle::is_legal;
 use crate::tests::{EMPTY, Plain, is_valid, judge, options, retype, without_shapes};
-use crate::{Call, Leaves, Limits, Needs, Ruling, SequentialSpec, Shape, Spec};
+use crate::{Call, Limits, Postcondition, Precondition, SequentialSpec, Shape, Spec, Verdict};
 
 fn family(seed: u64, draw: &mut Draw) -> Family {
     Family {
@@ -134,7 +134,7 @@ impl Spec for UnclearWrites {
     }
     fn shape(op: &Op<u8>, ret: Option<&Ret<u8>>) -> Shape<Self> {
         if matches!(op, Op::Write(_)) {
-            return Shape { needs: Needs::Unclear, leaves: Leaves::Unclear };
+            return Shape { needs: Precondition::Unclear, leaves: Postcondition::Unclear };
         }
         let Shape { needs, leaves } = Plain::shape(op, ret);
         Shape { needs: needs.map(Self), leaves: leaves.map(Self) }
@@ -159,7 +159,7 @@ fn every_counterexample_is_illegal_and_no_larger_than_its_history() {
         let family = Family { wrong_percent: 25, ..family(seed, draw) };
         let calls = history(family, draw);
         let judgement = judge(&EMPTY, &calls);
-        if judgement.ruling == Ruling::Valid {
+        if judgement.ruling == Verdict::Valid {
             continue;
         }
         illegal += 1;
@@ -171,7 +171,7 @@ fn every_counterexample_is_illegal_and_no_larger_than_its_history() {
             .collect();
         assert_eq!(part.len(), violation.operations.len());
         assert!(!is_legal(&EMPTY, &part), "seed {seed}: {part:#?}");
-        assert_eq!(judge(&EMPTY, &part).ruling, Ruling::Invalid, "judged again, seed {seed}");
+        assert_eq!(judge(&EMPTY, &part).ruling, Verdict::Invalid, "judged again, seed {seed}");
         inexact += u64::from(!violation.exact);
         assert!(!violation.sentences.is_empty());
     }
@@ -357,7 +357,7 @@ fn usual_violations_become_small() {
             .map(|seed| {
                 let calls = planted(seed, unknown, last);
                 let judgement = judge(&EMPTY, &calls);
-                assert_eq!(judgement.ruling, Ruling::Invalid, "{name} {seed}");
+                assert_eq!(judgement.ruling, Verdict::Invalid, "{name} {seed}");
                 judgement.violations[0].operations.len()
             })
             .collect();

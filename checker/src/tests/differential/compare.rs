@@ -24,7 +24,7 @@ use crate::tests::has_touching_calls;
 use crate::tests::oracle::is_legal;
 use crate::tests::replay::assert_order;
 use crate::tests::{key_history, options};
-use crate::{Budget, Call, Finding, Limits, Options, Ruling, Spec, linearizable};
+use crate::{Budget, Call, Finding, Limits, Options, Spec, Verdict, linearizable};
 use std::collections::BTreeMap;
 
 /// The maximum number of operations for brute-force search.
@@ -36,7 +36,7 @@ const MOST_STEPS: u64 = 100_000;
 
 /// Counts the results of each checker.
 #[derive(Debug, Default)]
-pub(super) struct RulingCounts {
+pub(super) struct VerdictCounts {
     legal: u64,
     illegal: u64,
     /// The number of histories that brute-force search decided.
@@ -50,7 +50,7 @@ pub(super) struct RulingCounts {
     undecided: u64,
 }
 
-impl RulingCounts {
+impl VerdictCounts {
     /// Checks a history with every checker. `which` describes the history.
     pub(super) fn compare<S: Spec>(
         &mut self,
@@ -271,15 +271,15 @@ fn check_whole<S: Spec>(initial: &S, calls: &[Call<S>]) -> Option<bool> {
         assert_eq!(part.len(), violation.operations.len());
         assert_illegal(initial, &part, calls);
         let again = linearizable(initial, part, &options);
-        assert_eq!(again.ruling, Ruling::Invalid, "judged again: {again:?} of {calls:#?}");
+        assert_eq!(again.ruling, Verdict::Invalid, "judged again: {again:?} of {calls:#?}");
     }
     match judgement.ruling {
-        Ruling::Valid => {
+        Verdict::Valid => {
             assert_eq!(judgement.orders.len(), judgement.partitions);
             Some(true)
         }
-        Ruling::Invalid => Some(false),
-        Ruling::Unknown => {
+        Verdict::Invalid => Some(false),
+        Verdict::Unknown => {
             assert!(calls.len() > MOST_CALLS_FOR_ALL_ORDERS, "{judgement:?}: {calls:#?}");
             None
         }

@@ -2,7 +2,7 @@
 //! checkers.
 //!
 //! A [`Subject`] describes one data type in a few lines: its operations with their answers over two
-//! values, and how to choose random ones. For each history, [`RulingCounts::compare`] runs every
+//! values, and how to choose random ones. For each history, [`VerdictCounts::compare`] runs every
 //! checker that supports it. It panics at the first disagreement and prints the history.
 //!
 //! - *Exhaustive*: every history of three operations by three workers over two values. With
@@ -26,7 +26,7 @@ mod tester;
 use super::draw::Draw;
 use super::generate::{Item, Source, history, larger, small};
 use crate::{Call, Spec};
-use compare::RulingCounts;
+use compare::VerdictCounts;
 use every::every;
 
 /// A data type under test.
@@ -103,7 +103,7 @@ fn let_touch<S: Spec>(calls: &mut [Call<S>], draw: &mut Draw) {
 
 fn random<S: Spec, D: Subject<S>>() {
     let rounds = number("FUZZ_HISTORIES", 4_000, |rounds| rounds > 0);
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for seed in 0..rounds {
         let (initial, calls) = drawn::<S, D>(seed);
         tally.compare(&initial, &calls, &|| format!("{}, seed {seed}", D::NAME));
@@ -114,7 +114,7 @@ fn random<S: Spec, D: Subject<S>>() {
 fn exhaustive<S: Spec, D: Subject<S>>() {
     let largest = number("EXHAUSTIVE", 3, |size| size == 3 || size == 4);
     for size in 3..=largest {
-        let mut tally = RulingCounts::default();
+        let mut tally = VerdictCounts::default();
         for initial in D::beginnings() {
             every::<S, D>(size as usize, |calls| {
                 tally.compare(&initial, calls, &|| format!("{} from {initial:?}", D::NAME));

@@ -44,13 +44,13 @@ fn blocks_say(calls: &[Call<Plain>]) -> Option<bool> {
 
 /// Counts how many histories were legal, illegal or declined.
 #[derive(Debug, Default)]
-struct RulingCounts {
+struct VerdictCounts {
     legal: u64,
     illegal: u64,
     declined: u64,
 }
 
-impl RulingCounts {
+impl VerdictCounts {
     fn compare(&mut self, said: Option<bool>, legal: bool, calls: &[Call<Plain>]) {
         match said {
             None => self.declined += 1,
@@ -70,7 +70,7 @@ impl RulingCounts {
 #[test]
 fn all_histories_of_three_operations() {
     let (menu, timings) = (menu(), timings());
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for a in &menu {
         for b in &menu {
             for c in &menu {
@@ -92,7 +92,7 @@ fn all_histories_of_three_operations() {
 
 #[test]
 fn larger_histories_of_unique_values() {
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for seed in 0..4_000 {
         let draw = &mut Draw::new(5_000_000 + seed);
         let family = Family {

@@ -1,6 +1,8 @@
 //! Compares the counter algorithm with simple reference checkers.
 
-use super::{RulingCounts, agree_with_oracle, agree_with_search, assert_heeds_budget, find, spans};
+use super::{
+    VerdictCounts, agree_with_oracle, agree_with_search, assert_heeds_budget, find, spans,
+};
 use crate::specs::counter::{Counter, Op, Ret};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::replay::assert_order;
@@ -47,7 +49,7 @@ fn family(draw: &mut Draw, clients: u64, operations: u64) -> Family {
 #[test]
 fn small_histories_agree_with_every_order() {
     let mut draw = Draw::new(1);
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for _ in 0..40_000 {
         let operations = 2 + draw.below(6);
         let of = family(&mut draw, 4, operations);
@@ -63,7 +65,7 @@ fn small_histories_agree_with_every_order() {
 #[test]
 fn random_spans_agree_with_every_order() {
     let mut draw = Draw::new(2);
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for _ in 0..60_000 {
         let mut calls: Vec<Call<Counter>> = (0..2 + draw.below(7))
             .map(|index| {
@@ -89,7 +91,7 @@ fn random_spans_agree_with_every_order() {
 #[test]
 fn longer_histories_agree_with_the_search() {
     let mut draw = Draw::new(3);
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for _ in 0..1_500 {
         let operations = 10 + draw.below(31);
         let mut of = family(&mut draw, 6, operations);
@@ -106,7 +108,7 @@ fn longer_histories_agree_with_the_search() {
 fn all_histories_of_four_calls_agree_with_every_order() {
     let mut menu = vec![(Op::Add(1), None), (Op::Add(1), Some(Ret::Done)), (Op::Read, None)];
     menu.extend((-1..=3).map(|value| (Op::Read, Some(Ret::Value(value)))));
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for spans in [spans(2), spans(3), spans(4)].concat() {
         for number in 0..menu.len().pow(spans.len() as u32) {
             let chosen = |place| number / menu.len().pow(place as u32) % menu.len();
@@ -227,7 +229,7 @@ fn draw_amounts(amounts: (i64, i64), of: Family, draw: &mut Draw) -> Vec<Call<Co
 fn different_amounts_agree_with_every_order() {
     let mut draw = Draw::new(5);
     for amounts in [(1, 2), (1, 5), (0, 3), (-3, -1), (-2, 3), (2, 6)] {
-        let mut tally = RulingCounts::default();
+        let mut tally = VerdictCounts::default();
         for _ in 0..8_000 {
             let operations = 2 + draw.below(6);
             let of = family(&mut draw, 4, operations);

@@ -1,12 +1,12 @@
 //! Tests lists, and transactions on several lists.
 
-use super::{RulingCounts, assert_heeds_budget, find};
+use super::{VerdictCounts, assert_heeds_budget, find};
 use crate::specs::list::{List, Micro, Op, Ret, Transactions};
 use crate::tests::differential::subjects::transactions::{RandomTransactions, key};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Budget, Call, Finding, Limits, Ruling, Spec};
+use crate::{Answer, Budget, Call, Finding, Limits, Spec, Verdict};
 use std::collections::BTreeMap;
 
 type Small = List<u8>;
@@ -36,7 +36,7 @@ fn all_small_histories() {
         menu.push((Op::Append(element), None));
     }
     menu.extend(reads().into_iter().map(|items| (Op::Read, Some(Ret::Items(items)))));
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&List(vec![]), calls));
     every(&menu, 3, |calls| tally.ask(&List(vec![3]), calls));
     menu.truncate(9);
@@ -108,7 +108,7 @@ impl Source<Small> for FewElements {
 
 #[test]
 fn repeated_elements_agree_with_all_orders() {
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for seed in 0..60_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { operations: 3 + draw.below(6), ..small(seed, draw) };
@@ -185,7 +185,7 @@ fn lists_say_how_large_they_are() {
 fn a_violation_is_told() {
     let calls = [append(0, 1, 1), append(2, 3, 2), read(4, 5, &[1]), read(6, 7, &[1, 2])];
     let judgement = crate::tests::judge(&List(vec![]), &calls);
-    assert_eq!(judgement.ruling, Ruling::Invalid);
+    assert_eq!(judgement.ruling, Verdict::Invalid);
     assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
     let why = &judgement.violations[0].blocked[0].why;
     assert_eq!(why, "finds [1, 2], so the result would be read → [1, 2]");
@@ -213,8 +213,8 @@ fn transactions_are_checked_whole_unless_each_has_one_key() {
         );
         let judgement = crate::tests::judge(&nothing(), &calls);
         let legal = is_legal(&nothing(), &calls);
-        assert_eq!(judgement.ruling == Ruling::Valid, legal, "seed {seed}: {calls:#?}");
-        assert_ne!(judgement.ruling, Ruling::Unknown);
+        assert_eq!(judgement.ruling == Verdict::Valid, legal, "seed {seed}: {calls:#?}");
+        assert_ne!(judgement.ruling, Verdict::Unknown);
         illegal += u64::from(!legal);
         split += u64::from(judgement.partitions > 1);
         declined += u64::from(matches!(find(&nothing(), &calls), Finding::Declined(_)));

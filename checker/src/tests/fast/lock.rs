@@ -1,10 +1,10 @@
 //! Tests locks with and without fencing tokens.
 
-use super::{RulingCounts, assert_heeds_budget, find};
+use super::{VerdictCounts, assert_heeds_budget, find};
 use crate::specs::lock::{Lock, Op, Ret};
 use crate::tests::generate::{Item, every};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Budget, Call, Finding, Limits, Ruling, SequentialSpec, Spec};
+use crate::{Answer, Budget, Call, Finding, Limits, SequentialSpec, Spec, Verdict};
 
 const FREE: Lock = Lock { holder: None, token: None };
 fn call(start: u64, end: u64, op: Op, ret: Ret) -> Call<Lock> {
@@ -28,7 +28,7 @@ fn all_small_histories() {
         menu.extend([(Op::Release(owner), Some(Ret::Done)), (Op::Release(owner), None)]);
         menu.push(token(None));
     }
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&FREE, calls));
     every(&menu, 3, |calls| tally.ask(&Lock { holder: None, token: Some(1) }, calls));
     menu.retain(|(op, ret)| ret.is_some() || matches!(op, Op::Release(_)));
@@ -40,7 +40,7 @@ fn all_small_histories() {
 
 #[test]
 fn all_timings_of_holds_of_three_owners() {
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for tokens in [[None, None], [Some(1), Some(2)], [Some(2), Some(1)]] {
         for unknown in [false, true] {
             let mut menu: Vec<Item<Lock>> = Vec::new();
@@ -155,7 +155,7 @@ fn many_holds_take_steps_in_proportion() {
 fn a_violation_is_told() {
     let calls = [acquire(0, 1, 3, Some(33)), acquire(2, 3, 4, Some(34)), release(4, 5, 3)];
     let judgement = crate::tests::judge(&FREE, &calls);
-    assert_eq!(judgement.ruling, Ruling::Invalid);
+    assert_eq!(judgement.ruling, Verdict::Invalid);
     assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
     let blocked = &judgement.violations[0].blocked[0];
     assert_eq!(blocked.text, "acquire → 34");

@@ -13,18 +13,18 @@ mod string;
 use super::replay::assert_order;
 use super::{WithoutShapes, options};
 use crate::tests::oracle::is_legal;
-use crate::{Budget, Call, Finding, Halt, Limits, Ruling, Spec};
+use crate::{Budget, Call, Finding, Halt, Limits, Spec, Verdict};
 use std::collections::BTreeSet;
 
 /// Counts how many histories an algorithm decided or declined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RulingCounts {
+pub(crate) struct VerdictCounts {
     pub(crate) legal: u64,
     pub(crate) illegal: u64,
     pub(crate) declined: u64,
 }
 
-impl RulingCounts {
+impl VerdictCounts {
     /// Runs the algorithm on a history. Asserts that its order or its counterexample is correct.
     pub(crate) fn ask<S: Spec>(&mut self, initial: &S, calls: &[Call<S>]) {
         match find(initial, calls) {
@@ -83,20 +83,28 @@ pub(crate) fn assert_heeds_budget<S: Spec>(initial: &S, calls: &[Call<S>]) {
 }
 
 /// Asserts that the algorithm agrees with brute-force search.
-pub(crate) fn agree_with_oracle<S: Spec>(initial: &S, calls: &[Call<S>], tally: &mut RulingCounts) {
+pub(crate) fn agree_with_oracle<S: Spec>(
+    initial: &S,
+    calls: &[Call<S>],
+    tally: &mut VerdictCounts,
+) {
     agree(initial, calls, tally, &|calls| is_legal(initial, calls));
 }
 
 /// Asserts that the algorithm agrees with the general search, run without preconditions and
 /// postconditions.
-pub(crate) fn agree_with_search<S: Spec>(initial: &S, calls: &[Call<S>], tally: &mut RulingCounts) {
+pub(crate) fn agree_with_search<S: Spec>(
+    initial: &S,
+    calls: &[Call<S>],
+    tally: &mut VerdictCounts,
+) {
     agree(initial, calls, tally, &|calls| search(initial, calls));
 }
 
 fn agree<S: Spec>(
     initial: &S,
     calls: &[Call<S>],
-    tally: &mut RulingCounts,
+    tally: &mut VerdictCounts,
     judge: &dyn Fn(&[Call<S>]) -> bool,
 ) {
     match find(initial, calls) {
@@ -124,8 +132,8 @@ fn search<S: Spec>(initial: &S, calls: &[Call<S>]) -> bool {
     }
     let judgement =
         crate::linearizable(&WithoutShapes(initial.clone()), without_shapes, &options());
-    assert_ne!(judgement.ruling, Ruling::Unknown, "{calls:?}");
-    judgement.ruling == Ruling::Valid
+    assert_ne!(judgement.ruling, Verdict::Unknown, "{calls:?}");
+    judgement.ruling == Verdict::Valid
 }
 
 /// Returns the starts and ends of `calls` calls, once for each possible real-time order.

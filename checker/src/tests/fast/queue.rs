@@ -3,12 +3,14 @@
 mod equal_items;
 mod unordered;
 
-use super::{RulingCounts, agree_with_oracle, agree_with_search, assert_heeds_budget, find, spans};
+use super::{
+    VerdictCounts, agree_with_oracle, agree_with_search, assert_heeds_budget, find, spans,
+};
 use crate::specs::queue::{Op, Queue, Ret};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::replay::assert_order;
 use crate::tests::simulate::{Calls, simulate};
-use crate::{Answer, Call, Finding, Leaves, Needs, SequentialSpec, Spec};
+use crate::{Answer, Call, Finding, Postcondition, Precondition, SequentialSpec, Spec};
 use std::collections::VecDeque;
 
 type Plain = Queue<u64>;
@@ -60,7 +62,7 @@ fn family(draw: &mut Draw, operations: u64, unknown: u64) -> Family {
 #[test]
 fn small_histories_agree_with_every_order() {
     let mut draw = Draw::new(1);
-    let (mut known, mut unknown) = (RulingCounts::default(), RulingCounts::default());
+    let (mut known, mut unknown) = (VerdictCounts::default(), VerdictCounts::default());
     for _ in 0..20_000 {
         let operations = 2 + draw.below(6);
         let of = family(&mut draw, operations, 0);
@@ -77,7 +79,7 @@ fn small_histories_agree_with_every_order() {
 #[test]
 fn without_empty_answers_unknown_dequeues_are_decided() {
     let mut draw = Draw::new(2);
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for _ in 0..30_000 {
         let operations = 3 + draw.below(6);
         let of = family(&mut draw, operations, 60);
@@ -91,7 +93,7 @@ fn without_empty_answers_unknown_dequeues_are_decided() {
 #[test]
 fn longer_histories_agree_with_the_search() {
     let mut draw = Draw::new(3);
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for _ in 0..1_500 {
         let operations = 10 + draw.below(31);
         let unknown = draw.below(2) * 10;
@@ -111,7 +113,7 @@ fn all_histories_of_four_calls_agree_with_every_order() {
         menu.push((Op::Enqueue(item), Some(Ret::Done)));
         menu.push((Op::Dequeue, Some(Ret::Item(Some(item)))));
     }
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for spans in [spans(2), spans(3), spans(4)].concat() {
         for number in 0..menu.len().pow(spans.len() as u32) {
             let chosen = |place| number / menu.len().pow(place as u32) % menu.len();
@@ -268,12 +270,12 @@ fn shapes_say_what_the_queue_does() {
             let answer = after.invoke(&op);
             let happens = ret.as_ref().map_or(after != *state, |ret| *ret == answer);
             match shape.needs {
-                Needs::Nothing => assert!(happens),
-                Needs::Exactly(needed) => assert_eq!(happens, needed == *state),
-                Needs::AnythingBut(avoided) => assert_eq!(happens, avoided != *state),
-                Needs::Unclear => {}
+                Precondition::Nothing => assert!(happens),
+                Precondition::Exactly(needed) => assert_eq!(happens, needed == *state),
+                Precondition::AnythingBut(avoided) => assert_eq!(happens, avoided != *state),
+                Precondition::Unclear => {}
             }
-            if happens && shape.leaves == Leaves::Unchanged {
+            if happens && shape.leaves == Postcondition::Unchanged {
                 assert_eq!(after, *state);
             }
         }

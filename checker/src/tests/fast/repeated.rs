@@ -6,7 +6,7 @@ use crate::specs::string::{self, Text};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::options;
 use crate::tests::simulate::{Calls, simulate};
-use crate::{Answer, Call, Judgement, Limits, Options, Ruling, Spec, linearizable};
+use crate::{Answer, Call, CheckResult, Limits, Options, Spec, Verdict, linearizable};
 
 const FAMILY: Family = Family {
     clients: 100,
@@ -18,7 +18,7 @@ const FAMILY: Family = Family {
 };
 
 /// Checks a history with a step limit of about a second.
-fn judge<S: Spec>(initial: &S, calls: Vec<Call<S>>) -> Judgement {
+fn judge<S: Spec>(initial: &S, calls: Vec<Call<S>>) -> CheckResult {
     let limits = Limits { steps: 50_000_000, ..Limits::default() };
     linearizable(initial, calls, &Options { limits, ..options() })
 }
@@ -44,7 +44,7 @@ fn lists_of_few_elements_are_decided() {
         let calls = list(elements, elements);
         let reads = answers(&calls, |ret| matches!(ret, Ret::Items(items) if items.len() > 100));
         let (old, late) = (reads[reads.len() / 2 - 200], reads[reads.len() / 2]);
-        assert_eq!(judge(&List(vec![]), calls.clone()).ruling, Ruling::Valid, "{elements}");
+        assert_eq!(judge(&List(vec![]), calls.clone()).ruling, Verdict::Valid, "{elements}");
         // Test a stale read, and a read that has lost its last 101 elements.
         for loses in [false, true] {
             let mut calls = calls.clone();
@@ -58,7 +58,7 @@ fn lists_of_few_elements_are_decided() {
                 answer.ret = shown.ret;
             }
             let judgement = judge(&List(vec![]), calls);
-            assert_eq!(judgement.ruling, Ruling::Invalid, "{elements}: {judgement:?}");
+            assert_eq!(judgement.ruling, Verdict::Invalid, "{elements}: {judgement:?}");
             println!("{elements}: {} operations", judgement.violations[0].operations.len());
         }
     }
@@ -86,7 +86,7 @@ fn strings_of_nested_texts_are_decided() {
 /// Checks a legal history with these texts. Then checks it again with a wrong read.
 fn assert_decided(texts: &[&str]) {
     let calls = string(1, texts);
-    assert_eq!(judge(&Text::default(), calls.clone()).ruling, Ruling::Valid);
+    assert_eq!(judge(&Text::default(), calls.clone()).ruling, Verdict::Valid);
     let is_long = |ret: &string::Ret| matches!(ret, string::Ret::Value(text) if text.len() > 100);
     let reads = answers(&calls, is_long);
     // Test a stale read, and a read in which a letter is missing.
@@ -100,7 +100,7 @@ fn assert_decided(texts: &[&str]) {
             other => panic!("{other:?}"),
         }
         let judgement = judge(&Text::default(), calls);
-        assert_eq!(judgement.ruling, Ruling::Invalid, "stale {is_stale}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "stale {is_stale}: {judgement:?}");
     }
 }
 
@@ -130,7 +130,7 @@ fn stale_reads_beside_writes_are_proven() {
             answer.ret = old.ret;
         }
         let judgement = judge(&Text::default(), calls);
-        assert_eq!(judgement.ruling, Ruling::Invalid, "seed {seed}: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "seed {seed}: {judgement:?}");
         println!("{} operations", judgement.violations[0].operations.len());
     }
 }
@@ -152,7 +152,7 @@ fn strings_of_few_texts_beside_writes_are_decided() {
         let of = Calls { operation, wrong };
         let calls = simulate(&Text::default(), &of, FAMILY, &mut Draw::new(count));
         let judgement = judge(&Text::default(), calls);
-        assert_eq!(judgement.ruling, Ruling::Valid, "{count} texts: {judgement:?}");
+        assert_eq!(judgement.ruling, Verdict::Valid, "{count} texts: {judgement:?}");
         assert!(judgement.algorithms.contains_key("string"), "{count} texts: {judgement:?}");
     }
 }

@@ -2,14 +2,14 @@
 
 pub(crate) mod busy;
 
-use super::{RulingCounts, assert_heeds_budget, find};
+use super::{VerdictCounts, assert_heeds_budget, find};
 use crate::specs::keyed::Keyed;
 use crate::specs::member::{self, Member};
 use crate::specs::set::{Op, Ret, Set};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Budget, Call, Finding, Limits, Ruling, Spec};
+use crate::{Answer, Budget, Call, Finding, Limits, Spec, Verdict};
 use busy::{Busy, busy};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ fn all_small_histories() {
     for shown in [&[] as &[u8], &[1], &[2], &[1, 2]] {
         menu.push((Op::Read, Some(items(shown))));
     }
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&empty(), calls));
     every(&menu, 3, |calls| tally.ask(&Set(of(&[1])), calls));
     every(&menu, 4, |calls| tally.ask(&empty(), calls));
@@ -127,7 +127,7 @@ fn a_set_says_how_large_it_is() {
 #[test]
 fn a_violation_is_told() {
     let judgement = crate::tests::judge(&empty(), &[add(0, 1, 1), add(2, 3, 2), read(4, 5, &[2])]);
-    assert_eq!(judgement.ruling, Ruling::Invalid);
+    assert_eq!(judgement.ruling, Verdict::Invalid);
     assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
     let why = &judgement.violations[0].blocked[0].why;
     assert_eq!(why, "finds {1, 2}, so the result would be read → {1, 2}");
@@ -236,7 +236,7 @@ fn a_call_of_unknown_outcome_changes_an_element_once() {
     assert!(matches!(find(&empty(), &once), Finding::Legal { order, .. } if order == [0, 1, 2, 3]));
     let twice = [&once[..], &[read(8, 9, &[1])]].concat();
     assert!(!matches!(find(&empty(), &twice), Finding::Legal { .. }));
-    assert_eq!(crate::tests::judge(&empty(), &twice).ruling, Ruling::Invalid);
+    assert_eq!(crate::tests::judge(&empty(), &twice).ruling, Verdict::Invalid);
 }
 
 /// Chooses random operations on `elements` elements. `shares` contains the percentages of adds,
@@ -268,7 +268,7 @@ fn busy_sets_are_decided() {
             match find(&initial, &calls) {
                 Finding::Legal { .. } => {
                     // `ask` replays the order.
-                    RulingCounts::default().ask(&initial, &calls);
+                    VerdictCounts::default().ask(&initial, &calls);
                     legal += 1;
                 }
                 Finding::Declined(_) => declined += 1,

@@ -1,12 +1,12 @@
 //! Tests the algorithm for strings.
 
-use super::{RulingCounts, assert_heeds_budget, assert_proof, find};
+use super::{VerdictCounts, assert_heeds_budget, assert_proof, find};
 use crate::fast::string::{repeated, unexplained};
 use crate::specs::string::{Op, Ret, Text};
 use crate::tests::draw::{Draw, Family};
 use crate::tests::generate::{Item, Source, every, history, small};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Budget, Call, Finding, Limits, Ruling, Spec};
+use crate::{Answer, Budget, Call, Finding, Limits, Spec, Verdict};
 
 fn call(start: u64, end: u64, op: Op, ret: Ret) -> Call<Text> {
     Call { index: start, process: start, start, op, answer: Some(Answer { end, ret }) }
@@ -37,7 +37,7 @@ fn all_small_histories() {
     }
     let shown = ["", "a", "w", "ab", "ba", "wa", "aa", "aw", "x"];
     menu.extend(shown.map(|string| (Op::Read, Some(Ret::Value(string.to_owned())))));
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     every(&menu, 3, |calls| tally.ask(&empty(), calls));
     // Also test histories of four operations, with fewer different operations.
     let few: Vec<Item<Text>> = [0, 1, 3, 5, 9, 10, 11, 13].map(|kind| menu[kind].clone()).into();
@@ -136,7 +136,7 @@ fn repeated_texts_are_told_apart_by_time() {
 /// Without writes, the real-time order determines which of several equal appends is shown.
 #[test]
 fn strings_that_only_grow_are_decided() {
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for seed in 0..60_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { operations: 3 + draw.below(6), ..small(seed, draw) };
@@ -166,7 +166,7 @@ fn strings_that_only_grow_are_decided() {
 /// If one text is a prefix of another, a string can be split in several ways.
 #[test]
 fn nested_texts_agree_with_all_orders() {
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for seed in 0..60_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { operations: 3 + draw.below(6), ..small(seed, draw) };
@@ -215,7 +215,7 @@ fn states_that_come_again_are_made_again() {
     for calls in [&emptied[..], &rewritten, &written] {
         let found = find(&empty(), calls);
         assert!(!matches!(found, Finding::Illegal { .. }), "{found:?} of {calls:#?}");
-        assert_eq!(crate::tests::judge(&empty(), calls).ruling, Ruling::Valid);
+        assert_eq!(crate::tests::judge(&empty(), calls).ruling, Verdict::Valid);
     }
     // The same holds for a history that is too long for the confirming search.
     let mut calls = rewritten.to_vec();
@@ -226,14 +226,14 @@ fn states_that_come_again_are_made_again() {
         calls.push(append(12 + 2 * number, 13 + 2 * number, &text));
     }
     calls.push(read(200, 201, &string));
-    assert_eq!(crate::tests::judge(&empty(), &calls).ruling, Ruling::Valid);
+    assert_eq!(crate::tests::judge(&empty(), &calls).ruling, Verdict::Valid);
 }
 
 /// A few texts are written and appended repeatedly. Every decision must be correct, and enough
 /// histories must be decided.
 #[test]
 fn repeated_texts_agree_with_all_orders() {
-    let mut tally = RulingCounts::default();
+    let mut tally = VerdictCounts::default();
     for seed in 0..60_000 {
         let draw = &mut Draw::new(seed);
         let family = Family { operations: 3 + draw.below(6), ..small(seed, draw) };
@@ -337,7 +337,7 @@ fn a_long_string_takes_steps_in_proportion() {
 fn a_violation_is_told() {
     let judgement =
         crate::tests::judge(&empty(), &[append(0, 1, "a,"), append(2, 3, "b,"), read(4, 5, "b,")]);
-    assert_eq!(judgement.ruling, Ruling::Invalid);
+    assert_eq!(judgement.ruling, Verdict::Invalid);
     assert_eq!(judgement.violations[0].operations, [0, 2, 4]);
     assert!(judgement.algorithms.contains_key("string"), "{judgement:?}");
 }

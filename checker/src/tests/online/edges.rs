@@ -93,7 +93,7 @@ fn what_cannot_be_is_refused_and_leaves_no_trace() {
     // The refused events must not have advanced the time, or this event would be refused too.
     push_all(&mut it, [start(2, 5, "b", Op::Read), Notice::Unknown { process: 1 }]);
     assert_eq!(it.push(start(1, 7, "b", Op::Read)), Err(Refusal::Gone { process: 1 }));
-    assert_eq!(it.finish().ruling, Ruling::Valid);
+    assert_eq!(it.finish().ruling, Verdict::Valid);
 }
 
 /// A register whose writes have a key and whose other operations have none.
@@ -140,7 +140,7 @@ fn a_key_of_which_the_spec_panics_is_undecided() {
         assert_eq!(it.push(notice), Ok(()));
     }
     let summary = it.finish();
-    assert_eq!((summary.ruling, summary.valid), (Ruling::Unknown, 0));
+    assert_eq!((summary.ruling, summary.valid), (Verdict::Unknown, 0));
     assert_eq!(summary.undecided[0].reason, "the spec panicked");
 }
 
@@ -172,7 +172,7 @@ fn a_key_that_needs_too_much_is_undecided_and_holds_nothing() {
         }
         assert_eq!((it.held().bytes, it.held().configurations), (0, 0));
         let summary = it.finish();
-        assert_eq!((summary.ruling, summary.valid), (Ruling::Unknown, 0));
+        assert_eq!((summary.ruling, summary.valid), (Verdict::Unknown, 0));
         assert!(summary.undecided[0].reason.starts_with(reason), "{summary:?}");
     }
 }
@@ -189,7 +189,7 @@ fn others_go_on_when_one_key_is_undecided() {
     push_all(&mut it, [start(1, 90, "b", Op::Read), end(1, 91, Ret::Value(Some(7))), retire("b")]);
     assert_eq!(it.violation().and_then(|found| found.key.as_deref()), Some("b"));
     let summary = it.finish();
-    assert_eq!((summary.ruling, summary.keys, summary.valid), (Ruling::Invalid, 2, 0));
+    assert_eq!((summary.ruling, summary.keys, summary.valid), (Verdict::Invalid, 2, 0));
     assert_eq!(summary.undecided[0].key.as_deref(), Some("a"));
 }
 
@@ -216,5 +216,5 @@ fn what_is_held_does_not_grow_with_the_history() {
         most.configurations = most.configurations.max(held.configurations);
     }
     assert!(most.bytes < 4_000 && most.configurations <= 2, "{most:?}");
-    assert_eq!(it.finish().ruling, Ruling::Valid);
+    assert_eq!(it.finish().ruling, Verdict::Valid);
 }

@@ -10,7 +10,7 @@ use crate::online::{Checker, Held, Notice, Refusal};
 use crate::specs::keyed::Keyed;
 use crate::specs::register::{Op, Register, Ret};
 use crate::tests::oracle::is_legal;
-use crate::{Answer, Call, Limits, Ruling, SequentialSpec, Spec};
+use crate::{Answer, Call, Limits, SequentialSpec, Spec, Verdict};
 use std::sync::Arc;
 
 /// An event of the call with this index.
@@ -118,11 +118,11 @@ fn every_prefix_of_small_histories_is_judged_as_every_order_judges_it() {
             if let Some(violation) = checker.violation() {
                 assert!(!legal, "too early, seed {seed}, {violation:?}: {seen:?} {calls:#?}");
             }
-            let said = checker.finish().ruling == Ruling::Valid;
+            let said = checker.finish().ruling == Verdict::Valid;
             assert_eq!(said, legal, "seed {seed}: {seen:?} {calls:#?}");
             let said =
                 run_checker(&WithoutShapes(EMPTY), &without_shapes(&calls), seen).finish().ruling
-                    == Ruling::Valid;
+                    == Verdict::Valid;
             assert_eq!(said, legal, "without shapes, seed {seed}: {seen:?} {calls:#?}");
             prefixes += 1;
             illegal += usize::from(!legal);
@@ -158,7 +158,7 @@ fn larger_histories_are_judged_as_offline_and_not_too_early() {
             }
         }
         let summary = checker.finish();
-        assert_eq!(summary.ruling == Ruling::Valid, legal, "seed {seed}: {calls:#?}");
+        assert_eq!(summary.ruling == Verdict::Valid, legal, "seed {seed}: {calls:#?}");
         assert!(summary.undecided.is_empty());
         illegal += usize::from(!legal);
     }

@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::tests::retype;
-use crate::{Leaves, Needs, Shape};
+use crate::{Postcondition, Precondition, Shape};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Counter(u64);
@@ -70,7 +70,7 @@ fn sums_of_unknown_calls_are_judged_as_every_order_judges_them() {
         let calls = counting(&history(family, draw), draw);
         let order = event_order(&calls, draw);
         let legal = is_legal(&Counter(0), &calls);
-        let said = run_checker(&Counter(0), &calls, &order).finish().ruling == Ruling::Valid;
+        let said = run_checker(&Counter(0), &calls, &order).finish().ruling == Verdict::Valid;
         assert_eq!(said, legal, "seed {seed}: {calls:#?}");
         illegal += usize::from(!legal);
     }
@@ -98,10 +98,10 @@ impl Spec for OnlyWritesDescribed {
     }
     fn shape(op: &Op<u8>, ret: Option<&Ret<u8>>) -> Shape<Self> {
         match Plain::shape(op, ret) {
-            Shape { needs: Needs::Nothing, leaves: Leaves::Always(state) } => {
-                Shape { needs: Needs::Nothing, leaves: Leaves::Always(Self(state)) }
+            Shape { needs: Precondition::Nothing, leaves: Postcondition::Always(state) } => {
+                Shape { needs: Precondition::Nothing, leaves: Postcondition::Always(Self(state)) }
             }
-            _ => Shape { needs: Needs::Unclear, leaves: Leaves::Unclear },
+            _ => Shape { needs: Precondition::Unclear, leaves: Postcondition::Unclear },
         }
     }
 }
@@ -115,7 +115,7 @@ fn what_is_not_understood_may_look_at_anything() {
         let legal = is_legal(&EMPTY, &calls);
         let half: Vec<Call<OnlyWritesDescribed>> = retype(&calls);
         let said = run_checker(&OnlyWritesDescribed(EMPTY), &half, &order).finish().ruling
-            == Ruling::Valid;
+            == Verdict::Valid;
         assert_eq!(said, legal, "seed {seed}: {calls:#?}");
     }
 }

@@ -20,7 +20,7 @@ use crate::records::CallerStats;
 use crate::systems::{FixedAddresses, NodeAddresses};
 use faults::netns::{self, Namespaces};
 use faults::proxy::{AddressBlock, Callers};
-use faults::{Hub, Messages, Network};
+use faults::{Messages, Network};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::io;
@@ -62,8 +62,8 @@ impl FixedNetwork {
         let namespaces =
             Namespaces::start(nodes).map_err(|e| DeployError::Namespaces(e.to_string()));
         let namespaces = Arc::new(namespaces?);
-        let hub =
-            Hub::start_within(&namespaces, peers).map_err(|e| DeployError::Hub(e.to_string()))?;
+        let hub = faults::Proxies::start_within(&namespaces, peers)
+            .map_err(|e| DeployError::Hub(e.to_string()))?;
         let of = |node| (node, fixed_addresses([netns::address(node); 2], peers, client));
         let addresses = namespaces.nodes().map(of).collect();
         let new_socket = |node: NodeId| -> SocketFactory {
@@ -88,7 +88,7 @@ impl FixedNetwork {
         let finder = Arc::new(CallerFinder::start(running).map_err(refused)?);
         let callers: Arc<dyn Callers> = finder.clone();
         let block = AddressBlock::reserve().map_err(refused)?;
-        let hub = Hub::start_shared(nodes, &block, peers, &callers).map_err(|error| {
+        let hub = faults::Proxies::start_shared(nodes, &block, peers, &callers).map_err(|error| {
             let why =
                 "another program that listens at all addresses of this machine may be in the way";
             DeployError::Shared(format!("{error}; {why}"))

@@ -8,7 +8,7 @@ use crate::deployment::settings::Settings;
 use crate::systems::NodeAddresses;
 use faults::message::Relays;
 use faults::proxy::Upstream;
-use faults::{Hub, Link, Messages, Network, NetworkPlan};
+use faults::{Link, Messages, Network, NetworkPlan};
 use history::NodeId;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -18,7 +18,7 @@ const SLOW_NODE_LATENCY: Duration = Duration::from_millis(40);
 
 /// The proxies of a deployment.
 pub(crate) struct Proxies {
-    pub(crate) hub: Hub,
+    pub(crate) hub: faults::Proxies,
     /// Relays between the nodes and the proxies, if the plan has faults that act on individual
     /// messages.
     pub(crate) relays: Option<Relays>,
@@ -27,13 +27,14 @@ pub(crate) struct Proxies {
 impl Proxies {
     /// Starts proxies for nodes that are given a separate address for each peer.
     pub(super) fn for_pairs(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
-        let hub = Hub::start(nodes).map_err(|error| DeployError::Hub(error.to_string()))?;
+        let hub =
+            faults::Proxies::start(nodes).map_err(|error| DeployError::Hub(error.to_string()))?;
         Self::new(hub, nodes, settings)
     }
 
     /// Adds the slow node and the relays that the settings ask for to a running hub.
     pub(super) fn new(
-        hub: Hub,
+        hub: faults::Proxies,
         nodes: &[NodeId],
         settings: &Settings,
     ) -> Result<Self, DeployError> {
@@ -80,7 +81,7 @@ impl Traffic for Proxies {
 
 /// Sets the base network plan for the whole run. Uses its own runtime on a new thread, so it can be
 /// called from both sync and async code.
-fn slow_down(hub: &Hub, plan: NetworkPlan) -> Result<(), DeployError> {
+fn slow_down(hub: &faults::Proxies, plan: NetworkPlan) -> Result<(), DeployError> {
     let ask = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
@@ -95,7 +96,7 @@ fn slow_down(hub: &Hub, plan: NetworkPlan) -> Result<(), DeployError> {
 }
 
 /// Starts a relay in front of every port on which nodes reach each other.
-fn relays(hub: &Hub, nodes: &[NodeId]) -> Result<Relays, DeployError> {
+fn relays(hub: &faults::Proxies, nodes: &[NodeId]) -> Result<Relays, DeployError> {
     let links = nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| Link::new(from, to)));
     let ports = links.filter_map(|link| Some((link, hub.peer_address(link.from, link.to)?)));
     Relays::start(&ports.collect()).map_err(|error| DeployError::Hub(error.to_string()))

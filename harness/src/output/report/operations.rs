@@ -22,7 +22,10 @@ const LANES_LIMIT: usize = 200;
 pub(crate) fn describe(history: &History, operation: &Operation) -> String {
     let text = match workloads::by_name(&history.header.workload) {
         Some(workload) => workload.describe(operation),
-        None => format!("{} {}", operation.f, operation.input),
+        None => match &operation.outcome {
+            Outcome::Ok { value, .. } => format!("{} {} → {value}", operation.f, operation.input),
+            _ => format!("{} {}", operation.f, operation.input),
+        },
     };
     label(&text, TEXT_LIMIT)
 }

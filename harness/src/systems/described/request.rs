@@ -3,9 +3,12 @@
 use serde_json::{Value, json};
 use workloads::{Invocation, KvAnswer, KvOperation};
 
-/// The functions whose `ok` needs no value, besides those of [`KvOperation`].
-const WITHOUT_RESULT: [&str; 7] =
-    ["add", "remove", "enqueue", "transfer", "broadcast", "revoke", "commit_offsets"];
+/// Returns whether the `ok` of a function needs no value.
+fn has_no_result(f: &str) -> bool {
+    let mut workloads = workloads::all().iter();
+    workloads
+        .any(|one| one.functions().contains(&f) && one.properties().without_result.contains(&f))
+}
 
 /// An operation in the client protocol.
 pub(crate) trait Request: Sync {
@@ -76,7 +79,7 @@ impl Request for Invocation {
 
     fn ok(&self, value: Option<&Value>) -> Result<Value, String> {
         match value {
-            _ if WITHOUT_RESULT.contains(&self.f) => Ok(self.value.clone()),
+            _ if has_no_result(self.f) => Ok(self.value.clone()),
             None => Err(format!("has no `value`, and a {} was asked", self.f)),
             // The client builds this list, so a mistake in it says nothing about the system.
             Some(steps) if self.f == "txn" && without_reads(steps) != self.value => {

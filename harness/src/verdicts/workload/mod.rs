@@ -11,7 +11,7 @@ use super::{
     Blocked, Check, Earlier, EventPositions, Facts, OperationRow, OutcomeKind, Step, UnknownKey,
     Verdict, Violation,
 };
-use checker::{Halt, Judgement};
+use checker::{CheckResult, Halt};
 use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -60,12 +60,12 @@ fn judge_with_notation(
     let history = facts.history;
     let judged = judge(workload, history, options)?;
     let notation = match judged.ruling() {
-        Some(checker::Ruling::Valid) if !facts.own_clients => {
+        Some(checker::Verdict::Valid) if !facts.own_clients => {
             let hidden = workloads::misspelled_mismatches(workload, history, options);
             return Ok(hidden.map_or(judged, Judged::Undecided));
         }
-        Some(checker::Ruling::Valid | checker::Ruling::Unknown) => None,
-        Some(checker::Ruling::Invalid) | None => workloads::notation(workload, history),
+        Some(checker::Verdict::Valid | checker::Verdict::Unknown) => None,
+        Some(checker::Verdict::Invalid) | None => workloads::notation(workload, history),
     };
     let Some(notation) = notation else { return Ok(judged) };
     if let Judged::Undecided(mut found) = judged {
@@ -73,7 +73,7 @@ fn judge_with_notation(
         return Ok(Judged::Undecided(found));
     }
     let certain = notation.remainder.and_then(|rest| judge(workload, &rest, options).ok());
-    let certain = certain.filter(|rest| rest.ruling() == Some(checker::Ruling::Invalid));
+    let certain = certain.filter(|rest| rest.ruling() == Some(checker::Verdict::Invalid));
     Ok(certain.unwrap_or(Judged::Undecided(notation.alternatives)))
 }
 
@@ -133,7 +133,7 @@ fn explained(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Ch
 /// The result of judging a history.
 enum Judged {
     /// The history was judged by the specification of the workload.
-    Decided(Judgement),
+    Decided(CheckResult),
     /// The history is invalid only under an assumption, such as the initial value of a key.
     Undecided(Alternatives),
     /// The history was judged by isolation levels.
@@ -142,7 +142,7 @@ enum Judged {
 
 impl Judged {
     /// Returns the ruling, or `None` if it depends on an assumption.
-    fn ruling(&self) -> Option<checker::Ruling> {
+    fn ruling(&self) -> Option<checker::Verdict> {
         match self {
             Self::Decided(judgement) => Some(judgement.ruling),
             Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
@@ -152,7 +152,7 @@ impl Judged {
 }
 
 /// Replaces the checker's generic reason for a stopped search with the caller's reason.
-fn replace_stop_reason(judgement: &mut Judgement, stopped: &dyn Fn() -> String) {
+fn replace_stop_reason(judgement: &mut CheckResult, stopped: &dyn Fn() -> String) {
     for one in judgement.unknown.iter_mut().filter(|one| one.halt == Some(Halt::Stopped)) {
         let why = stopped();
         judgement.message = judgement.message.replace(&one.reason, &why);
@@ -190,7 +190,7 @@ fn downgrade_if_weak(mut check: Check, workload: &dyn Workload, facts: &Facts<'_
 fn render(
     workload: &dyn Workload,
     facts: &Facts<'_>,
-    mut judgement: Judgement,
+    mut judgement: CheckResult,
     stopped: &dyn Fn() -> String,
 ) -> (Check, Vec<checker::Order>) {
     let orders = std::mem::take(&mut judgement.orders);
@@ -223,16 +223,16 @@ fn render(
     (check, orders)
 }
 
-fn ruling(ruling: checker::Ruling) -> Verdict {
+fn ruling(ruling: checker::Verdict) -> Verdict {
     match ruling {
-        checker::Ruling::Valid => Verdict::Valid,
-        checker::Ruling::Invalid => Verdict::Invalid,
-        checker::Ruling::Unknown => Verdict::Unknown,
+        checker::Verdict::Valid => Verdict::Valid,
+        checker::Verdict::Invalid => Verdict::Invalid,
+        checker::Verdict::Unknown => Verdict::Unknown,
     }
 }
 
 /// Returns hints on how to decide the keys that are still undecided.
-fn hints(judgement: &Judgement, workload: &dyn Workload) -> Vec<String> {
+fn hints(judgement: &CheckResult, workload: &dyn Workload) -> Vec<String> {
     let ended_by = |halt| judgement.unknown.iter().any(|one| one.halt == Some(halt));
     let mut hints = Vec::new();
     if ended_by(Halt::Stopped) {

@@ -10,7 +10,7 @@ use crate::builtin::transactions::unwritten_values;
 use crate::decode::{counter::number, counter::sum, elements};
 use crate::promise::{self, answer_and_end, failed, may_have_happened, select};
 use crate::{Datum, MISMATCH, Object};
-use checker::{Judgement, Ruling};
+use checker::{CheckResult, Verdict};
 use history::{History, Name, Operation, Outcome};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -38,7 +38,7 @@ pub(super) enum KeyValues {
 type ExplainingValues = Vec<(Value, bool)>;
 
 /// Finds initial values that explain every violation. Returns `None` if a violation has no such explanation.
-pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<InitialValues> {
+pub(super) fn find(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<InitialValues> {
     if case.workload.check() == "isolation" {
         return of_transactions(case);
     }
@@ -70,12 +70,12 @@ pub(super) fn find(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<I
         }
         judged = case.judge(&rest)?;
         match judged.ruling {
-            Ruling::Valid => break rest,
-            Ruling::Unknown => {
+            Verdict::Valid => break rest,
+            Verdict::Unknown => {
                 decided = false;
                 break rest;
             }
-            Ruling::Invalid => {}
+            Verdict::Invalid => {}
         }
     };
     if let Some((value, sure)) = same_value(case, &explained, &rest) {
@@ -103,8 +103,8 @@ fn of_transactions(case: &InvalidHistory<'_>) -> Option<InitialValues> {
     let mut history = case.history.clone();
     history.header.initial_values.extend(values.clone());
     let ruling = case.judge(&history)?.ruling;
-    let (values, decided) = (KeyValues::ByKey(values), ruling == Ruling::Valid);
-    (ruling != Ruling::Invalid).then_some(InitialValues { values, decided })
+    let (values, decided) = (KeyValues::ByKey(values), ruling == Verdict::Valid);
+    (ruling != Verdict::Invalid).then_some(InitialValues { values, decided })
 }
 
 /// Returns the initial values implied by the first answers on a key. Only these values are tried
@@ -146,9 +146,9 @@ fn same_value(
         if !rest.operations.is_empty() {
             let judged = judge_from(case, rest, value, case.null_may_be_unknown)?;
             match judged {
-                Ruling::Valid => {}
-                Ruling::Unknown => sure = false,
-                Ruling::Invalid => return None,
+                Verdict::Valid => {}
+                Verdict::Unknown => sure = false,
+                Verdict::Invalid => return None,
             }
         }
         Some((value.clone(), sure))
@@ -174,7 +174,7 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
     let is_sound = is_register && !proof.operations.iter().any(is_mismatch);
     let lenient = case.null_may_be_unknown;
     let refuted = |value: &Value| {
-        is_sound && judge_from(case, &proof, value, lenient) == Some(Ruling::Invalid)
+        is_sound && judge_from(case, &proof, value, lenient) == Some(Verdict::Invalid)
     };
     let candidates = candidates.into_iter().filter(|value| !refuted(value));
     candidates
@@ -186,9 +186,9 @@ fn explaining_values(case: &InvalidHistory<'_>, part: &History, proof: &[u64]) -
 /// invalid.
 fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Option<bool> {
     let legal = |ruling| match ruling {
-        Ruling::Valid => Some(true),
-        Ruling::Unknown => Some(false),
-        Ruling::Invalid => None,
+        Verdict::Valid => Some(true),
+        Verdict::Unknown => Some(false),
+        Verdict::Invalid => None,
     };
     if let Some(sure) = judge_from(case, part, start, false).and_then(legal) {
         return Some(sure);
@@ -197,7 +197,7 @@ fn is_valid_from(case: &InvalidHistory<'_>, part: &History, start: &Value) -> Op
     // ignored. But ignoring them may make the history valid by itself. In that case the initial
     // value explains nothing, and accepting it would excuse lost writes.
     let explains_reads = case.null_may_be_unknown
-        && judge_from(case, part, &Value::Null, true) == Some(Ruling::Invalid);
+        && judge_from(case, part, &Value::Null, true) == Some(Verdict::Invalid);
     if !explains_reads || start.is_null() {
         return None;
     }
@@ -210,7 +210,7 @@ fn judge_from(
     part: &History,
     start: &Value,
     null_reads_are_unknown: bool,
-) -> Option<Ruling> {
+) -> Option<Verdict> {
     let mut part = part.clone();
     part.header.initial.clone_from(start);
     part.null_reads_are_unknown = null_reads_are_unknown;

@@ -26,7 +26,7 @@ use crate::promise::{
     answer_and_end, explain_failure, failed, find, part, precedes, shortened, truncated,
 };
 use crate::{JudgeOptions, Object, Workload, by_name};
-use checker::{Judgement, Ruling, Violation};
+use checker::{CheckResult, Verdict, Violation};
 use history::{History, Name, Operation, Order, Process, shell_word};
 use initial_values::{InitialValues, KeyValues};
 use serde_json::{Value, json};
@@ -67,10 +67,10 @@ struct DefaultAssumption {
 pub fn alternatives(
     workload: &dyn Workload,
     history: &History,
-    judgement: &Judgement,
+    judgement: &CheckResult,
     options: &JudgeOptions<'_>,
 ) -> Option<Alternatives> {
-    if judgement.ruling != Ruling::Invalid {
+    if judgement.ruling != Verdict::Invalid {
         return None;
     }
     let options = JudgeOptions { certify: false, ..options.clone() };
@@ -106,7 +106,7 @@ pub fn alternatives(
 /// Checks whether an invalid history may still satisfy the weaker consistency model named in its
 /// header. Only linearizability and strict serializability are checked, so the weaker model may
 /// allow the history, unless some operation is impossible on its own.
-fn weaker_model(case: &InvalidHistory<'_>, judgement: &Judgement) -> Option<Alternatives> {
+fn weaker_model(case: &InvalidHistory<'_>, judgement: &CheckResult) -> Option<Alternatives> {
     let judged = match case.object {
         Object::UnorderedQueue => return None,
         _ if case.workload.check() == "linearizable" => "linearizable",
@@ -150,7 +150,7 @@ fn is_illegal_in_any_order(case: &InvalidHistory<'_>, found: &Violation) -> bool
         operation.start = 0;
         operation.end = operation.end.and(last);
     }
-    case.judge(&history).is_some_and(|judgement| judgement.ruling == Ruling::Invalid)
+    case.judge(&history).is_some_and(|judgement| judgement.ruling == Verdict::Invalid)
 }
 
 /// An invalid history, with everything that is needed to judge parts of it again.
@@ -194,7 +194,7 @@ impl<'a> InvalidHistory<'a> {
     }
 
     /// Judges a history by its workload. Returns `None` if the operations do not fit the workload.
-    fn judge(&self, history: &History) -> Option<Judgement> {
+    fn judge(&self, history: &History) -> Option<CheckResult> {
         judge(self.workload, history, &self.options).ok()
     }
 
@@ -207,7 +207,7 @@ impl<'a> InvalidHistory<'a> {
 /// these values, and the default assumption.
 fn other_initial_values(
     case: &InvalidHistory<'_>,
-    judgement: &Judgement,
+    judgement: &CheckResult,
 ) -> Option<(Assumption, DefaultAssumption)> {
     if case.object == Object::List {
         return None;
@@ -271,14 +271,14 @@ fn is_legal_from(case: &InvalidHistory<'_>, values: &KeyValues) -> bool {
         KeyValues::Same(value) => history.header.initial.clone_from(value),
         KeyValues::ByKey(values) => history.header.initial_values.extend(values.clone()),
     }
-    case.judge(&history).is_none_or(|judgement| judgement.ruling != Ruling::Invalid)
+    case.judge(&history).is_none_or(|judgement| judgement.ruling != Verdict::Invalid)
 }
 
 /// Finds a combination of an initial value and a weaker promise that makes the history valid, if the file states
 /// neither.
 fn other_start_and_promise(
     case: &InvalidHistory<'_>,
-    judgement: &Judgement,
+    judgement: &CheckResult,
 ) -> Option<(Assumption, DefaultAssumption)> {
     if !(case.history.initial_assumed && case.history.workload_assumed) {
         return None;
@@ -321,12 +321,12 @@ fn weaker_promise(
     let judged = weaker.and_then(by_name).map(|weaker| judge(weaker, case.history, &case.options));
     let ruling = judged.and_then(Result::ok).map(|judged| judged.ruling);
     let then = match ruling {
-        Some(Ruling::Valid) if case.object != Object::Queue || has_output(case.history) => {
+        Some(Verdict::Valid) if case.object != Object::Queue || has_output(case.history) => {
             "then it is valid"
         }
         // For sets and counters, `eventual` has already checked this promise. Queues are only
         // checked here.
-        None | Some(Ruling::Invalid) if case.object == Object::Queue => return None,
+        None | Some(Verdict::Invalid) if case.object == Object::Queue => return None,
         _ => "then no violation is known",
     };
     let hint = weaker.map(|name| format!("`--workload {name}{flags}` if {condition} ({then})"));
@@ -344,7 +344,7 @@ fn has_output(history: &History) -> bool {
 }
 
 /// Describes the operations of the smallest counterexample in a sentence.
-fn conflict(case: &InvalidHistory<'_>, judgement: &Judgement, strict: &str) -> String {
+fn conflict(case: &InvalidHistory<'_>, judgement: &CheckResult, strict: &str) -> String {
     let proof = judgement.violations.first().map_or(&[][..], |violation| &violation.operations);
     let name = |index: &u64| {
         let text = case.workload.describe(case.operation(*index)?);

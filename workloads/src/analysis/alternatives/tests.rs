@@ -49,7 +49,7 @@ fn options() -> JudgeOptions<'static> {
     JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false }
 }
 
-fn judge(history: &History) -> (Judgement, Option<Alternatives>) {
+fn judge(history: &History) -> (CheckResult, Option<Alternatives>) {
     let workload = by_name(&history.header.workload).unwrap();
     let judgement = workload.judge(history, &options()).unwrap();
     let found = alternatives(workload, history, &judgement, &options());
@@ -442,7 +442,7 @@ fn compare(
         // initial value.
         history.order = Order::Time;
         let (judgement, found) = judge(&history);
-        if judgement.ruling != Ruling::Invalid {
+        if judgement.ruling != Verdict::Invalid {
             assert_eq!(found, None);
             continue;
         }
@@ -452,7 +452,7 @@ fn compare(
                 let mut history = history.clone();
                 history.header.initial = (*start).clone();
                 let judged = by_name(workload).unwrap().judge(&history, &options()).unwrap();
-                judged.ruling == Ruling::Valid
+                judged.ruling == Verdict::Valid
             })
             .collect();
         let lines: Vec<String> = history.operations.iter().map(shown).collect();

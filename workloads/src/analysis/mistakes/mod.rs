@@ -25,7 +25,7 @@ use crate::promise::{
     truncated,
 };
 use crate::{JudgeOptions, MISMATCH, Object, Properties, Workload};
-use checker::{Judgement, Limits, Ruling, Violation};
+use checker::{CheckResult, Limits, Verdict, Violation};
 use history::{Header, History, Operation, Outcome, Process, value_text};
 use serde_json::Value;
 use std::cell::Cell;
@@ -56,7 +56,7 @@ const STEPS: u64 = 1_000_000;
 pub fn explain(
     workload: &dyn Workload,
     history: &History,
-    judgement: &mut Judgement,
+    judgement: &mut CheckResult,
     options: &JudgeOptions<'_>,
 ) {
     let steps = STEPS.min(options.limits.steps);
@@ -214,10 +214,10 @@ impl Explainer<'_> {
     fn is_sound(&self, history: &History, all: &BTreeSet<u64>, suspects: &BTreeSet<u64>) -> bool {
         let ruling = |operations| self.ruling(&part(history, operations));
         let rest = all.difference(suspects).copied().collect();
-        ruling(&rest) == Some(Ruling::Valid) && ruling(all) == Some(Ruling::Invalid)
+        ruling(&rest) == Some(Verdict::Valid) && ruling(all) == Some(Verdict::Invalid)
     }
 
-    fn ruling(&self, history: &History) -> Option<Ruling> {
+    fn ruling(&self, history: &History) -> Option<Verdict> {
         self.workload.judge(history, &self.options).ok().map(|judgement| judgement.ruling)
     }
 
@@ -311,7 +311,7 @@ impl Explainer<'_> {
             part.operations.extend(failures.iter().copied().cloned());
             part.operations.sort_by_key(|one| one.index);
             make_outcomes_unknown(&mut part.operations, failures);
-            self.ruling(&part) == Some(Ruling::Valid)
+            self.ruling(&part) == Some(Verdict::Valid)
         };
         if failures.is_empty() || !explains(&failures) {
             return Vec::new();

@@ -32,7 +32,7 @@ fn rows(workload: &str, rows: &[Row]) -> History {
     read_jsonl(text.as_bytes()).expect("a history")
 }
 
-fn explained(history: &History) -> Judgement {
+fn explained(history: &History) -> CheckResult {
     let options =
         JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
     let workload = by_name(&history.header.workload).expect("it is listed");

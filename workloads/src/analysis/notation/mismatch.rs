@@ -6,7 +6,7 @@
 use crate::analysis::judge::judge;
 use crate::promise::truncated;
 use crate::{Alternatives, JudgeOptions, MISMATCH, Workload};
-use checker::Ruling;
+use checker::Verdict;
 use history::{History, Name, Operation, Outcome};
 
 /// Judges a valid history again, with each error that resembles `mismatch` taken for one. Returns `None` if there is no
@@ -29,9 +29,9 @@ pub fn misspelled_mismatches(
     }
     let options = JudgeOptions { certify: false, ..options.clone() };
     let otherwise = match judge(workload, &strict, &options).ok()?.ruling {
-        Ruling::Valid => return None,
-        Ruling::Invalid => "illegal",
-        Ruling::Unknown => "undecided",
+        Verdict::Valid => return None,
+        Verdict::Invalid => "illegal",
+        Verdict::Unknown => "undecided",
     };
     let error = truncated(misspelled(first)?.to_string());
     Some(Alternatives {

@@ -3,7 +3,7 @@
 use super::{Notation, misspelled_mismatches, notation};
 use crate::promise::tests::{Line, Line::*, history};
 use crate::{JudgeOptions, by_name};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::Outcome;
 
 fn options() -> JudgeOptions<'static> {
@@ -84,15 +84,15 @@ fn the_other_answers_are_judged_without_the_notation() {
             &[Ok("write", "1", "71"), Ok("write", "2", "72"), Ok("read", "null", read)],
         )
     };
-    assert_eq!(register("2"), Some(Ruling::Valid));
-    assert_eq!(register("1"), Some(Ruling::Invalid));
+    assert_eq!(register("2"), Some(Verdict::Valid));
+    assert_eq!(register("1"), Some(Verdict::Invalid));
     assert_eq!(register("72"), None, "the answer of a write may be its value");
     let lost = [Ok("write", "1", "1"), Ok("read", "null", "[1]"), Ok("read", "null", "null")];
-    assert_eq!(remainder("register", &lost), Some(Ruling::Invalid));
+    assert_eq!(remainder("register", &lost), Some(Verdict::Invalid));
     let (enqueue, empty) = (Ok("enqueue", "1", "1"), Ok("dequeue", "null", r#""empty""#));
     let dequeue = Ok("dequeue", "null", "1");
-    assert_eq!(remainder("queue", &[enqueue, dequeue, empty]), Some(Ruling::Valid));
-    assert_eq!(remainder("queue", &[enqueue, empty, dequeue]), Some(Ruling::Invalid));
+    assert_eq!(remainder("queue", &[enqueue, dequeue, empty]), Some(Verdict::Valid));
+    assert_eq!(remainder("queue", &[enqueue, empty, dequeue]), Some(Verdict::Invalid));
 }
 
 #[test]

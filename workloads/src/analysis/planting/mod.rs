@@ -15,7 +15,7 @@ use crate::analysis::judge::judge;
 use crate::generator::random::Random;
 use crate::promise::select;
 use crate::{JudgeOptions, Workload, alternatives};
-use checker::Ruling;
+use checker::Verdict;
 use edits::{Edit, EditLocation};
 use history::{History, Outcome};
 
@@ -98,7 +98,7 @@ fn is_caught(
         }
     }
     judge(workload, &copy, options).is_ok_and(|judged| {
-        judged.ruling == Ruling::Invalid
+        judged.ruling == Verdict::Invalid
             && alternatives(workload, &copy, &judged, options).is_none()
     })
 }

@@ -22,7 +22,7 @@ use crate::promise::{
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation, value_text};
 use reads::{Balances, account_name, balances};
 use serde_json::Value;
@@ -140,7 +140,7 @@ impl Workload for Bank {
         clients::first_balances()
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
         let initial = match &opening_balances(history) {
             Value::Null => None,
             value => Some(balances(value, value.is_array()).map_err(|why| {

@@ -15,7 +15,7 @@ use crate::client::store::{self, Store, StoreProgram, StoreStep};
 use crate::promise::{answer_and_end, shortened};
 use crate::properties::{AnswerSource, Properties};
 use crate::{ClientError, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ impl Workload for Kafka {
         Duration::from_secs(3)
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
         let logs = match history.operations.iter().any(steps::has_steps) {
             true => steps::decode(&history.operations)?,
             false => decode::LogHistory::decode(&history.operations)?,

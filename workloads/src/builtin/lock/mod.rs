@@ -23,7 +23,7 @@ use crate::promise::{WorkloadVerdict, part};
 use crate::properties::{AnswerSource, Culprit, Properties};
 use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode};
 use checker::specs::lock::Lock;
-use checker::{Judgement, Ruling};
+use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
 use operation::LockOperation;
 
@@ -74,7 +74,7 @@ impl Workload for Locks {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         if operation::have_leases(&history.operations) {
             return judge_with_leases(history, options);
         }
@@ -93,11 +93,11 @@ impl Workload for Locks {
 fn judge_with_leases(
     history: &History,
     options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
+) -> Result<CheckResult, DecodeError> {
     let decoded = history.operations.iter().map(LockOperation::decode);
     let operations = decoded.collect::<Result<Vec<_>, _>>()?;
-    let locks = Judgement::from(tenures::judge(&operations));
-    if locks.ruling == Ruling::Invalid {
+    let locks = CheckResult::from(tenures::judge(&operations));
+    if locks.ruling == Verdict::Invalid {
         return Ok(locks);
     }
     let accesses: Vec<Operation> =
@@ -105,13 +105,13 @@ fn judge_with_leases(
     let values = Registers::Unique.judge(&part(history, accesses.iter()), options)?;
     // Check for unissued tokens last. Counterexamples of the other rules omit acquires, so their tokens would look
     // unissued.
-    if values.ruling != Ruling::Invalid
+    if values.ruling != Verdict::Invalid
         && let Some(found) =
             fencing::late_write(&operations).or_else(|| fencing::unissued_token(&operations))
     {
         return Ok(WorkloadVerdict::Invalid(vec![found]).into());
     }
-    Ok(if accesses.is_empty() || values.ruling == Ruling::Valid { locks } else { values })
+    Ok(if accesses.is_empty() || values.ruling == Verdict::Valid { locks } else { values })
 }
 
 #[cfg(test)]

@@ -7,17 +7,17 @@ use crate::decode::IMPOSSIBLE;
 use crate::promise::direct_violation;
 use crate::{IsolationResult, LevelVerdict, TransactionProof};
 use checker::transactions::{Cases, DataType, KeyId, Level, Report, TxnId, Undecided, ValueId};
-use checker::{Halt, Judgement, Ruling, UnknownKey, Violation};
+use checker::{CheckResult, Halt, UnknownKey, Verdict, Violation};
 use history::Operation;
 
 impl IsolationResult {
     /// Replaces the verdict with the result of the general search for a strictly serializable
     /// order.
-    pub(super) fn decide_strict(&mut self, judgement: Judgement) {
+    pub(super) fn decide_strict(&mut self, judgement: CheckResult) {
         let strict = Level::StrictSerializable.name();
         for found in &mut self.levels {
-            let is_decided = judgement.ruling == Ruling::Valid
-                || judgement.ruling == Ruling::Invalid && found.level == strict;
+            let is_decided = judgement.ruling == Verdict::Valid
+                || judgement.ruling == Verdict::Invalid && found.level == strict;
             if is_decided {
                 found.ruling = judgement.ruling;
                 found.reason = None;
@@ -47,25 +47,29 @@ impl IsolationResult {
     ) {
         let judgement = &mut self.judgement;
         judgement.message = match judgement.ruling {
-            Ruling::Invalid => format!("{message}; {}", judgement.message),
-            Ruling::Valid | Ruling::Unknown => message.to_owned(),
+            Verdict::Invalid => format!("{message}; {}", judgement.message),
+            Verdict::Valid | Verdict::Unknown => message.to_owned(),
         };
-        judgement.ruling = Ruling::Invalid;
+        judgement.ruling = Verdict::Invalid;
         judgement.valid = 0;
         judgement.unknown.clear();
         let (violations, proofs): (Vec<_>, Vec<_>) = violations.into_iter().unzip();
         self.proofs.splice(0..0, proofs);
         judgement.violations.splice(0..0, violations);
         for found in &mut self.levels {
-            found.ruling = Ruling::Invalid;
+            found.ruling = Verdict::Invalid;
             found.reason = Some(reason.to_owned());
         }
     }
 
     /// Replaces the verdict with unknown, because it depends on something that the file does not say.
     pub(super) fn leave_undecided(&mut self, message: String) {
-        self.judgement =
-            Judgement { ruling: Ruling::Unknown, message, partitions: 1, ..Judgement::default() };
+        self.judgement = CheckResult {
+            ruling: Verdict::Unknown,
+            message,
+            partitions: 1,
+            ..CheckResult::default()
+        };
         self.proofs.clear();
         self.levels.clear();
     }
@@ -87,16 +91,16 @@ pub(super) struct Findings<'a> {
 
 impl Findings<'_> {
     /// Returns the ruling on a level that was checked, with the reason if it is not valid.
-    fn ruling(&self, level: Level) -> (Ruling, Option<String>) {
+    fn ruling(&self, level: Level) -> (Verdict, Option<String>) {
         let Some(found) = self.report.levels.iter().find(|found| found.level == level) else {
-            return (Ruling::Unknown, None);
+            return (Verdict::Unknown, None);
         };
-        if let (Ruling::Unknown, None, Some((key, value))) =
+        if let (Verdict::Unknown, None, Some((key, value))) =
             (found.ruling, found.undecided, self.rewritten_initial)
         {
             let (key, value) = (self.names.key_text(key), self.names.value_text(value));
             let reason = format!("{value}, the initial value of {key}, was also written to {key}");
-            return (Ruling::Unknown, Some(reason));
+            return (Verdict::Unknown, Some(reason));
         }
         let anomaly = found.anomaly.and_then(|place| self.report.anomalies.get(place));
         let reason = anomaly.map(|anomaly| anomaly.name());
@@ -142,38 +146,38 @@ impl Findings<'_> {
         let levels = if is_stated { Vec::new() } else { self.levels() };
         let (ruling, message) = self.verdict(&promise);
         let (violations, proofs) = match ruling {
-            Ruling::Invalid => self.violations(&promise),
-            Ruling::Unknown | Ruling::Valid => (Vec::new(), Vec::new()),
+            Verdict::Invalid => self.violations(&promise),
+            Verdict::Unknown | Verdict::Valid => (Vec::new(), Vec::new()),
         };
-        let unknown = (ruling == Ruling::Unknown).then(|| self.unknown(promise.sufficient));
-        let judgement = Judgement {
+        let unknown = (ruling == Verdict::Unknown).then(|| self.unknown(promise.sufficient));
+        let judgement = CheckResult {
             ruling,
             message,
             partitions: 1,
-            valid: usize::from(ruling == Ruling::Valid),
+            valid: usize::from(ruling == Verdict::Valid),
             violations,
             unknown: unknown.flatten().into_iter().collect(),
-            ..Judgement::default()
+            ..CheckResult::default()
         };
         IsolationResult { judgement, proofs, promise: promise.name, levels }
     }
 
-    fn verdict(&self, promise: &Promise) -> (Ruling, String) {
+    fn verdict(&self, promise: &Promise) -> (Verdict, String) {
         let name = &promise.name;
         let (sufficient, reason) = self.ruling(promise.sufficient);
         let anomaly = self.report.anomalies.iter().find(|one| promise.forbids(one, self.cases));
         let reason = reason.unwrap_or_default();
         match (sufficient, anomaly) {
             _ if promise.is_kept(self.report) => {
-                (Ruling::Valid, format!("the transactions are {name}"))
+                (Verdict::Valid, format!("the transactions are {name}"))
             }
-            (_, Some(anomaly)) => (Ruling::Invalid, format!("not {name}: {}", anomaly.name())),
-            (Ruling::Valid | Ruling::Unknown, _) => (Ruling::Unknown, reason),
-            (Ruling::Invalid, _) => {
+            (_, Some(anomaly)) => (Verdict::Invalid, format!("not {name}: {}", anomaly.name())),
+            (Verdict::Valid | Verdict::Unknown, _) => (Verdict::Unknown, reason),
+            (Verdict::Invalid, _) => {
                 let level = promise.sufficient;
                 let message =
                     format!("{name} is not judged, and the stronger {level} is violated: {reason}");
-                (Ruling::Unknown, message)
+                (Verdict::Unknown, message)
             }
         }
     }

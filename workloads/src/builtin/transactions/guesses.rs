@@ -12,7 +12,7 @@ use super::judge::judge_collected;
 use super::order::{Reordered, reordered};
 use crate::TransactionVerdict;
 use crate::{DecodeError, JudgeOptions};
-use checker::Ruling;
+use checker::Verdict;
 use checker::transactions::DataType;
 use history::History;
 
@@ -63,7 +63,7 @@ fn judge_from_any_start(
     let data_type = workload.data_type();
     let (plain, may_start_otherwise) = judge_collected(workload, history, &collected, options)?;
     drop(collected);
-    if plain.isolation.judgement.ruling != Ruling::Invalid {
+    if plain.isolation.judgement.ruling != Verdict::Invalid {
         return Ok(plain);
     }
     let start = may_start_otherwise.then(|| initial::start(data_type, history)).flatten();
@@ -74,7 +74,7 @@ fn judge_from_any_start(
     let (mut verdict, _) =
         judge_collected(workload, &history, &collect(data_type, &history)?, options)?;
     match (verdict.isolation.judgement.ruling, data_type) {
-        (Ruling::Invalid, _) => verdict.warnings.push(format!(
+        (Verdict::Invalid, _) => verdict.warnings.push(format!(
             "the file does not say what the keys held at first; the verdict assumes that {assumption}, as the reads \
              suggest"
         )),
@@ -97,7 +97,7 @@ fn judge_excerpt(
 ) -> Result<TransactionVerdict, DecodeError> {
     let collected = collect(workload.data_type(), whole)?;
     let (mut verdict, _) = judge_collected(workload, whole, &collected, options)?;
-    if verdict.isolation.judgement.ruling == Ruling::Invalid {
+    if verdict.isolation.judgement.ruling == Verdict::Invalid {
         let warning = "some values were read that no transaction in the file wrote; the verdict assumes that the file \
                        is an excerpt, and that their writers were left out";
         verdict.warnings.push(warning.to_owned());

@@ -11,7 +11,7 @@ use crate::decode::{self, append};
 use crate::{DecodeError, JudgeOptions};
 use checker::specs::list;
 use checker::transactions::{Cases, DataType, Level, Report, TxnId, Undecided, check_with_cases};
-use checker::{Judgement, Ruling};
+use checker::{CheckResult, Verdict};
 use history::{Header, History, Order};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -66,7 +66,7 @@ pub(super) fn judge_collected(
         operation: &|txn| history.operations.get(txn as usize),
     };
     let mut judged = findings.judgement(to_check);
-    if is_primary_judged && judged.judgement.ruling == Ruling::Valid {
+    if is_primary_judged && judged.judgement.ruling == Verdict::Valid {
         judged.judgement.message += ", and reads on replicas are read-atomic";
     }
     let is_ambiguous = is_ambiguous(&report, promised);
@@ -74,7 +74,7 @@ pub(super) fn judge_collected(
         && promised == Level::StrictSerializable
         && (options.certify || is_ambiguous);
     let searched = needs_search.then(|| search(history, options)).transpose()?;
-    match searched.filter(|found| is_ambiguous || found.ruling != Ruling::Unknown) {
+    match searched.filter(|found| is_ambiguous || found.ruling != Verdict::Unknown) {
         Some(judgement) => judged.decide_strict(judgement),
         None => judged.add_impossible(&collected.impossible),
     }
@@ -113,7 +113,7 @@ fn stated(level: Level, header: &Header) -> LevelsToCheck {
 
 /// Returns whether a level that implies `level` is known to hold.
 fn holds(report: &Report, level: Level) -> bool {
-    report.levels.iter().any(|found| found.ruling == Ruling::Valid && found.level.implies(level))
+    report.levels.iter().any(|found| found.ruling == Verdict::Valid && found.level.implies(level))
 }
 
 /// Checks the levels, and looks for lost writes.
@@ -156,18 +156,18 @@ fn check_rewritten(
         Ok(check_with_cases(&collected.transactions, levels, options.limits, options.stop))
     };
     let (mut report, cases) = check_with(Attribution::Unknown, levels)?;
-    let valid = report.levels.iter().filter(|found| found.ruling == Ruling::Valid);
+    let valid = report.levels.iter().filter(|found| found.ruling == Verdict::Valid);
     let mut open: Vec<Level> = valid.map(|found| found.level).collect();
     for guess in
         [Attribution::WrittenOnceBegun, Attribution::WrittenOnceEnded, Attribution::Initial]
     {
         if !open.is_empty() {
             let found = check_with(guess, &open)?.0.levels.into_iter();
-            open = found.filter(|one| one.ruling != Ruling::Valid).map(|one| one.level).collect();
+            open = found.filter(|one| one.ruling != Verdict::Valid).map(|one| one.level).collect();
         }
     }
     for found in report.levels.iter_mut().filter(|found| open.contains(&found.level)) {
-        found.ruling = Ruling::Unknown;
+        found.ruling = Verdict::Unknown;
     }
     Ok((report, cases))
 }
@@ -181,7 +181,7 @@ fn is_ambiguous(report: &Report, level: Level) -> bool {
 
 /// Searches for a strictly serializable order. Unlike the dependency check, this can decide
 /// histories in which a value was appended twice.
-fn search(history: &History, options: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
+fn search(history: &History, options: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
     let lists = append::ListDecoder::of(&history.operations);
     decode::judge(&lists, &list::Transactions(BTreeMap::new()), history, options)
 }

@@ -52,7 +52,7 @@ use crate::{
     TransactionVerdict, Workload,
 };
 use checker::transactions::{DataType, Level};
-use checker::{Judgement, Limits, Ruling};
+use checker::{CheckResult, Limits, Verdict};
 use history::{History, Nanos, NodeId, Operation};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -169,7 +169,7 @@ impl Workload for Transactions {
         &self,
         history: &History,
         options: &JudgeOptions<'_>,
-    ) -> Result<Judgement, DecodeError> {
+    ) -> Result<CheckResult, DecodeError> {
         guesses::judge(*self, history, options).map(|verdict| verdict.isolation.judgement)
     }
 
@@ -204,7 +204,7 @@ impl Workload for Transactions {
         readings.iter().chain([history]).find_map(|history| {
             let part = excerpt::excerpt(self.data_type(), history, operations)?;
             // A violation that the general search found may depend on the values of other transactions.
-            (self.judge(&part, &options).ok()?.ruling == Ruling::Invalid).then_some(part)
+            (self.judge(&part, &options).ok()?.ruling == Verdict::Invalid).then_some(part)
         })
     }
 

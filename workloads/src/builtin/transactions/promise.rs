@@ -1,6 +1,6 @@
 //! The isolation level that a system promises.
 
-use checker::Ruling;
+use checker::Verdict;
 use checker::transactions::{Anomaly, AnomalyKind, Cases, Level, Proof, Reason, Report};
 use history::Header;
 
@@ -78,7 +78,7 @@ impl Promise {
 
     /// Returns whether a level holds that implies the model.
     pub(super) fn is_kept(&self, report: &Report) -> bool {
-        let mut valid = report.levels.iter().filter(|found| found.ruling == Ruling::Valid);
+        let mut valid = report.levels.iter().filter(|found| found.ruling == Verdict::Valid);
         valid.any(|found| found.level == self.sufficient || Some(found.level) == self.alternative)
     }
 

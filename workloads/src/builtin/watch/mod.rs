@@ -18,7 +18,7 @@ use crate::{
     Caller, ClientError, Completion, DecodeError, Generator, Invocation, JudgeOptions, Settings,
     Workload,
 };
-use checker::Judgement;
+use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -81,8 +81,8 @@ impl Workload for Watches {
         Some(|store, invocation| Box::pin(perform(store, invocation)))
     }
 
-    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<Judgement, DecodeError> {
-        deliveries::judge(&history.operations).map(Judgement::from)
+    fn judge(&self, history: &History, _: &JudgeOptions<'_>) -> Result<CheckResult, DecodeError> {
+        deliveries::judge(&history.operations).map(CheckResult::from)
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -4,7 +4,7 @@
 //! The states of each key are numbered in the order in which the search finds them. The combined
 //! state is one number per key.
 
-use checker::{Answer, Call, Leaves, Needs, SequentialSpec, Shape, Spec};
+use checker::{Answer, Call, Postcondition, Precondition, SequentialSpec, Shape, Spec};
 use std::collections::HashMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -62,8 +62,8 @@ impl<S: Spec + 'static> Key<S> {
         let op = OnKey {
             index: call.index,
             place,
-            is_always_possible: needs == Needs::Nothing,
-            changes_nothing: leaves == Leaves::Unchanged,
+            is_always_possible: needs == Precondition::Nothing,
+            changes_nothing: leaves == Postcondition::Unchanged,
             step: Arc::new(TypedOperation { key: self.clone(), op: call.op, ret }),
         };
         let answer = call.answer.map(|answer| Answer { end: answer.end, ret: true });
@@ -161,8 +161,16 @@ impl Spec for AllKeys {
 
     fn shape(on: &OnKey, _ret: Option<&bool>) -> Shape<Self> {
         Shape {
-            needs: if on.is_always_possible { Needs::Nothing } else { Needs::Unclear },
-            leaves: if on.changes_nothing { Leaves::Unchanged } else { Leaves::Unclear },
+            needs: if on.is_always_possible {
+                Precondition::Nothing
+            } else {
+                Precondition::Unclear
+            },
+            leaves: if on.changes_nothing {
+                Postcondition::Unchanged
+            } else {
+                Postcondition::Unclear
+            },
         }
     }
 }

@@ -25,7 +25,7 @@ use super::Decode;
 use super::keys::{KeyPositions, KeyedHistory, Spans};
 use crate::{DecodeError, JudgeOptions};
 use all_keys::{AllKeys, Key, KeyStates};
-use checker::{Judgement, Limits, Ruling, Span, linearizable};
+use checker::{CheckResult, Limits, Span, Verdict, linearizable};
 use history::{History, Operation, Order, Process};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -78,24 +78,24 @@ pub(super) fn judge<D: Decode>(
     parts: &[KeyPositions],
     spans: &Spans,
     options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
+) -> Result<CheckResult, DecodeError> {
     let steps = options.limits.steps.min(MAX_STEPS);
     let few = JudgeOptions { limits: Limits { steps, ..options.limits }, ..*options };
     let judgement = keys.judge(parts.to_vec(), Some(spans), &few)?;
-    if judgement.ruling == Ruling::Valid {
+    if judgement.ruling == Verdict::Valid {
         return Ok(judgement);
     }
     let ordered = JudgeOptions { certify: true, ..*options };
     let mut judgement = keys.judge(parts.to_vec(), None, &ordered)?;
-    if judgement.ruling == Ruling::Valid && !merge::can_merge(&judgement.orders, keys.operations())
+    if judgement.ruling == Verdict::Valid && !merge::can_merge(&judgement.orders, keys.operations())
     {
         let together = judge_together(keys, parts, &few)?;
         match together.ruling {
-            Ruling::Valid => {
+            Verdict::Valid => {
                 judgement = with_orders(judgement, parts, &together, keys.operations())
             }
-            Ruling::Unknown => return Ok(together),
-            Ruling::Invalid => return fewest_keys(keys, parts.to_vec(), together, &few),
+            Verdict::Unknown => return Ok(together),
+            Verdict::Invalid => return fewest_keys(keys, parts.to_vec(), together, &few),
         }
     }
     if !options.certify {
@@ -109,9 +109,9 @@ pub(super) fn judge<D: Decode>(
 fn fewest_keys<D: Decode>(
     keys: &KeyedHistory<'_, D>,
     mut parts: Vec<KeyPositions>,
-    mut judgement: Judgement,
+    mut judgement: CheckResult,
     options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
+) -> Result<CheckResult, DecodeError> {
     let mut removed = parts.len() / 2;
     while removed > 0 {
         let mut at = 0;
@@ -119,7 +119,7 @@ fn fewest_keys<D: Decode>(
             let mut fewer = parts.clone();
             fewer.drain(at..parts.len().min(at + removed));
             let without = judge_together(keys, &fewer, options)?;
-            if without.ruling == Ruling::Invalid {
+            if without.ruling == Verdict::Invalid {
                 (parts, judgement) = (fewer, without);
             } else {
                 at += removed;
@@ -135,7 +135,7 @@ fn judge_together<D: Decode>(
     keys: &KeyedHistory<'_, D>,
     parts: &[KeyPositions],
     options: &JudgeOptions<'_>,
-) -> Result<Judgement, DecodeError> {
+) -> Result<CheckResult, DecodeError> {
     let mut judgement = keys.check(options, |options, found| {
         let mut calls = Vec::new();
         let mut states = Vec::new();
@@ -156,11 +156,11 @@ fn judge_together<D: Decode>(
 
 /// Replaces each key's linearization with the projection of the joint linearization onto that key.
 fn with_orders(
-    mut judgement: Judgement,
+    mut judgement: CheckResult,
     parts: &[KeyPositions],
-    together: &Judgement,
+    together: &CheckResult,
     operations: &[Operation],
-) -> Judgement {
+) -> CheckResult {
     let Some(common) = together.orders.first() else { return judgement };
     let mut keys = HashMap::new();
     for part in parts {
@@ -177,10 +177,10 @@ fn with_orders(
 mod tests {
     use crate::JudgeOptions;
     use crate::by_name;
-    use checker::{Judgement, Limits, Ruling};
+    use checker::{CheckResult, Limits, Verdict};
 
     /// Judges operations that all start and end at time 1. Each operation is given as (process, function, key, value).
-    fn judge(operations: &[(u64, &str, &str, &str)]) -> Judgement {
+    fn judge(operations: &[(u64, &str, &str, &str)]) -> CheckResult {
         let mut text = String::from("{\"history\":1,\"workload\":\"kv\",\"initial\":0}\n");
         for (place, (process, f, key, value)) in operations.iter().enumerate() {
             for kind in ["invoke", "ok"] {
@@ -206,7 +206,7 @@ mod tests {
             (2, "write", "y", "1"),
             (2, "read", "x", "0"),
         ]);
-        assert_eq!(judgement.ruling, Ruling::Invalid);
+        assert_eq!(judgement.ruling, Verdict::Invalid);
         assert_eq!(judgement.violations[0].operations, [0, 2, 4, 6]);
         let text = judgement.violations[0].sentences.join("\n");
         assert!(text.contains("x: write 1"), "{text}");
@@ -221,7 +221,7 @@ mod tests {
             (2, "read", "x", "0"),
             (2, "write", "y", "1"),
         ]);
-        assert_eq!(judgement.ruling, Ruling::Valid);
+        assert_eq!(judgement.ruling, Verdict::Valid);
         let orders: Vec<_> = judgement.orders.iter().map(|order| &order.operations[..]).collect();
         assert_eq!(orders, [[4, 0], [6, 2]]);
     }
@@ -236,7 +236,7 @@ mod tests {
             (2, "write", "y", "1"),
             (2, "read", "x", "0"),
         ]);
-        assert_eq!(judgement.ruling, Ruling::Invalid);
+        assert_eq!(judgement.ruling, Verdict::Invalid);
         assert_eq!(judgement.violations[0].operations, [4, 6, 8, 10]);
         assert!(judgement.violations[0].steps.iter().all(|step| !step.before.contains('z')));
     }

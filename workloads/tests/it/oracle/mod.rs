@@ -15,7 +15,7 @@ mod random;
 mod record;
 mod search;
 
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use random::Random;
 use record::{RecordedHistory, record};
 use workloads::{JudgeOptions, by_name};
@@ -44,17 +44,17 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
             panic!("{workload}, seed {seed}: refused, {error}\n{text}");
         });
         let expected = truth(&recorded).map(|legal| match legal {
-            true => Ruling::Valid,
-            false => Ruling::Invalid,
+            true => Verdict::Valid,
+            false => Verdict::Invalid,
         });
         match expected {
             Some(expected) => {
                 assert_eq!(ruling, expected, "{workload}, seed {seed}\n{text}");
             }
-            None => assert_ne!(ruling, Ruling::Invalid, "{workload}, seed {seed}\n{text}"),
+            None => assert_ne!(ruling, Verdict::Invalid, "{workload}, seed {seed}\n{text}"),
         }
         seen[match expected {
-            Some(Ruling::Valid) => 0,
+            Some(Verdict::Valid) => 0,
             Some(_) => 1,
             None => 2,
         }] += 1;
@@ -65,7 +65,7 @@ fn compare(workload: &str, record: fn(&mut Random) -> RecordedHistory, truth: Tr
     format!("{workload}: {legal} legal, {illegal} illegal, {open} left open, no difference")
 }
 
-fn ruling(workload: &str, text: &str) -> Result<Ruling, String> {
+fn ruling(workload: &str, text: &str) -> Result<Verdict, String> {
     let history = history::read_jsonl(text.as_bytes()).map_err(|error| error.to_string())?;
     let (limits, stop) = (Limits::default(), &|| false);
     let options = JudgeOptions { limits, stop, threads: 1, certify: false };

@@ -1,11 +1,11 @@
 //! Tests that a workload honours the initial values of single keys, or refuses them.
 
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use serde_json::{Value, json};
 use workloads::{JudgeOptions, by_name};
 
 /// Judges one successful operation on a key `a` with the given initial value.
-fn ruling(workload: &str, initial: &Value, f: &str, answer: &Value) -> Result<Ruling, String> {
+fn ruling(workload: &str, initial: &Value, f: &str, answer: &Value) -> Result<Verdict, String> {
     let input = if f == "txn" { json!([["r", "a", null]]) } else { Value::Null };
     let event = |index: u64, kind: &str, value: &Value| json!({"index": index, "time": index, "process": 0, "type": kind, "f": f, "key": "a", "value": value});
     let header = json!({"history": 2, "workload": workload, "initial_values": {"a": initial}});
@@ -26,15 +26,15 @@ fn queues_and_accounts_start_with_their_own_values() {
         ("bank", json!(10), "read", json!({"a": 9, "b": 5}), json!({"a": 9})),
         ("bank", json!(10), "read", json!({"a": 10}), json!({"a": 5})),
     ] {
-        assert_eq!(ruling(workload, &initial, f, &right), Ok(Ruling::Valid), "{workload}");
-        assert_eq!(ruling(workload, &initial, f, &wrong), Ok(Ruling::Invalid), "{workload}");
+        assert_eq!(ruling(workload, &initial, f, &right), Ok(Verdict::Valid), "{workload}");
+        assert_eq!(ruling(workload, &initial, f, &wrong), Ok(Verdict::Invalid), "{workload}");
     }
 }
 
 #[test]
 fn lists_of_transactions_must_start_empty() {
     let read = json!([["r", "a", []]]);
-    assert_eq!(ruling("append", &json!([]), "txn", &read), Ok(Ruling::Valid));
+    assert_eq!(ruling("append", &json!([]), "txn", &read), Ok(Verdict::Valid));
     let error = ruling("append", &json!([1]), "txn", &read).expect_err("it is refused");
     assert!(error.contains("must start empty"), "{error}");
 }

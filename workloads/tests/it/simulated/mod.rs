@@ -8,7 +8,7 @@ mod initial_values;
 mod programs;
 mod store;
 
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -144,7 +144,7 @@ fn simulate(workload: &dyn Workload, seed: u64, operations: usize) -> Vec<Event>
     events
 }
 
-fn ruling(workload: &dyn Workload, events: Vec<Event>) -> Ruling {
+fn ruling(workload: &dyn Workload, events: Vec<Event>) -> Verdict {
     let header = Header::new(workload.name());
     let history = History::from_events(header, events, Order::Time).expect("well formed");
     let options =
@@ -157,7 +157,7 @@ fn a_correct_store_is_valid() {
     for workload in runnable() {
         for seed in 0..60 {
             let events = simulate(workload, seed, 250);
-            assert_eq!(ruling(workload, events), Ruling::Valid, "{} seed {seed}", workload.name());
+            assert_eq!(ruling(workload, events), Verdict::Valid, "{} seed {seed}", workload.name());
         }
     }
 }
@@ -175,7 +175,7 @@ fn a_value_nobody_wrote_is_invalid() {
             let reads = reads(&events);
             let at = reads[usize::try_from(seed).expect("small") % reads.len()];
             events[at].value = json!(-1);
-            assert_eq!(ruling(workload, events), Ruling::Invalid, "{} {seed}", workload.name());
+            assert_eq!(ruling(workload, events), Verdict::Invalid, "{} {seed}", workload.name());
         }
     }
 }
@@ -198,7 +198,7 @@ fn stale_answers_are_mostly_invalid() {
             let Some(stale) = stale else { continue };
             events[stale].value = old.value;
             tried += 1;
-            found += u32::from(ruling(workload, events) == Ruling::Invalid);
+            found += u32::from(ruling(workload, events) == Verdict::Invalid);
         }
         assert!(tried >= 30, "{}: only {tried} tried", workload.name());
         assert!(found * 10 >= tried * 6, "{}: {found} of {tried}", workload.name());

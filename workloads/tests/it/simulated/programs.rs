@@ -2,7 +2,7 @@
 //! automatically.
 
 use super::store::{Defect, MemoryClient, StoreState};
-use checker::{Judgement, Limits, Ruling};
+use checker::{CheckResult, Limits, Verdict};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -109,7 +109,7 @@ impl SimulatedRun {
             .expect("well formed")
     }
 
-    fn judge(&self) -> Judgement {
+    fn judge(&self) -> CheckResult {
         let options =
             JudgeOptions { limits: Limits::default(), stop: &|| false, threads: 1, certify: false };
         self.workload.judge(&self.history(), &options).expect("operations of the workload")
@@ -133,7 +133,7 @@ fn every_workload_is_valid_on_a_correct_store() {
             let (name, judgement) = (workload.name(), run.judge());
             assert_eq!(
                 judgement.ruling,
-                Ruling::Valid,
+                Verdict::Valid,
                 "{name}, seed {seed}: {}",
                 judgement.message
             );
@@ -161,7 +161,7 @@ fn each_defect_is_found_before_the_end_by_the_workloads_for_it() {
         for name in names.split(' ') {
             let run =
                 SimulatedRun::play(workloads::by_name(name).expect("listed"), 2, Some(defect));
-            assert_eq!(run.judge().ruling, Ruling::Invalid, "{name} with {defect:?}");
+            assert_eq!(run.judge().ruling, Verdict::Invalid, "{name} with {defect:?}");
             assert!(run.fails_fast(), "{name} with {defect:?}");
         }
     }

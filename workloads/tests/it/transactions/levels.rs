@@ -1,7 +1,7 @@
 //! Which levels hold, and which one decides the verdict.
 
 use super::{Txn, history, judge, ruling};
-use checker::Ruling;
+use checker::Verdict;
 
 /// Write skew: each of two transactions reads the key that the other then writes.
 const WRITE_SKEW: [Txn; 3] = [
@@ -13,11 +13,11 @@ const WRITE_SKEW: [Txn; 3] = [
 #[test]
 fn without_a_promise_all_levels_are_judged() {
     let judged = judge(&history("append", "", &WRITE_SKEW));
-    assert_eq!(judged.judgement.ruling, Ruling::Invalid);
+    assert_eq!(judged.judgement.ruling, Verdict::Invalid);
     assert_eq!(judged.promise, "strict-serializable");
     assert_eq!(judged.strongest(), Some("strong-snapshot-isolation"));
-    assert_eq!(ruling(&judged, "serializable"), Ruling::Invalid);
-    assert_eq!(ruling(&judged, "snapshot-isolation"), Ruling::Valid);
+    assert_eq!(ruling(&judged, "serializable"), Verdict::Invalid);
+    assert_eq!(ruling(&judged, "snapshot-isolation"), Verdict::Valid);
     let reason = |level| judged.levels.iter().find(|found| found.level == level)?.reason.clone();
     assert_eq!(reason("serializable").as_deref(), Some("G2-item"));
 }
@@ -25,11 +25,11 @@ fn without_a_promise_all_levels_are_judged() {
 #[test]
 fn the_promise_of_the_header_decides() {
     for (promise, expected) in [
-        ("snapshot-isolation", Ruling::Valid),
-        ("serializable", Ruling::Invalid),
-        ("linearizable", Ruling::Invalid),
-        ("monotonic-atomic-view", Ruling::Valid),
-        ("pram", Ruling::Valid),
+        ("snapshot-isolation", Verdict::Valid),
+        ("serializable", Verdict::Invalid),
+        ("linearizable", Verdict::Invalid),
+        ("monotonic-atomic-view", Verdict::Valid),
+        ("pram", Verdict::Valid),
     ] {
         let header = format!(",\"consistency\":\"{promise}\"");
         let judged = judge(&history("append", &header, &WRITE_SKEW));
@@ -56,7 +56,7 @@ const MISSED_CAUSE: [Txn; 3] = [
 /// level instead, and between them the verdict is unknown.
 #[test]
 fn other_models_are_judged_by_the_levels_around_them() {
-    use Ruling::{Invalid, Unknown, Valid};
+    use Verdict::{Invalid, Unknown, Valid};
     for (model, expected) in [
         ("strong-serializable", [Invalid, Invalid, Invalid]),
         ("PL-3", [Invalid, Invalid, Invalid]),
@@ -91,10 +91,10 @@ fn the_order_of_a_process_belongs_to_causal_consistency() {
         (0, 2, 3, r#"[["r","x",null]]"#, r#"[["r","x",null]]"#),
     ];
     let judged = judge(&history("causal", "", &transactions));
-    assert_eq!((judged.judgement.ruling, judged.promise.as_str()), (Ruling::Invalid, "causal"));
-    assert_eq!(ruling(&judged, "serializable"), Ruling::Valid);
+    assert_eq!((judged.judgement.ruling, judged.promise.as_str()), (Verdict::Invalid, "causal"));
+    assert_eq!(ruling(&judged, "serializable"), Verdict::Valid);
     let judged = judge(&history("long-fork", "", &transactions));
-    assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
+    assert_eq!(judged.judgement.ruling, Verdict::Valid, "{}", judged.judgement.message);
 }
 
 /// The process begins its second transaction at the timestamp at which the first ends.
@@ -105,8 +105,8 @@ fn equal_times_keep_the_order_of_a_process() {
         (0, 1, 2, r#"[["r","x",null]]"#, r#"[["r","x",[]]]"#),
     ];
     let judged = judge(&history("append", "", &transactions));
-    assert_eq!(ruling(&judged, "strong-session-serializable"), Ruling::Invalid);
-    assert_eq!(ruling(&judged, "serializable"), Ruling::Valid);
+    assert_eq!(ruling(&judged, "strong-session-serializable"), Verdict::Invalid);
+    assert_eq!(ruling(&judged, "serializable"), Verdict::Valid);
 }
 
 #[test]
@@ -118,9 +118,9 @@ fn a_number_and_its_text_are_different_keys() {
         ]
     };
     let judged = judge(&history("append", "", &transactions(r#"[["r","1",[]]]"#)));
-    assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
+    assert_eq!(judged.judgement.ruling, Verdict::Valid, "{}", judged.judgement.message);
     let judged = judge(&history("append", "", &transactions(r#"[["r","1",[1]]]"#)));
-    assert_eq!(judged.judgement.ruling, Ruling::Invalid, "nobody wrote to the second key");
+    assert_eq!(judged.judgement.ruling, Verdict::Invalid, "nobody wrote to the second key");
 }
 
 #[test]
@@ -133,9 +133,9 @@ fn a_list_with_a_repeated_value_is_judged_by_a_search() {
         ]
     };
     let judged = judge(&history("append", "", &twice(r#"[["r","x",[1,1]]]"#)));
-    assert_eq!(judged.judgement.ruling, Ruling::Valid, "{}", judged.judgement.message);
+    assert_eq!(judged.judgement.ruling, Verdict::Valid, "{}", judged.judgement.message);
     let judged = judge(&history("append", "", &twice(r#"[["r","x",[1]]]"#)));
-    assert_eq!(judged.judgement.ruling, Ruling::Invalid, "{}", judged.judgement.message);
+    assert_eq!(judged.judgement.ruling, Verdict::Invalid, "{}", judged.judgement.message);
 }
 
 #[test]
@@ -146,7 +146,7 @@ fn a_register_with_a_repeated_value_is_unknown() {
         (0, 4, 5, r#"[["r","x",null]]"#, r#"[["r","x",1]]"#),
     ];
     let judged = judge(&history("rw-register", "", &transactions)).judgement;
-    assert_eq!(judged.ruling, Ruling::Unknown);
+    assert_eq!(judged.ruling, Verdict::Unknown);
     assert!(judged.message.contains("1 was written to x more than once"), "{}", judged.message);
 }
 
@@ -163,7 +163,7 @@ fn an_initial_value_may_be_written_again() {
         (judged.judgement.ruling, ruling(&judged, "serializable"))
     };
     let (zero, one) = (r#"[["r","x",0]]"#, r#"[["r","x",1]]"#);
-    assert_eq!(judged(one, zero), (Ruling::Valid, Ruling::Valid));
-    assert_eq!(judged(one, one), (Ruling::Invalid, Ruling::Valid));
-    assert_eq!(judged(zero, zero), (Ruling::Unknown, Ruling::Valid));
+    assert_eq!(judged(one, zero), (Verdict::Valid, Verdict::Valid));
+    assert_eq!(judged(one, one), (Verdict::Invalid, Verdict::Valid));
+    assert_eq!(judged(zero, zero), (Verdict::Unknown, Verdict::Valid));
 }

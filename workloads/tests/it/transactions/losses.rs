@@ -1,7 +1,7 @@
 //! Tests when an acknowledged write is called lost, and that a write which is only late is not.
 
 use super::{Txn, history, verdict};
-use checker::Ruling;
+use checker::Verdict;
 use checker::transactions::Level;
 use history::{History, Nanos, NodeId};
 use workloads::by_name;
@@ -17,7 +17,7 @@ fn timed(workload: &str, level: &str, steps: &[(u64, &'static str, &'static str)
     history(workload, &format!(",\"consistency\":\"{level}\""), &transactions)
 }
 
-fn told(history: &History) -> (Ruling, String) {
+fn told(history: &History) -> (Verdict, String) {
     let verdict = verdict(history);
     let judgement = verdict.isolation.judgement;
     assert_eq!(verdict.warnings.len(), usize::from(judgement.message.contains(" seem")));
@@ -40,7 +40,7 @@ fn an_append_that_the_list_went_on_without_seems_lost_at_every_level() {
             list(level.name(), &[(110, APPEND[2], ""), (120, READ, r#"[["r","x",[1,3]]]"#)]);
         let (ruling, text) = told(&history);
         assert_eq!(
-            ruling == Ruling::Valid,
+            ruling == Verdict::Valid,
             !level.implies(Level::StrongReadUncommitted),
             "{level}"
         );
@@ -61,7 +61,7 @@ fn a_short_lag_is_no_loss_and_a_long_absence_seems_one() {
         let (ruling, text) = told(&list("serializable", &reads));
         assert_eq!(
             (ruling, text.contains("lost")),
-            (Ruling::Valid, seems_lost),
+            (Verdict::Valid, seems_lost),
             "{reads:?}: {text}"
         );
     }
@@ -110,7 +110,7 @@ fn final_reads_accuse_neither_a_lagging_node_nor_an_eventual_system() {
         list("eventual", &[(110, FINAL, old)]),
     ] {
         let (ruling, text) = told(&history);
-        assert!(ruling == Ruling::Valid && !text.contains("lost"), "{text}");
+        assert!(ruling == Verdict::Valid && !text.contains("lost"), "{text}");
     }
 }
 
@@ -130,22 +130,22 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
         (
             "read-committed",
             vec![update(10, 0), update(20, 1), last(one)],
-            Ruling::Invalid,
+            Verdict::Invalid,
             "2 acknowledged writes are lost",
         ),
-        ("read-committed", vec![update(10, 0), update(20, 1), last(three)], Ruling::Valid, ""),
-        ("read-committed", vec![update(10, 0), last(one), last(two)], Ruling::Valid, ""),
-        ("read-committed", vec![update(10, 0), update(10, 2), last(three)], Ruling::Valid, ""),
+        ("read-committed", vec![update(10, 0), update(20, 1), last(three)], Verdict::Valid, ""),
+        ("read-committed", vec![update(10, 0), last(one), last(two)], Verdict::Valid, ""),
+        ("read-committed", vec![update(10, 0), update(10, 2), last(three)], Verdict::Valid, ""),
         (
             "read-committed",
             vec![update(10, 0), update(20, 2), last(three)],
-            Ruling::Valid,
+            Verdict::Valid,
             "write of 2 to key x seems lost",
         ),
-        ("read-uncommitted", vec![update(10, 0), last(one)], Ruling::Invalid, "lost"),
-        ("serializable", vec![(10, WRITE[1], ""), last(one)], Ruling::Valid, "seems lost"),
-        ("serializable", vec![(10, WRITE[1], ""), last(two)], Ruling::Valid, ""),
-        ("serializable", vec![(0, WRITE[1], ""), last(one)], Ruling::Valid, ""),
+        ("read-uncommitted", vec![update(10, 0), last(one)], Verdict::Invalid, "lost"),
+        ("serializable", vec![(10, WRITE[1], ""), last(one)], Verdict::Valid, "seems lost"),
+        ("serializable", vec![(10, WRITE[1], ""), last(two)], Verdict::Valid, ""),
+        ("serializable", vec![(0, WRITE[1], ""), last(one)], Verdict::Valid, ""),
     ] {
         let (found, text) =
             told(&timed("rw-register", level, &[&[(0, WRITE[0], "")], &rest[..]].concat()));
@@ -161,9 +161,9 @@ fn a_write_of_a_register_is_lost_only_if_it_was_built_on_what_remains() {
 fn reads_are_final_only_if_every_node_answered_and_one_is_up_to_date() {
     let (asked, stale) = (r#"[["r",10,null]]"#, r#"[["r",10,[]]]"#);
     for (recovered, nodes, ruling) in [
-        (r#"[["r",1,[1]]]"#, 2, Ruling::Invalid),
-        (r#"[["r",1,[1]]]"#, 3, Ruling::Valid),
-        (r#"[["r",1,[]]]"#, 2, Ruling::Valid),
+        (r#"[["r",1,[1]]]"#, 2, Verdict::Invalid),
+        (r#"[["r",1,[1]]]"#, 3, Verdict::Valid),
+        (r#"[["r",1,[]]]"#, 2, Verdict::Valid),
     ] {
         let steps = [
             (0, r#"[["append",10,1]]"#, ""),

@@ -8,7 +8,7 @@ mod proofs;
 mod readers;
 mod recorded;
 
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::{History, read_jsonl};
 use std::fmt::Write;
 use workloads::{IsolationResult, JudgeOptions, TransactionVerdict, by_name};
@@ -50,6 +50,6 @@ fn verdict(history: &History) -> TransactionVerdict {
 }
 
 /// Returns the ruling on a level in the table of all levels.
-fn ruling(judged: &IsolationResult, level: &str) -> Ruling {
+fn ruling(judged: &IsolationResult, level: &str) -> Verdict {
     judged.levels.iter().find(|found| found.level == level).expect("a level").ruling
 }

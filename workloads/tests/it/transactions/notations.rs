@@ -1,7 +1,7 @@
 //! Tests files that leave something open: a guess must neither accuse a correct system nor hide a wrong answer.
 
 use super::{Txn, history, judge, ruling, verdict};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::History;
 use workloads::{JudgeOptions, by_name};
 
@@ -16,7 +16,7 @@ const WRITE: (&str, &str) = (r#"[["w","x",1]]"#, r#"[["w","x",1]]"#);
 fn a_read_may_be_invoked_without_null_but_not_completed() {
     let short = r#"[["r","x"]]"#;
     for (answer, expected) in
-        [(r#"[["r","x",1]]"#, Ruling::Valid), (r#"[["r","x",null]]"#, Ruling::Invalid)]
+        [(r#"[["r","x",1]]"#, Verdict::Valid), (r#"[["r","x",null]]"#, Verdict::Invalid)]
     {
         assert_eq!(
             judge(&serial("rw-register", "", &[WRITE, (short, answer)])).judgement.ruling,
@@ -41,17 +41,17 @@ fn the_order_of_an_answer_is_a_notation_unless_it_decides_the_verdict() {
         r#"[["r","x",1],["w","x",2],["r","y",null],["w","y",5]]"#,
     );
     for (steps, expected, words) in [
-        (vec![sorted], Ruling::Unknown, "invocations, not"),
-        (vec![sorted, in_order], Ruling::Invalid, "answers"),
-        (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#)], Ruling::Valid, ""),
-        (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#), in_order], Ruling::Valid, ""),
-        (vec![(other_key, r#"[["r","x",null],["w","y",2]]"#)], Ruling::Invalid, "G-single"),
-        (vec![(other_key, r#"[["r","x",1],["w","y",9]]"#)], Ruling::Invalid, "answers"),
-        (vec![(same_key, r#"[["r","x",1],["w","x",2]]"#)], Ruling::Unknown, "invocations, not"),
-        (vec![(same_key, r#"[["r","x",2],["w","x",2]]"#)], Ruling::Unknown, "completions, not"),
-        (vec![(same_key, r#"[["r","x",null],["w","x",2]]"#)], Ruling::Invalid, "not strict"),
-        (vec![(same_key, r#"[["r","x",1],["w","x",2]]"#), in_order], Ruling::Invalid, "answers"),
-        (vec![(other_key, r#"[["r","x",1]]"#), in_order], Ruling::Invalid, "answers 1"),
+        (vec![sorted], Verdict::Unknown, "invocations, not"),
+        (vec![sorted, in_order], Verdict::Invalid, "answers"),
+        (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#)], Verdict::Valid, ""),
+        (vec![(other_key, r#"[["r","x",1],["w","y",2]]"#), in_order], Verdict::Valid, ""),
+        (vec![(other_key, r#"[["r","x",null],["w","y",2]]"#)], Verdict::Invalid, "G-single"),
+        (vec![(other_key, r#"[["r","x",1],["w","y",9]]"#)], Verdict::Invalid, "answers"),
+        (vec![(same_key, r#"[["r","x",1],["w","x",2]]"#)], Verdict::Unknown, "invocations, not"),
+        (vec![(same_key, r#"[["r","x",2],["w","x",2]]"#)], Verdict::Unknown, "completions, not"),
+        (vec![(same_key, r#"[["r","x",null],["w","x",2]]"#)], Verdict::Invalid, "not strict"),
+        (vec![(same_key, r#"[["r","x",1],["w","x",2]]"#), in_order], Verdict::Invalid, "answers"),
+        (vec![(other_key, r#"[["r","x",1]]"#), in_order], Verdict::Invalid, "answers 1"),
     ] {
         let judged = judge(&serial("rw-register", "", &[&[WRITE], &steps[..]].concat())).judgement;
         assert!(
@@ -60,9 +60,13 @@ fn the_order_of_an_answer_is_a_notation_unless_it_decides_the_verdict() {
         );
     }
     let without_writes = [(WRITE.0, "[]"), (other_key, r#"[["r","x",1]]"#), only_read];
-    assert_eq!(judge(&serial("rw-register", "", &without_writes)).judgement.ruling, Ruling::Valid);
+    assert_eq!(judge(&serial("rw-register", "", &without_writes)).judgement.ruling, Verdict::Valid);
     let run = serial("rw-register", r#","seed":"7""#, &without_writes);
-    assert_eq!(judge(&run).judgement.ruling, Ruling::Invalid, "a run records what the system said");
+    assert_eq!(
+        judge(&run).judgement.ruling,
+        Verdict::Invalid,
+        "a run records what the system said"
+    );
 }
 
 #[test]
@@ -86,7 +90,7 @@ fn an_unstated_start_does_not_bury_a_write_skew() {
         let open = history(workload, "", &transactions);
         let found = verdict(&open);
         assert_eq!(found.isolation.judgement.message, "not strict-serializable: G2-item");
-        assert_eq!(ruling(&found.isolation, "snapshot-isolation"), Ruling::Valid);
+        assert_eq!(ruling(&found.isolation, "snapshot-isolation"), Verdict::Valid);
         assert!(found.warnings[0].contains("the verdict assumes"), "{:?}", found.warnings);
         let part = by_name(workload).unwrap().excerpt(&open, &[0, 1].into()).unwrap();
         assert_eq!(judge(&part).judgement.message, found.isolation.judgement.message);
@@ -108,7 +112,7 @@ fn a_start_value_may_be_written_again() {
 #[test]
 fn an_invented_value_is_not_taken_for_the_start() {
     let late = judge(&serial("rw-register", "", &[WRITE, (r#"[["r","x"]]"#, r#"[["r","x",99]]"#)]));
-    assert_eq!(ruling(&late, "read-uncommitted"), Ruling::Invalid);
+    assert_eq!(ruling(&late, "read-uncommitted"), Verdict::Invalid);
     let both = r#"[["r","x",null],["r","y",null]]"#;
     for answers in [
         [r#"[["r","x",0],["r","y",0]]"#, r#"[["r","x",99],["r","y",0]]"#],
@@ -119,8 +123,8 @@ fn an_invented_value_is_not_taken_for_the_start() {
         assert!(judged.judgement.violations[0].sentences[0].contains("99"), "{judged:?}");
     }
     for (answer, expected) in [
-        (r#"[["r","x",[7]],["r","y",[7]]]"#, Ruling::Unknown),
-        (r#"[["r","x",[7]],["r","y",[]]]"#, Ruling::Invalid),
+        (r#"[["r","x",[7]],["r","y",[7]]]"#, Verdict::Unknown),
+        (r#"[["r","x",[7]],["r","y",[]]]"#, Verdict::Invalid),
     ] {
         assert_eq!(judge(&serial("append", "", &[(both, answer)])).judgement.ruling, expected);
     }
@@ -136,12 +140,12 @@ fn an_excerpt_may_lack_the_writers_of_what_it_reads() {
     let lost = ["[:r :a 10] [:w :a 1]", "[:r :a 10] [:w :a 2]", "[:r :a 30]"];
     let skew_from_start = ["[:r :a 10] [:w :b 1]", "[:r :b 10] [:w :a 2]"];
     for (transactions, expected) in [
-        (&skew[..], Ruling::Invalid),
-        (&skew[..1], Ruling::Unknown),
-        (&lost[..], Ruling::Invalid),
-        (&lost[..2], Ruling::Invalid),
-        (&lost[1..], Ruling::Unknown),
-        (&skew_from_start[..], Ruling::Invalid),
+        (&skew[..], Verdict::Invalid),
+        (&skew[..1], Verdict::Unknown),
+        (&lost[..], Verdict::Invalid),
+        (&lost[..2], Verdict::Invalid),
+        (&lost[1..], Verdict::Unknown),
+        (&skew_from_start[..], Verdict::Invalid),
     ] {
         let lines = transactions.iter().map(|steps| format!("{{:type :ok, :value [{steps}]}}\n"));
         let text = lines.collect::<Vec<_>>().concat();
@@ -151,6 +155,6 @@ fn an_excerpt_may_lack_the_writers_of_what_it_reads() {
         assert_eq!(judged.ruling, expected, "{text}{judged:?}");
         assert!(!judged.message.contains("unwritten-value"), "{text}{judged:?}");
         excerpt.initial_assumed = false;
-        assert_eq!(judge(&excerpt).judgement.ruling, Ruling::Invalid, "{text}");
+        assert_eq!(judge(&excerpt).judgement.ruling, Verdict::Invalid, "{text}");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::recorded::{Recorded, Store};
 use super::{Txn, history, judge};
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use workloads::{JudgeOptions, by_name};
 
 /// A fractured read: one transaction sees only half of another's writes. The remaining transactions
@@ -80,7 +80,7 @@ fn proofs_stand_alone() {
                 let again = history::read_jsonl(&file[..]).expect("a history");
                 let name = violation.sentences.last().expect("the name of the anomaly");
                 let context = || format!("{name} {proof:?}\n{}", String::from_utf8_lossy(&file));
-                assert_eq!(judge(&again).judgement.ruling, Ruling::Invalid, "{}", context());
+                assert_eq!(judge(&again).judgement.ruling, Verdict::Invalid, "{}", context());
                 assert!(again.operations.len() <= violation.operations.len(), "{}", context());
                 found.insert(name.clone());
             }

@@ -3,7 +3,7 @@
 
 use super::recorded::{Recorded, Store};
 use super::verdict;
-use checker::{Limits, Ruling};
+use checker::{Limits, Verdict};
 use history::{ForeignOptions, Format, History, read_foreign, read_jsonl};
 use workloads::{JudgeOptions, StreamedTransactions, TransactionVerdict};
 
@@ -61,7 +61,7 @@ fn both_readers_agree() {
                 let expected = verdict(&history);
                 assert_eq!(shown(&judged, &part), shown(&expected, &history), "{seed}\n{text}");
                 warned += judged.warnings.len();
-                rulings[usize::from(judged.isolation.judgement.ruling == Ruling::Valid)] += 1;
+                rulings[usize::from(judged.isolation.judgement.ruling == Verdict::Valid)] += 1;
             }
         }
     }
@@ -112,7 +112,7 @@ fn files_of_other_recorders_are_streamed() {
         let history =
             read_foreign(text.as_bytes(), &ForeignOptions::new(format)).expect("a history");
         let (judged, part) = streamed(&text, format).unwrap_or_else(|| panic!("declined:\n{text}"));
-        assert_eq!(judged.isolation.judgement.ruling, Ruling::Invalid);
+        assert_eq!(judged.isolation.judgement.ruling, Verdict::Invalid);
         assert_eq!(shown(&judged, &part), shown(&verdict(&history), &history), "{text}");
     }
 }

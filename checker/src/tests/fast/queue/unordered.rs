@@ -5,7 +5,7 @@ use crate::tests::draw::Draw;
 use crate::tests::fast::{assert_heeds_budget, find};
 use crate::tests::options;
 use crate::tests::replay::assert_order;
-use crate::{Answer, Call, Finding, Ruling, Spec, linearizable};
+use crate::{Answer, Call, Finding, Spec, Verdict, linearizable};
 
 type Plain = UnorderedQueue<u64>;
 
@@ -174,7 +174,7 @@ fn a_planted_wrong_answer_is_found() {
         let place = calls.iter().rposition(|call| answered(call).is_some()).expect("one was taken");
         calls[place].answer.as_mut().expect("it has one").ret = Ret::Item(Some(999_999));
         let judgement = linearizable(&Plain::new([]), calls, &options());
-        assert_eq!(judgement.ruling, Ruling::Invalid, "seed {seed}");
+        assert_eq!(judgement.ruling, Verdict::Invalid, "seed {seed}");
         assert!(judgement.violations[0].operations.len() < 3, "{judgement:?}");
     }
 }

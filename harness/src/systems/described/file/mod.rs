@@ -25,7 +25,7 @@ use super::ClientKind;
 use super::command::{Command, Scope};
 use crate::values::duration;
 use faults::disk::Promises;
-use faults::{Budget, Power};
+use faults::{Budget, Capability};
 use history::NodeId;
 use keys::FileError;
 use serde::Deserialize;
@@ -40,10 +40,15 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 /// The maximum value of the key `recovery_limit`.
 const MAX_RECOVERY_LIMIT: Duration = Duration::from_secs(600);
 /// The possible values of the key `powers`: the ways in which faults can act on the nodes.
-const POWERS: [(&str, Power); 4] =
-    [("cut", Power::Cut), ("kill", Power::Kill), ("pause", Power::Pause), ("disk", Power::Disk)];
+const CAPABILITIES: [(&str, Capability); 4] = [
+    ("cut", Capability::Cut),
+    ("kill", Capability::Kill),
+    ("pause", Capability::Pause),
+    ("disk", Capability::Disk),
+];
 /// The default for the key `powers`.
-const DEFAULT_POWERS: [Power; 3] = [Power::Cut, Power::Kill, Power::Pause];
+const DEFAULT_CAPABILITIES: [Capability; 3] =
+    [Capability::Cut, Capability::Kill, Capability::Pause];
 
 /// The contents of a system's file, after all checks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +66,7 @@ pub(super) struct Description {
     pub(super) peer_ports: Vec<u16>,
     pub(super) client_port: u16,
     pub(super) environment: BTreeMap<String, String>,
-    pub(super) powers: Vec<Power>,
+    pub(super) powers: Vec<Capability>,
     /// The fault classes that the system does not claim to survive.
     pub(super) does_not_survive: Vec<String>,
     /// What the nodes' file system guarantees after a power loss.
@@ -380,12 +385,12 @@ fn class(name: Spanned<String>) -> Result<String, FileError> {
     Ok(name)
 }
 
-fn powers(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Power>, FileError> {
-    let Some(names) = names else { return Ok(DEFAULT_POWERS.to_vec()) };
+fn powers(names: Option<Vec<Spanned<String>>>) -> Result<Vec<Capability>, FileError> {
+    let Some(names) = names else { return Ok(DEFAULT_CAPABILITIES.to_vec()) };
     let one = |word: &Spanned<String>| {
-        let found = POWERS.iter().find(|(name, _)| name == word.get_ref());
+        let found = CAPABILITIES.iter().find(|(name, _)| name == word.get_ref());
         found.map(|(_, power)| *power).ok_or_else(|| {
-            let known = POWERS.map(|(name, _)| name).join(", ");
+            let known = CAPABILITIES.map(|(name, _)| name).join(", ");
             (
                 word.span().start,
                 format!("`powers`: unknown `{}`; write some of {known}", word.get_ref()),

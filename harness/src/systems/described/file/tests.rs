@@ -3,7 +3,7 @@
 use super::{Description, ToleratedFailures, Version, parse};
 use crate::systems::described::ClientKind;
 use crate::systems::described::command::Command;
-use faults::Power;
+use faults::Capability;
 use faults::disk::Promises;
 use std::path::Path;
 use std::time::Duration;
@@ -27,7 +27,7 @@ fn five_words_are_a_system() {
     assert_eq!(said.client, Some(Command::Line("exec client".to_owned())));
     assert_eq!((said.peer_ports, said.client_port), (vec![7000], 7001));
     assert_eq!((said.version, said.survives), (Version::Unknown, ToleratedFailures::Minority));
-    assert_eq!(said.powers, [Power::Cut, Power::Kill, Power::Pause]);
+    assert_eq!(said.powers, [Capability::Cut, Capability::Kill, Capability::Pause]);
     assert_eq!(said.file_system, Promises::Ext4);
     assert_eq!((said.recovery_limit, said.claims_recovery), (Duration::from_secs(30), false));
     assert_eq!((said.workloads, said.operations), (vec!["kv", "register"], None));
@@ -58,7 +58,10 @@ fn the_other_words_say_more() {
     assert_eq!(said.needs["node"], "its-package");
     assert!(said.stop.is_some() && said.probe.is_some());
     assert_eq!(said.environment["A"], "b");
-    assert_eq!((said.powers, said.file_system), (vec![Power::Disk, Power::Kill], Promises::Posix));
+    assert_eq!(
+        (said.powers, said.file_system),
+        (vec![Capability::Disk, Capability::Kill], Promises::Posix)
+    );
     assert_eq!(
         (said.survives, said.recovery_limit),
         (ToleratedFailures::Nodes(1), Duration::from_secs(60))

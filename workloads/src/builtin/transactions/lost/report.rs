@@ -5,7 +5,7 @@ use crate::builtin::transactions::decode;
 use crate::builtin::transactions::findings::Findings;
 use crate::promise::direct_violation;
 use crate::{TransactionProof, TransactionVerdict};
-use checker::Ruling;
+use checker::Verdict;
 use checker::transactions::{DataType, TxnId};
 
 /// The name of the anomaly.
@@ -43,7 +43,7 @@ impl LossReport<'_> {
         let judgement = &mut verdict.isolation.judgement;
         judgement.message = format!("{}; {summary}", judgement.message);
         let mut warning = format!("{summary}: {}", self.evidence(loss));
-        if judgement.ruling == Ruling::Valid {
+        if judgement.ruling == Verdict::Valid {
             warning += ". The level allows this, because it does not say when a commit must become visible";
         }
         verdict.warnings.push(warning);
