@@ -127,7 +127,7 @@ mod tests {
             Ok(())
         };
         let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args(["--exact", "plan::machine::tests::forbidden", "--ignored", "--nocapture"]);
+        command.args(["--exact", "plans::machine::tests::forbidden", "--ignored", "--nocapture"]);
         command.env(FORBIDDEN, "");
         // SAFETY: only system calls run between fork and exec; the strings are allocated beforehand.
         unsafe { command.pre_exec(forbid) };

@@ -88,13 +88,15 @@ pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
         return Ok(*system);
     }
     let name = selection.name.as_str();
-    let system = find(name)?(selection)?;
-    if selection.isolation.is_some() && system.profile().clients.isolation.is_none() {
+    let create = find(name)?;
+    let has_levels = built_in(name).is_some_and(|one| one.profile().clients.isolation.is_some());
+    if selection.isolation.is_some() && !has_levels {
         let message = format!("`--isolation`: system `{name}` does not support this option");
         return Err(Failure::usage(message)
             .hint("`--consistency LEVEL` names the level by which a run is judged"));
     }
-    Ok(*selected.entry(selection.clone()).or_insert(Box::leak(system)))
+    let system = Box::leak(create(selection)?);
+    Ok(*selected.entry(selection.clone()).or_insert(system))
 }
 
 fn find(name: &str) -> Result<Create, Failure> {

@@ -26,15 +26,20 @@ const END_LIMIT: Duration = Duration::from_secs(2);
 /// The pause after a client has failed, so that a broken one is not created in a tight loop.
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// How many threads may hang in operations that have timed out. Each holds three file descriptors of this process.
+const MOST_HANGING: usize = 200;
+
 /// The connections of a run.
 pub(super) struct Connections {
     serve: Serve,
     threads: Mutex<Vec<JoinHandle<()>>>,
+    /// Every connection that is in use holds a clone.
+    in_use: Arc<()>,
 }
 
 impl Connections {
     pub(super) fn new(serve: Serve) -> Arc<Self> {
-        Arc::new(Self { serve, threads: Mutex::default() })
+        Arc::new(Self { serve, threads: Mutex::default(), in_use: Arc::default() })
     }
 
     pub(super) fn factory(self: &Arc<Self>) -> NewClient {
@@ -65,7 +70,13 @@ impl Connections {
         }
     }
 
-    fn open(&self, address: SocketAddr) -> Connection {
+    /// Returns `None` if too many threads hang.
+    fn open(&self, address: SocketAddr) -> Option<Connection> {
+        let mut threads = self.threads();
+        threads.retain(|thread| !thread.is_finished());
+        if threads.len() >= MOST_HANGING + Arc::strong_count(&self.in_use) {
+            return None;
+        }
         let (jobs, mut queue) = mpsc::unbounded_channel();
         let (refusal, unconnected) = oneshot::channel();
         let serve = Arc::clone(&self.serve);
@@ -74,11 +85,9 @@ impl Connections {
                 let _ = refusal.send(error.to_string());
             }
         });
-        let mut threads = self.threads();
-        threads.retain(|thread| !thread.is_finished());
         // Without a thread the channels are closed, and the outcome is unknown as after a panic.
         threads.extend(thread);
-        Connection { jobs, unconnected }
+        Some(Connection { jobs, unconnected, _in_use: Arc::clone(&self.in_use) })
     }
 
     fn threads(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
@@ -91,6 +100,7 @@ struct Connection {
     jobs: mpsc::UnboundedSender<Job>,
     /// Receives the error if connecting fails.
     unconnected: oneshot::Receiver<String>,
+    _in_use: Arc<()>,
 }
 
 struct RustClient {
@@ -120,7 +130,15 @@ impl RustClient {
         let node = self.target();
         self.asked = Some(node);
         let open = || self.connections.open(self.settings.addresses[&node]);
-        let mut connection = self.connection.take().unwrap_or_else(open);
+        let Some(mut connection) = self.connection.take().or_else(open) else {
+            // The server may be slow or cut off, and the threads end once it answers or closes their connections.
+            let why = format!(
+                "{MOST_HANGING} clients still wait for answers; give the client a read timeout"
+            );
+            self.notes.log_output(format!("{} at {node}: {why}\n", op.f).as_bytes());
+            tokio::time::sleep(PAUSE).await;
+            return Err(ClientError::definite("not-connected", why));
+        };
         let (reply, answer) = oneshot::channel();
         // If the thread has ended, the job is dropped, which closes `answer`.
         let _ = connection.jobs.send((op.clone(), reply));

@@ -22,7 +22,7 @@ pub use workloads::{Invocation, Workload};
 pub use {checker, faults, history, serde_json, workloads};
 
 use crate::engine;
-use crate::plans::{Plan, Request, Subject};
+use crate::plans::{self, Plan, Request, Subject};
 use crate::records::RunFolder;
 use crate::systems::described::{self, ClientKind};
 use crate::systems::{self, Selection, System};
@@ -198,11 +198,23 @@ impl Test {
             (None, None) => Seed::draw()
                 .map_err(|e| Failure::environment(format!("cannot draw a seed: {e}")))?,
         };
+        self.check_configured()?;
         self.check_own_workload()?;
         if self.client.is_some() {
             self.prepare_for_client()?;
         }
         Plan::resolve_for(&self.request, seed, self.subject)
+    }
+
+    /// Applies the rules of the command line's parser to the settings from [`Self::configure`].
+    fn check_configured(&mut self) -> Result<(), Failure> {
+        let Request { consistency, schedule, faults, .. } = &mut self.request;
+        let level = consistency.as_deref().map(plans::consistency).transpose();
+        *consistency = level.map_err(|why| Failure::usage(format!("`--consistency`: {why}")))?;
+        if schedule.is_some() && faults.is_some() {
+            return Err(Failure::usage("`--schedule` cannot be used together with `--faults`"));
+        }
+        Ok(())
     }
 
     fn check_own_workload(&self) -> Result<(), Failure> {

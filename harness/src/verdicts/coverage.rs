@@ -8,6 +8,7 @@ use crate::records::event::Phase;
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use workloads::Properties;
 
 /// The warning about `sync` and `syncfs`. The kernel does not forward these calls to a FUSE server, and a user-defined
 /// system may rely on them.
@@ -19,7 +20,12 @@ const UNSEEN_SYNCS: &str = "the simulated disks do not see `sync` and `syncfs`: 
 /// only cause a warning.
 #[must_use]
 pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
-    let coverage = measure(facts);
+    coverage_of(facts, &facts.properties())
+}
+
+/// Like [`coverage`], for a workload that need not be built in.
+pub(super) fn coverage_of(facts: &Facts<'_>, properties: &Properties) -> (Check, Coverage) {
+    let coverage = measure(facts, properties.reads);
     let mut missing = Vec::new();
     for class in facts.requested {
         match coverage.faults.get(class) {
@@ -184,7 +190,7 @@ fn describe(facts: &Facts<'_>, coverage: &Coverage) -> String {
     parts.collect::<Vec<_>>().join(" · ")
 }
 
-fn measure(facts: &Facts<'_>) -> Coverage {
+fn measure(facts: &Facts<'_>, reads: &[&str]) -> Coverage {
     let operations = &facts.history.operations;
     let during = ok_operations(operations).filter(|(op, time)| {
         let bit = |one: &Injection| one.ineffective.is_none();
@@ -193,7 +199,6 @@ fn measure(facts: &Facts<'_>) -> Coverage {
     let after =
         |healed: Nanos| ok_operations(operations).filter(|(op, _)| op.invoked >= healed).count();
     let changes = facts.leader_changes();
-    let reads = facts.properties().reads;
     let across = ok_operations(operations).filter(|(op, time)| {
         reads.contains(&op.f.as_str())
             && changes.iter().any(|(at, ..)| op.invoked <= *at && *at <= *time)

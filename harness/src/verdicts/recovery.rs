@@ -11,6 +11,7 @@ use crate::records::{ExitCause, Observed};
 use crate::values::duration::short;
 use history::{Nanos, NodeId, Operation, Outcome};
 use std::time::Duration;
+use workloads::Properties;
 
 /// Checks that a write and a read succeeded through every live node within the limit after the last heal. A read-only
 /// or write-only workload needs only that kind of operation. Missing the limit makes the verdict invalid. The verdict
@@ -18,6 +19,11 @@ use std::time::Duration;
 /// limit.
 #[must_use]
 pub fn recovery(facts: &Facts<'_>) -> Check {
+    recovery_of(facts, &facts.properties())
+}
+
+/// Like [`recovery`], for a workload that need not be built in.
+pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
     let limit = facts.recovery_limit;
     let check = |ruling, message: String| {
         Check::new("recovery", ruling, message).fact("limit_seconds", limit.as_secs_f64())
@@ -35,7 +41,7 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
     let mut missing = Vec::new();
     let mut last = Duration::ZERO;
     let (live, down) = live_and_down(facts);
-    let served = served_after(facts, &live, healed);
+    let served = served_after(facts, properties, &live, healed);
     let mut untried = Vec::new();
     for (what, took) in &served {
         match *took {
@@ -141,10 +147,10 @@ enum RecoveryOutcome {
 /// Returns the results of writes and of reads through each live node.
 fn served_after(
     facts: &Facts<'_>,
+    properties: &Properties,
     live: &[NodeId],
     healed: Nanos,
 ) -> Vec<(String, RecoveryOutcome)> {
-    let properties = facts.properties();
     let only_reads = move |f: &str| properties.reads.contains(&f);
     let tried = |node: NodeId, reads: bool| {
         let operations = facts.history.operations.iter();

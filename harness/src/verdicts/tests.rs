@@ -158,14 +158,30 @@ fn watches_alone_are_no_recovery() {
     let (faults, end) =
         ([kill(5, Some(10), None)], [seen(60, Observed::Note { text: "end".to_owned() })]);
     for (write, expected) in [(Kind::Ok, Verdict::Valid), (Kind::Info, Verdict::Invalid)] {
-        let history = history(&[
+        let mut history = history(&[
             ("watch", 1, 11, 12, Kind::Ok),
             ("watch", 2, 11, 12, Kind::Ok),
             ("write", 1, 11, 12, write),
         ]);
+        history.header.workload = "watch".to_owned();
         let facts = Facts { functions: &["write", "watch"], ..facts(&history, &faults, &end, &[]) };
         assert_eq!(recovery(&facts).verdict, expected);
     }
+}
+
+#[test]
+fn the_reads_of_a_users_workload_do_not_count_as_writes() {
+    let (faults, end) =
+        ([kill(5, Some(10), None)], [seen(60, Observed::Note { text: "end".to_owned() })]);
+    let history = history(&[
+        ("get", 1, 11, 12, Kind::Ok),
+        ("get", 2, 11, 12, Kind::Ok),
+        ("put", 1, 11, 12, Kind::Info),
+    ]);
+    let facts = Facts { functions: &["put", "get"], ..facts(&history, &faults, &end, &[]) };
+    let mut properties = workloads::Properties::DEFAULT;
+    properties.reads = &["get"];
+    assert_ne!(super::recovery::recovery_of(&facts, &properties).verdict, Verdict::Valid);
 }
 
 #[test]

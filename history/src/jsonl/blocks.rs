@@ -49,7 +49,7 @@ pub struct LineBlocks<R> {
 impl<R: Read> LineBlocks<R> {
     /// Splits `input` into blocks of about `size` bytes.
     pub fn new(input: R, size: usize) -> Self {
-        Self { input, size, incomplete_line: Vec::new(), returned: None, ended: false }
+        Self { input, size: size.max(1), incomplete_line: Vec::new(), returned: None, ended: false }
     }
 
     /// Returns the next lines, and whether they are the last ones. The very last line may lack its newline. The text
@@ -99,7 +99,7 @@ impl<R: Read> LineBlocks<R> {
         self.incomplete_line.clear();
         loop {
             // A caller may put back a whole block and parse it again. Growing the reads keeps this rare.
-            let target = (length + self.size.max(length)).min(longest);
+            let target = (length + self.size.max(length)).min(longest).max(length);
             grow(&mut bytes, target);
             let (read, failure) = fill(&mut self.input, &mut bytes[length..target]);
             let newline = bytes[length..length + read].iter().rposition(|byte| *byte == b'\n');

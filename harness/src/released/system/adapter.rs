@@ -74,7 +74,9 @@ pub(in super::super) fn released(new: &'static dyn systems::System) -> &'static 
         return *old;
     }
     let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(same) = known.iter().find(|one| std::ptr::addr_eq(one.0, new)) {
+    // Values of different types have the same address if they have no size.
+    let identity = |one: &dyn Any| (std::ptr::from_ref(one).addr(), one.type_id());
+    if let Some(same) = known.iter().find(|one| identity(one.0) == identity(new)) {
         return *same;
     }
     let current = Box::leak(Box::new(Current(new)));

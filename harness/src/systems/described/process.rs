@@ -181,7 +181,7 @@ mod tests {
         let mut stand_in = Command::new(std::env::current_exe().unwrap())
             .args([
                 "--exact",
-                "system::described::process::tests::stand_in_for_a_harness",
+                "systems::described::process::tests::stand_in_for_a_harness",
                 "--ignored",
             ])
             .env(STAND_IN, &file)

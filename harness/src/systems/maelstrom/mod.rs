@@ -133,6 +133,7 @@ fn profile() -> Profile {
             ..ClientProfile::default()
         },
         faults: FaultProfile {
+            capabilities: vec![Capability::Cut, Capability::Pause, Capability::Kill],
             only_by_name: vec![(Capability::Kill, no_kills)],
             loses_messages: true,
             // Maelstrom's protocol sets no recovery limit.

@@ -44,7 +44,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use workloads::{DecodeError, JudgeOptions, Workload};
+use workloads::{DecodeError, JudgeOptions, Properties, Workload};
 
 /// The name of the check that reports a failure of the run itself.
 const RUN: &str = "run";
@@ -349,7 +349,7 @@ fn judge_since(
     checks[0].warnings.extend(recorded.notes.iter().cloned());
     let coverage = match &recorded.plan {
         Some(plan) => {
-            let coverage = run_checks(&facts, &mut checks);
+            let coverage = run_checks(&facts, &workload.properties(), &mut checks);
             verdicts::note_stalled_rounds(&mut checks, &facts, &plan.rounds, plan.time);
             checks.extend(verdicts::replicas(&facts));
             checks.extend(systems::is_file(&plan.system).then(|| verdicts::clients(&facts)));
@@ -454,10 +454,10 @@ fn judge_options<'a>(
 }
 
 /// Runs all checks of a run except the workload's own.
-fn run_checks(facts: &Facts<'_>, checks: &mut Vec<Check>) -> Coverage {
-    let (check, coverage) = verdicts::coverage(facts);
+fn run_checks(facts: &Facts<'_>, properties: &Properties, checks: &mut Vec<Check>) -> Coverage {
+    let (check, coverage) = super::coverage::coverage_of(facts, properties);
     checks.push(verdicts::crashes(facts));
-    checks.push(verdicts::recovery(facts));
+    checks.push(super::recovery::recovery_of(facts, properties));
     checks.push(check);
     checks.push(verdicts::power(facts, coverage.reads_across_leader_change));
     coverage

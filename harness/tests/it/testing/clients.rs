@@ -96,3 +96,24 @@ fn a_workload_of_the_test_is_run_and_judged_by_its_specification() {
     outcome.assert_invalid();
     assert!(entries(results.path()).is_empty());
 }
+
+#[test]
+fn clients_that_hang_do_not_pile_up() {
+    let (gate, opened) = (Arc::new(std::sync::RwLock::new(())), Arc::new(AtomicUsize::new(0)));
+    let (shared, count) = (Arc::clone(&gate), Arc::clone(&opened));
+    let closed = gate.write().unwrap();
+    let connect = move |_| {
+        count.fetch_add(1, Ordering::Relaxed);
+        let gate = Arc::clone(&shared);
+        Ok(Function(move |_: &Invocation| Ok(gate.read().map(|_| Answer::Done).unwrap())))
+    };
+    let results = tempfile::tempdir().unwrap();
+    let test = store().client(connect).clients(40).rate(2_000).attempt(Duration::from_millis(50));
+    let outcome = test.results(results.path()).run();
+    drop(closed);
+    assert_ne!(outcome.verdict(), Verdict::Valid);
+    // A thread that starts after its timeout ends at once, so the number of connections is no upper bound.
+    let log = std::fs::read_to_string(outcome.folder().unwrap().join("clients.log")).unwrap();
+    let is_limited = log.contains("200 clients still wait for answers");
+    assert!(is_limited || opened.load(Ordering::Relaxed) < 250, "{outcome}");
+}

@@ -96,6 +96,8 @@ fn wrong_settings_are_errors_that_name_the_remedy() {
         (Test::from_file("absent"), "cannot use the system ./absent"),
         (store().nodes(10), "is the method `.time(…)`"),
         (store().workload("registre"), "did you mean `register`?"),
+        (store().configure(|it| it.consistency = Some("x".into())), "no such consistency model"),
+        (store().configure(|it| it.schedule = Some("x".into())), "together with `--faults`"),
         (store().seed("x"), "`x` is not a seed"),
         (store().own_workload(workloads::by_name("kv").unwrap()), "name of a built-in workload"),
         (file().own_workload(&clients::TICKETS), "a client program cannot perform"),
