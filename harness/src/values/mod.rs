@@ -4,6 +4,7 @@
 
 pub mod duration;
 pub mod exit;
+pub(crate) mod exit_status;
 pub(crate) mod histogram;
 pub mod seed;
 pub(crate) mod settings_file;

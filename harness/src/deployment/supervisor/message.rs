@@ -1,10 +1,10 @@
 //! The protocol between the harness and its supervisor: JSON lines over a socket pair. Lines and
 //! queues are bounded on both sides, so neither side can exhaust the other's memory.
 
+use crate::values::exit_status::ExitStatus;
 use faults::CpuShare;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::path::PathBuf;
 
 /// The maximum length of a line, in bytes. A longer line is a protocol error.
@@ -137,36 +137,6 @@ pub(super) enum Notice {
         /// Why the supervisor exits, as a sentence fragment.
         reason: String,
     },
-}
-
-/// How a process ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ExitStatus {
-    /// The process exited with this code.
-    Code(i32),
-    /// The process was killed by this signal.
-    Signal(i32),
-}
-
-impl ExitStatus {
-    /// Returns whether the process exited with code 0.
-    #[must_use]
-    pub fn is_success(self) -> bool {
-        self == Self::Code(0)
-    }
-}
-
-impl fmt::Display for ExitStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Code(code) => write!(f, "exit code {code}"),
-            Self::Signal(signal) => match nix::sys::signal::Signal::try_from(*signal) {
-                Ok(known) => write!(f, "{known}"),
-                Err(_) => write!(f, "signal {signal}"),
-            },
-        }
-    }
 }
 
 /// Encodes a message as a line.

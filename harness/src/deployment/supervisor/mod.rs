@@ -34,7 +34,8 @@ mod process;
 mod stop_schedule;
 mod tree;
 
-pub use message::{ExitStatus, NamespacePaths, NodeSignal, Spawn};
+pub use crate::values::exit_status::ExitStatus;
+pub use message::{NamespacePaths, NodeSignal, Spawn};
 
 use crate::systems::OWN_PROGRAM;
 use crate::values::exit::{Exit, Failure};

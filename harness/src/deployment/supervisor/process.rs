@@ -5,8 +5,9 @@
 //! restart nodes, judge exits or write files. It only opens the logs that the nodes write to, and
 //! removes the files it was told to remove at the end.
 
+use super::ExitStatus;
 use super::child::{self, Child};
-use super::message::{self, ExitStatus, LineBuffer, NodeSignal, Notice, Request};
+use super::message::{self, LineBuffer, NodeSignal, Notice, Request};
 use super::stop_schedule::StopSchedule;
 use super::tree;
 use faults::CpuShare;

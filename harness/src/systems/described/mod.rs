@@ -370,11 +370,11 @@ mod tests {
         let first = super::super::select(&selection).unwrap();
         assert_eq!(first.name(), "one");
         assert_eq!(first.check_prerequisites().unwrap().version.as_deref(), Some("v1"));
-        std::fs::write(&path, "nonsense").unwrap();
-        assert_eq!(super::super::select(&selection).unwrap().name(), "one");
-        let program = Selection { program: Some("x".into()), ..selection };
+        let program = Selection { program: Some("x".into()), ..selection.clone() };
         let refused = super::super::select(&program).err().unwrap();
         assert!(refused.message.starts_with("`--bin`: what `"), "{refused}");
+        std::fs::write(&path, "nonsense").unwrap();
+        assert_eq!(super::super::select(&selection).unwrap().name(), "one");
     }
 
     #[test]

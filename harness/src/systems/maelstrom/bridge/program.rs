@@ -96,7 +96,7 @@ impl Process {
 
 /// Describes how the program ended: `exit code 3`, or the name of a signal.
 fn describe_end(status: ExitStatus) -> String {
-    use crate::deployment::supervisor::ExitStatus::{Code, Signal};
+    use crate::values::exit_status::ExitStatus::{Code, Signal};
     use std::os::unix::process::ExitStatusExt;
     let how = status.code().map(Code).or(status.signal().map(Signal));
     how.map_or_else(|| status.to_string(), |how| how.to_string())
