@@ -83,7 +83,7 @@ impl<S: Spec> Linearizable<S> {
         ret: fn(&S::Op, &Value) -> Option<S::Ret>,
     ) -> Self {
         assert!(!mix.is_empty(), "a workload needs at least one function");
-        // Nothing is known about the meaning of the functions: an `add` may well return the new sum.
+        // Nothing is known about the meaning of the functions: an `add` may return the new sum.
         let properties =
             Properties { shows_written_values: false, without_result: &[], ..Properties::DEFAULT };
         let about = "linearizable objects";
