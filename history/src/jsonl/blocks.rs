@@ -69,7 +69,7 @@ impl<R: Read> LineBlocks<R> {
 
     /// Puts back the end of the latest text. The next text begins with it. It counts towards the length of a line.
     pub fn unread(&mut self, text: &str) {
-        self.incomplete_line.splice(0..0, text.bytes());
+        self.incomplete_line = [text.as_bytes(), &self.incomplete_line].concat();
         self.ended = false;
     }
 

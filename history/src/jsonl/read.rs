@@ -39,9 +39,15 @@ pub fn read_jsonl(input: impl BufRead) -> Result<History, HistoryError> {
 /// # Errors
 /// [`HistoryError`] names the line, the column and what was expected.
 pub fn read_jsonl_parallel(
-    input: impl Read + Send,
+    mut input: impl Read + Send,
     threads: usize,
 ) -> Result<History, HistoryError> {
+    read_any(&mut input, threads)
+}
+
+/// This function is not generic, so it is compiled once, and optimized like this crate instead of like the caller's.
+#[inline(never)]
+fn read_any(input: &mut (dyn Read + Send), threads: usize) -> Result<History, HistoryError> {
     read_in_blocks(input, threads, BLOCK_BYTES)
 }
 

@@ -22,7 +22,7 @@ impl<W: Write> Writer<W> {
     /// Returns the error of the output.
     pub fn new(output: W, header: &Header) -> io::Result<Self> {
         let mut writer = Self { output, line: Vec::with_capacity(256), failed: false };
-        writer.write_line(header, true)?;
+        writer.write_line(|line| encode(line, header, true))?;
         Ok(writer)
     }
 
@@ -31,7 +31,7 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// Returns the error of the output. After an error, every later call fails too.
     pub fn append(&mut self, event: &Event) -> io::Result<()> {
-        self.write_line(event, exact::contains_exact_number(&event.value))
+        self.write_line(|line| encode_event(line, event))
     }
 
     /// Flushes the output.
@@ -48,23 +48,35 @@ impl<W: Write> Writer<W> {
         self.output
     }
 
-    fn write_line(&mut self, value: &impl serde::Serialize, may_be_exact: bool) -> io::Result<()> {
+    fn write_line(
+        &mut self,
+        encode: impl FnOnce(&mut Vec<u8>) -> io::Result<()>,
+    ) -> io::Result<()> {
         if self.failed {
             return Err(io::Error::other("an earlier line of this history could not be written"));
         }
         self.line.clear();
-        if may_be_exact {
-            self.line.extend(
-                exact::exact_numbers_to_digits(&serde_json::to_string(value)?).into_bytes(),
-            );
-        } else {
-            serde_json::to_writer(&mut self.line, value)?;
-        }
+        encode(&mut self.line)?;
         self.line.push(b'\n');
         let written = self.output.write_all(&self.line);
         self.failed = written.is_err();
         written
     }
+}
+
+/// This function is not generic, so it is optimized like this crate instead of like the caller's.
+#[inline(never)]
+fn encode_event(line: &mut Vec<u8>, event: &Event) -> io::Result<()> {
+    encode(line, event, exact::contains_exact_number(&event.value))
+}
+
+fn encode(line: &mut Vec<u8>, value: &impl serde::Serialize, may_be_exact: bool) -> io::Result<()> {
+    if may_be_exact {
+        line.extend(exact::exact_numbers_to_digits(&serde_json::to_string(value)?).into_bytes());
+    } else {
+        serde_json::to_writer(line, value)?;
+    }
+    Ok(())
 }
 
 /// Writes a subset of the operations as a standalone history, with the original header, indexes and

@@ -61,7 +61,18 @@ impl StreamedTransactions {
     /// `None` if the caller must fall back to the general reader.
     #[must_use]
     pub fn read(
-        input: impl Read + Send,
+        mut input: impl Read + Send,
+        format: Format,
+        workload: Option<&str>,
+        consistency: Option<&str>,
+    ) -> Option<Self> {
+        Self::read_any(&mut input, format, workload, consistency)
+    }
+
+    /// This function is not generic, so it is optimized like this crate instead of like the caller's.
+    #[inline(never)]
+    fn read_any(
+        input: &mut (dyn Read + Send),
         format: Format,
         workload: Option<&str>,
         consistency: Option<&str>,
