@@ -66,8 +66,7 @@ impl Step {
         }
     }
 
-    fn assert_passes(&self, place: &Place) {
-        let left = place.harness(self.words);
+    fn assert_passes(&self, left: Left) {
         self.assert_shows(&left, &["Planning kv on chain · 3 nodes", "linearizable  valid"]);
         // On a busy machine, too few operations may succeed, or Python may start too slowly.
         let is_busy =
@@ -92,7 +91,13 @@ fn the_page_shows_the_files_of_the_example() {
 fn the_bug_is_found_and_shrunk() {
     let Some(place) = place_with(STORE) else { return };
     let [calm, failing, shrink, _] = Step::all();
-    calm.assert_passes(&place);
+    let left = place.harness(calm.words);
+    // On a busy machine, a node can miss the store's timeout without any fault, and so show the bug.
+    let gave_up =
+        |node| place.read(&format!("results/latest/nodes/{node}/log")).contains("no answer from");
+    if left.code != 1 || !["n1", "n2", "n3"].into_iter().any(gave_up) {
+        calm.assert_passes(left);
+    }
     let left = place.harness(failing.words);
     assert_eq!(left.code, 1, "{left:?}");
     let parts =
@@ -114,5 +119,5 @@ fn the_bug_is_found_and_shrunk() {
 fn the_fixed_store_passes() {
     let Some(place) = place_with(&fixed_store()) else { return };
     let [.., fixed] = Step::all();
-    fixed.assert_passes(&place);
+    fixed.assert_passes(place.harness(fixed.words));
 }
