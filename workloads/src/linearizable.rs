@@ -11,7 +11,7 @@ use history::{History, NodeId, Operation};
 use serde_json::Value;
 use std::sync::OnceLock;
 
-/// A workload whose keys each hold one object of the specification `S`. Every object must be linearizable.
+/// A workload in which each key holds one object of the specification `S`. Every object must be linearizable.
 ///
 /// Clients draw a key and a row of a table for each operation. At the end of a run, the last function without an
 /// argument is invoked on every key. An operation that fails did not happen and observed nothing, so an answer such as

@@ -102,7 +102,7 @@ pub enum Object {
     GrowingSet,
     /// First-in first-out queues with `enqueue`, `dequeue` and `drain`.
     Queue,
-    /// Queues whose items come out in any order.
+    /// Queues that return their items in any order.
     UnorderedQueue,
     /// Lists that transactions append to.
     List,

@@ -12,7 +12,7 @@
 //! ```text
 //!     n1 ──dials──▶ proxy port (n1, n2) ──▶ n2       bytes of link n1 → n2, answers of link n2 → n1
 //!     n2 ──dials──▶ proxy port (n2, n1) ──▶ n1       bytes of link n2 → n1, answers of link n1 → n2
-//! client ─dials──▶ proxy port of n2     ──▶ n2       told apart by connection
+//! client ─dials──▶ proxy port of n2     ──▶ n2       identified by connection
 //! ```
 //!
 //! **One thread.** The proxy runs on its own operating system thread, with a single-threaded runtime. A connection checks

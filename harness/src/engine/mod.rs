@@ -96,7 +96,7 @@ impl Default for Options {
 pub(crate) type NewClient =
     Arc<dyn Fn(&ClientSettings, &ClientObservers) -> Box<dyn KvClient> + Send + Sync>;
 
-/// The program in whose process a run takes place.
+/// The program that hosts a run.
 enum Host {
     /// The `harness` program.
     Harness,
