@@ -24,6 +24,7 @@
 //! This crate depends on no other crate of the workspace. The harness talks to it only through
 //! sockets.
 
+mod advice;
 pub mod bug;
 pub mod bug_counters;
 pub mod codec;

@@ -54,6 +54,7 @@ use tokio::time::Instant;
 pub use config::{Config, DEADLINE_MAX, REQUEST_MAX};
 pub use process::{Addresses, run};
 
+use crate::advice::{self, REPLACE_THIS};
 use crate::bug_counters::BugCounters;
 use crate::kv::Store;
 pub use crate::kv::{KEY_MAX, VALUE_MAX};
@@ -65,6 +66,7 @@ use admission::founders::Founders;
 use data_directory::DataDirectory;
 use driver::hard_states::HardStates;
 use driver::leases::LeaseClock;
+use driver::members::Roster;
 use driver::responder::Responder;
 use driver::snapshots::Snapshots;
 use driver::timers::Timers;
@@ -96,12 +98,16 @@ pub enum NodeError {
     Snapshot(#[from] SnapshotError),
     /// Writing to the log failed. The outcome of waiting requests is unknown, and the write is not
     /// retried.
-    #[error("the node stops because its log failed: {0}")]
+    #[error(
+        "the node stops because its log failed: {0}. Check the disk, and start the node again. If the disk is \
+         broken, {REPLACE_THIS}"
+    )]
     Storage(String),
     /// This node ID is registered with a different data directory.
     #[error(
         "node {leader}, which leads, knows node {id} with another data directory: check `--data`. If that directory \
-         is lost, so are the node's votes. Remove node {id} from the cluster, and let it join again under a new id"
+         is lost, so are the node's votes: {}",
+        advice::replace(*.id)
     )]
     Stranger {
         /// This node.
@@ -112,7 +118,8 @@ pub enum NodeError {
     /// This node was removed from the cluster while it was unreachable.
     #[error(
         "node {id} was removed from the cluster, as of entry {index} at the latest, says node {by}: it is not \
-         needed any more, and can join again only with an empty data directory"
+         needed any more. To join again, with a new id and an empty data directory, run \
+         `harness client members add NEW_ID ADDRESS`"
     )]
     Removed {
         /// This node.
@@ -169,12 +176,13 @@ pub async fn serve(
         DataDirectory::open(&config, &disk, &files)?;
     let admission = Admission::new(&config, disk, identities, &founders);
     let bug_counters = config.marks.as_deref().map(BugCounters::open).transpose()?;
-    let own = Some(listeners.peer.local_addr()?).filter(|address| !address.ip().is_unspecified());
+    let own =
+        Addresses { peer: listeners.peer.local_addr()?, client: listeners.client.local_addr()? };
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());
     let (driver_handle, inputs, term) =
         DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone());
-    let first = first_configuration(&config, &founders, own);
+    let first = first_configuration(&config, &founders, own.peer);
     let raft = Raft::new(raft_settings(&config, first), recovered);
     let driver = Driver {
         role: raft.role(),
@@ -194,6 +202,7 @@ pub async fn serve(
         timers: Timers::new(config.heartbeat, config.election),
         transport: Transport::new(&config, admission.clone(), own, addresses.clone()),
         admission: admission.clone(),
+        roster: Roster::new(&config, own, addresses.clone()),
         started: Instant::now(),
         bug_counters,
         term,
@@ -241,13 +250,9 @@ fn raft_settings(config: &Config, first: Configuration) -> raft::Config {
 
 /// Returns the cluster configuration to use until the log contains one: the founders, with the
 /// addresses from the settings. It is empty if the node does not know the founders.
-fn first_configuration(
-    config: &Config,
-    founders: &Founders,
-    own: Option<SocketAddr>,
-) -> Configuration {
+fn first_configuration(config: &Config, founders: &Founders, own: SocketAddr) -> Configuration {
     let voters = founders.voters();
-    let own = own.map(|address| (config.id, address));
+    let own = (!own.ip().is_unspecified()).then_some((config.id, own));
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = given.chain(own).filter(|(id, _)| voters.contains(id));
     let addresses = addresses.map(|(id, address)| (id, address.to_string().into())).collect();

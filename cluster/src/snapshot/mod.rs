@@ -51,8 +51,8 @@ pub enum SnapshotError {
     },
     /// The file is damaged.
     #[error(
-        "the snapshot {file} is damaged: {message}; restore the data directory from a copy, or move it away \
-         and bring the node back as a new member: the log before the snapshot is gone"
+        "the snapshot {file} is damaged: {message}; the log before the snapshot is gone, so {}",
+        crate::advice::REPLACE_THIS
     )]
     Damaged {
         /// The file.

@@ -88,9 +88,9 @@ pub enum WalError {
     },
     /// Records that were on stable storage are missing or damaged.
     #[error(
-        "the log is damaged at {file}, offset {offset}: {message}; restore the data directory from a copy, \
-         or move it away and bring the node back as a new member: starting without these records could \
-         lose acknowledged writes"
+        "the log is damaged at {file}, offset {offset}: {message}; starting without these records could \
+         lose acknowledged writes, so {}",
+        crate::advice::REPLACE_THIS
     )]
     Damaged {
         /// The file.

@@ -281,7 +281,7 @@ fn zeros_over_the_middle_are_refused_with_file_offset_and_remedy() {
     disk.put(&segment_name(1), bytes);
     let message = open(&disk, 4096).err().unwrap().to_string();
     assert!(message.contains("memory/wal-00000001, offset"), "{message}");
-    assert!(message.contains("restore the data directory"), "{message}");
+    assert!(message.contains("`harness client members replace "), "{message}");
 }
 
 /// Creates a log with at least four segments and one entry in each record.

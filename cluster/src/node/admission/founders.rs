@@ -28,6 +28,7 @@ use std::io;
 
 use super::identity;
 use super::record::RecordFile;
+use crate::advice::SAVE_WRITES;
 use crate::log::warning;
 use crate::node::{Config, NodeError};
 use crate::raft::{Configuration, NodeId, Payload, Recovered};
@@ -274,12 +275,12 @@ fn compare(
         return Ok(None);
     }
     let or_delete = if is_blank(recovered) {
-        "If its first start was wrong, delete the directory: it holds no data"
+        "If its first start was wrong, delete the directory: it holds no data".to_owned()
     } else if members.len() == 1 {
-        "If its first start was wrong, copy out what clients wrote to this node, and start it with an \
-         empty directory"
+        format!("If its first start was wrong, {SAVE_WRITES}")
     } else {
         "If the node is meant for another cluster, it needs another directory: check `--data`"
+            .to_owned()
     };
     if members.is_empty() {
         let problem = "belongs to a node that joins a cluster: start it with `--join`";

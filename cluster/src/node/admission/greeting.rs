@@ -14,6 +14,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request as Call, Status};
 
 use super::founders::{NodeIds, list};
+use crate::advice::{self, SAVE_WRITES};
 use crate::raft::NodeId;
 
 /// The gRPC metadata key of the greeting. The value is JSON.
@@ -49,7 +50,7 @@ pub(crate) enum Stage {
 pub(crate) enum Refusal {
     #[error(
         "node {from} calls node {to} of cluster {cluster}, but another node has that address: check \
-         `--id` and the addresses"
+         `--id` and the addresses. If node {to} is being replaced, this ends with the replacement"
     )]
     Misdirected { cluster: u64, from: NodeId, to: NodeId },
     #[error(
@@ -61,14 +62,13 @@ pub(crate) enum Refusal {
     OtherFounders { caller: (NodeId, NodeIds), callee: (NodeId, NodeIds) },
     #[error(
         "node {callee} has founded a cluster alone, and node {caller} belongs to another one: check \
-         `--peer` and `--data` of both. If the first start of node {callee} was wrong, copy out what \
-         clients wrote to it, and start it with an empty data directory"
+         `--peer` and `--data` of both. If the first start of node {callee} was wrong, {SAVE_WRITES}"
     )]
     FoundedAlone { caller: NodeId, callee: NodeId },
     #[error(
         "node {by} knows node {node} with another data directory: check `--data` and the addresses \
-         of both. If that directory is lost, remove node {node} from the cluster, and let it join \
-         under a new id"
+         of both. If that directory is lost, {}",
+        advice::replace(*.node)
     )]
     OtherDirectory { node: NodeId, by: NodeId },
     #[error(

@@ -21,10 +21,12 @@
 //! | `notices` | telling a node that it must stop |
 //! | `steps` | the lines of the log about elections, truncations and members |
 //! | `status`, `hard_states`, `state` | the answers to `Status` and `ReadState` |
+//! | `members` | the answer to `Members.List` |
 
 mod clock;
 pub(super) mod hard_states;
 pub(super) mod leases;
+pub(super) mod members;
 mod notices;
 pub(super) mod pending;
 pub(super) mod responder;
@@ -44,6 +46,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 
+use crate::advice::MAKE_SPACE;
 use crate::bug::{Bug, Mark};
 use crate::bug_counters::BugCounters;
 use crate::kv::Action;
@@ -53,11 +56,12 @@ use crate::node::admission::Admission;
 use crate::node::notices::Notice;
 use crate::node::reply::{PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied};
 use crate::node::transport::Transport;
-use crate::proto::{Error, ReadKind, Reason, StatusResponse};
+use crate::proto::{Error, ListMembersResponse, ReadKind, Reason, StatusResponse};
 use crate::raft::{Body, Effect, Event, Message, Proposal, Raft, Role};
 use crate::wal::{Progress, Wal};
 use hard_states::HardStates;
 use leases::LeaseClock;
+use members::Roster;
 use responder::Responder;
 use snapshots::{SnapshotEvent, SnapshotRequest, Snapshots};
 use state::StateRequest;
@@ -79,6 +83,7 @@ pub(crate) struct Inputs {
     pub(crate) messages: mpsc::Receiver<Message>,
     pub(crate) requests: mpsc::Receiver<PendingRequest>,
     pub(crate) status: mpsc::Receiver<oneshot::Sender<StatusResponse>>,
+    pub(crate) members: mpsc::Receiver<oneshot::Sender<ListMembersResponse>>,
     pub(crate) state: mpsc::Receiver<StateRequest>,
     pub(crate) snapshot_events: mpsc::Receiver<SnapshotEvent>,
     pub(crate) notices: mpsc::Receiver<Notice>,
@@ -112,6 +117,7 @@ pub(crate) struct Driver {
     pub(crate) timers: Timers,
     pub(crate) transport: Transport,
     pub(crate) admission: Admission,
+    pub(crate) roster: Roster,
     pub(crate) started: Instant,
     pub(crate) snapshots: Snapshots,
     pub(crate) bug_counters: Option<BugCounters>,
@@ -155,6 +161,7 @@ impl Driver {
                 _ = inputs.messages.recv_many(&mut messages, INPUTS_AT_ONCE) => {}
                 _ = inputs.requests.recv_many(&mut requests, INPUTS_AT_ONCE) => {}
                 Some(reply) = inputs.status.recv() => drop(reply.send(self.status())),
+                Some(reply) = inputs.members.recv() => drop(reply.send(self.list_members())),
                 Some(request) = inputs.state.recv() => self.read_state(request),
                 Some(event) = inputs.snapshot_events.recv() => {
                     result = self.handle_snapshot_event(event);
@@ -241,6 +248,8 @@ impl Driver {
             }
             if asks {
                 self.notify_if_removed(from);
+            } else {
+                self.roster.hear(from, now, self.raft.configuration());
             }
         }
         self.submit_requests(requests)?;
@@ -255,7 +264,9 @@ impl Driver {
     /// Logs when the disk becomes full, and when space is available again.
     fn update_disk_full(&mut self, full: bool) {
         if full && !self.disk_full {
-            warning!("the disk is full: no new writes are accepted until there is space");
+            warning!(
+                "the disk is full: no new writes are accepted until there is space. {MAKE_SPACE}"
+            );
         } else if self.disk_full && !full {
             info!("there is space on the disk again: writes are accepted");
         }

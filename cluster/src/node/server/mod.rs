@@ -11,6 +11,7 @@
 mod buffered;
 mod client;
 pub(super) mod forward;
+mod members;
 mod peer;
 mod routes;
 pub(super) mod session;
@@ -46,8 +47,9 @@ use crate::node::reply::{
 use crate::node::transport::addresses::AddressBook;
 use crate::proto::admin_server::AdminServer;
 use crate::proto::kv_server::KvServer;
+use crate::proto::members_server::MembersServer;
 use crate::proto::peer_server::PeerServer;
-use crate::proto::{Error, Reason, Request, StatusResponse};
+use crate::proto::{Error, ListMembersResponse, Reason, Request, StatusResponse};
 use crate::raft::{Message, NodeId};
 use crate::snapshot::SnapshotFiles;
 use buffered::BufferedConnection;
@@ -95,6 +97,7 @@ pub(super) struct DriverHandle {
     messages: mpsc::Sender<Message>,
     requests: mpsc::Sender<PendingRequest>,
     status: mpsc::Sender<oneshot::Sender<StatusResponse>>,
+    members: mpsc::Sender<oneshot::Sender<ListMembersResponse>>,
     state: mpsc::Sender<StateRequest>,
     /// Limits the number of threads that compute digests of the state.
     state_readers: Arc<Semaphore>,
@@ -125,6 +128,7 @@ impl DriverHandle {
         let (message_sender, messages) = mpsc::channel(MESSAGE_QUEUE);
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE);
         let (status_sender, status) = mpsc::channel(STATUS_QUEUE);
+        let (members_sender, members) = mpsc::channel(STATUS_QUEUE);
         let (state_sender, state) = mpsc::channel(STATE_READERS);
         let (notice_sender, notices) = mpsc::channel(NOTICE_QUEUE);
         let (snapshot_event_sender, snapshot_events) = mpsc::channel(SNAPSHOT_EVENT_QUEUE);
@@ -139,6 +143,7 @@ impl DriverHandle {
             messages: message_sender,
             requests: request_sender,
             status: status_sender,
+            members: members_sender,
             state: state_sender,
             state_readers: Arc::new(Semaphore::new(STATE_READERS)),
             notices: notice_sender,
@@ -158,6 +163,7 @@ impl DriverHandle {
                 messages,
                 requests,
                 status,
+                members,
                 state,
                 snapshot_events,
                 notices,
@@ -245,9 +251,10 @@ pub(super) fn serve_clients(
     forwarder: Forwarder,
     listener: TcpListener,
 ) -> JoinHandle<Result<(), tonic::transport::Error>> {
+    let members = MembersServer::new(members::MembersService { driver: driver.clone() });
     let service = client::ClientService::new(driver, forwarder);
     let kv = KvServer::new(service.clone()).max_decoding_message_size(REQUEST_MAX);
-    spawn(Routes::Clients(kv, AdminServer::new(service)), listener)
+    spawn(Routes::Clients(kv, AdminServer::new(service), members), listener)
 }
 
 /// Runs the service for the other nodes.

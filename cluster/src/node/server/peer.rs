@@ -5,12 +5,13 @@ use std::net::SocketAddr;
 use tonic::{Request as Call, Response as Answer, Status, Streaming};
 
 use super::DriverHandle;
+use crate::advice::replace;
 use crate::log::warning;
 use crate::node::notices::{Notice, NoticeKind};
 use crate::node::reply::STOPPING;
 use crate::node::tap::{self, Step};
-use crate::node::transport::PEER_ADDRESS;
 use crate::node::transport::wire::{self, Received};
+use crate::node::transport::{CLIENT_ADDRESS, PEER_ADDRESS};
 use crate::proto::peer_server::Peer;
 use crate::proto::{
     Closed, Envelope, ForwardRequest, ForwardResponse, SnapshotAnswer, SnapshotChunk,
@@ -32,8 +33,8 @@ impl PeerService {
 #[tonic::async_trait]
 impl Peer for PeerService {
     async fn raft(&self, call: Call<Streaming<Envelope>>) -> Result<Answer<Closed>, Status> {
-        let listens = call.metadata().get(PEER_ADDRESS).and_then(|address| address.to_str().ok());
-        let mut listens: Option<SocketAddr> = listens.and_then(|address| address.parse().ok());
+        let address = |key| call.metadata().get(key)?.to_str().ok()?.parse::<SocketAddr>().ok();
+        let (mut listens, mut serves) = (address(PEER_ADDRESS), address(CLIENT_ADDRESS));
         let (metadata, _, mut stream) = call.into_parts();
         let greeting = self.driver.admit(&metadata).await?;
         let DriverHandle { id, cluster, addresses, admission, notices, .. } = &self.driver;
@@ -49,7 +50,10 @@ impl Peer for PeerService {
                     let is_first = admission.identities().lacks(from);
                     if !admission.identities().accepts(from, identity).await {
                         if !complained {
-                            warning!("dropped: node {from} has lost its data directory");
+                            warning!(
+                                "dropped: node {from} has lost its data directory: {}",
+                                replace(from)
+                            );
                             complained = true;
                         }
                         // If the queue is full, this notice is dropped. The next message from the
@@ -62,6 +66,9 @@ impl Peer for PeerService {
                     }
                     if let Some(address) = listens.take() {
                         addresses.report(from, address);
+                    }
+                    if let Some(address) = serves.take() {
+                        addresses.report_client(from, address);
                     }
                     let stopping = || Status::unavailable(STOPPING);
                     let passed_on = match received {

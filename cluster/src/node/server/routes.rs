@@ -1,6 +1,6 @@
 //! Routes the requests on a port to its services.
 //!
-//! A path prefix check is enough for two services. tonic's own router supports any number of
+//! A path prefix check is enough for a few services. tonic's own router supports any number of
 //! services and paths, but it boxes and clones the services several times for each request.
 
 use std::convert::Infallible;
@@ -11,9 +11,11 @@ use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 
 use super::client::ClientService;
+use super::members::MembersService;
 use super::peer::PeerService;
 use crate::proto::admin_server::{self, AdminServer};
 use crate::proto::kv_server::KvServer;
+use crate::proto::members_server::{self, MembersServer};
 use crate::proto::peer_server::PeerServer;
 
 /// The services of a port. Both ports use this one type, because the whole HTTP server is compiled
@@ -21,15 +23,14 @@ use crate::proto::peer_server::PeerServer;
 #[derive(Clone)]
 pub(super) enum Routes {
     /// The services for clients and for operators.
-    Clients(KvServer<ClientService>, AdminServer<ClientService>),
+    Clients(KvServer<ClientService>, AdminServer<ClientService>, MembersServer<MembersService>),
     /// The service for the other nodes.
     Peers(PeerServer<PeerService>),
 }
 
-/// Checks whether a path (`/package.Service/Method`) belongs to the service for operators.
-fn is_for_admin(path: &str) -> bool {
-    let path =
-        path.strip_prefix('/').and_then(|path| path.strip_prefix(admin_server::SERVICE_NAME));
+/// Checks whether a path (`/package.Service/Method`) belongs to a service.
+fn is_for(service: &str, path: &str) -> bool {
+    let path = path.strip_prefix('/').and_then(|path| path.strip_prefix(service));
     path.is_some_and(|method| method.starts_with('/'))
 }
 
@@ -45,9 +46,15 @@ impl Service<Request<Body>> for Routes {
 
     /// Passes a request to its service. A service answers "unimplemented" to an unknown path.
     fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let path = request.uri().path();
         match self {
-            Routes::Clients(_, admin) if is_for_admin(request.uri().path()) => admin.call(request),
-            Routes::Clients(kv, _) => kv.call(request),
+            Routes::Clients(_, admin, _) if is_for(admin_server::SERVICE_NAME, path) => {
+                admin.call(request)
+            }
+            Routes::Clients(_, _, members) if is_for(members_server::SERVICE_NAME, path) => {
+                members.call(request)
+            }
+            Routes::Clients(kv, ..) => kv.call(request),
             Routes::Peers(peer) => peer.call(request),
         }
     }

@@ -27,6 +27,8 @@ struct Inner {
     from_settings: BTreeMap<NodeId, SocketAddr>,
     from_configuration: BTreeMap<NodeId, SocketAddr>,
     reported: BTreeMap<NodeId, SocketAddr>,
+    /// Where the nodes said that they listen for clients. Only operators use these.
+    clients: BTreeMap<NodeId, SocketAddr>,
 }
 
 impl AddressBook {
@@ -57,10 +59,23 @@ impl AddressBook {
 
     /// Stores the address that a connecting node reported for itself.
     pub(crate) fn report(&self, id: NodeId, address: SocketAddr) {
-        let reported = &mut self.inner().reported;
-        if reported.len() < REPORTED_MAX || reported.contains_key(&id) {
-            reported.insert(id, address);
-        }
+        insert_bounded(&mut self.inner().reported, id, address);
+    }
+
+    /// Stores the client address that a connecting node reported for itself.
+    pub(crate) fn report_client(&self, id: NodeId, address: SocketAddr) {
+        insert_bounded(&mut self.inner().clients, id, address);
+    }
+
+    /// Returns the client address of a node, if it has reported one.
+    pub(crate) fn client(&self, id: NodeId) -> Option<SocketAddr> {
+        self.inner().clients.get(&id).copied()
+    }
+}
+
+fn insert_bounded(reported: &mut BTreeMap<NodeId, SocketAddr>, id: NodeId, address: SocketAddr) {
+    if reported.len() < REPORTED_MAX || reported.contains_key(&id) {
+        reported.insert(id, address);
     }
 }
 

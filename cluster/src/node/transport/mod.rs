@@ -24,10 +24,10 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::Stream;
 use tonic::Code;
-use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::log::{info, warning};
+use crate::node::Addresses;
 use crate::node::admission::Admission;
 use crate::node::config::Config;
 use crate::node::notices::NoticeKind;
@@ -53,6 +53,8 @@ const KEEP_ALIVE: Duration = Duration::from_secs(3);
 const LINGER: Duration = Duration::from_secs(5);
 /// The gRPC metadata key for the sender's peer listen address.
 pub(crate) const PEER_ADDRESS: &str = "peer-address";
+/// The gRPC metadata key for the sender's client listen address.
+pub(crate) const CLIENT_ADDRESS: &str = "client-address";
 /// The HTTP/2 flow control window in bytes. Large enough that it never limits the appends in
 /// flight.
 const FLOW_CONTROL_WINDOW: u32 = 8 << 20;
@@ -88,8 +90,8 @@ pub(crate) struct Transport {
     id: NodeId,
     cluster: u64,
     admission: Admission,
-    /// The address on which this node listens, for peers that do not know it.
-    own: Option<SocketAddr>,
+    /// The addresses on which this node listens, for peers that do not know them.
+    own: Addresses,
     addresses: AddressBook,
     /// The shortest election timeout.
     election: Duration,
@@ -111,7 +113,7 @@ impl Transport {
     pub(crate) fn new(
         config: &Config,
         admission: Admission,
-        own: Option<SocketAddr>,
+        own: Addresses,
         addresses: AddressBook,
     ) -> Transport {
         let Config { id, cluster, election, .. } = *config;
@@ -207,14 +209,14 @@ fn weight(message: &Message) -> usize {
 
 async fn keep_connected(
     address: SocketAddr,
-    own: Option<SocketAddr>,
+    own: Addresses,
     admission: Admission,
     hello: Envelope,
     queue: Queue,
     election: Duration,
 ) {
     let peer = hello.to;
-    let own: Option<MetadataValue<_>> = own.and_then(|own| own.to_string().parse().ok());
+    let dialable = (!own.peer.ip().is_unspecified()).then_some((PEER_ADDRESS, own.peer));
     let mut pause = RECONNECT_PAUSE.0;
     // A restarted node should hear from the leader before its election timeout ends.
     let longest_pause = (election / 2).clamp(RECONNECT_PAUSE.0, RECONNECT_PAUSE.1);
@@ -229,8 +231,10 @@ async fn keep_connected(
                     info!("connected to node {peer}");
                 }
                 let mut call = admission.greeting(peer).call(queue.stream(hello.clone()));
-                if let Some(own) = own.clone() {
-                    call.metadata_mut().insert(PEER_ADDRESS, own);
+                for (key, address) in dialable.into_iter().chain([(CLIENT_ADDRESS, own.client)]) {
+                    if let Ok(address) = address.to_string().parse() {
+                        call.metadata_mut().insert(key, address);
+                    }
                 }
                 let answer = client.raft(call).await;
                 was_refused = answer.as_ref().is_err_and(|s| s.code() == Code::FailedPrecondition);
