@@ -42,6 +42,8 @@ const PAGES: &[Page] = pages! {
     "glossary": "the terms of these pages and of the output";
     "checker": "how a history is decided, and why to believe it";
     "tutorial": "three Raft nodes to play with";
+    "operations": "run that cluster: sizes, disks, members, upgrades, recovery";
+    "scripting": "the JSON and the exit codes of `harness client`";
     "cluster": "the reference cluster: Raft, client protocol, disk";
     "architecture": "crates, data flow, and two paths through the code";
 };

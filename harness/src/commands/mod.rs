@@ -43,7 +43,8 @@ pub fn main() -> Exit {
         Ok(Ok(exit)) => exit,
         Ok(Err(failure)) => {
             terminal::failure(&failure);
-            failure.exit
+            let json = client::failure_line(std::env::args_os(), &failure);
+            json.map_or(failure.exit, |line| terminal::print(&line, failure.exit))
         }
         Err(_) => Exit::Error,
     }

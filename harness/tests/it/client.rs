@@ -1,48 +1,14 @@
 //! Tests `harness client` against a single-node cluster.
 
-use crate::command::Place;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Stdio};
-use std::sync::mpsc::{Receiver, sync_channel};
-use std::time::Duration;
-
-/// A command in the background. It is killed when the test ends.
-struct Background {
-    child: Child,
-    lines: Receiver<String>,
-}
-
-impl Background {
-    fn start(place: &Place, words: &str) -> Self {
-        let mut child =
-            place.command(words).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let output = BufReader::new(child.stdout.take().unwrap());
-        let (sender, lines) = sync_channel(16);
-        std::thread::spawn(move || {
-            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-        });
-        Self { child, lines }
-    }
-
-    fn line(&self) -> String {
-        self.lines.recv_timeout(Duration::from_secs(60)).unwrap()
-    }
-}
-
-impl Drop for Background {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
+use crate::command::{Background, Place};
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 
 /// Starts a node. Returns it with the argument prefix for client commands against it.
 fn node(place: &Place) -> (Background, String) {
     let node =
         Background::start(place, "node --id 1 --data data --ready-fd 1 --parent-death-signal");
-    let ready: serde_json::Value = serde_json::from_str(&node.line()).unwrap();
+    let ready: Value = serde_json::from_str(&node.line()).unwrap();
     (node, format!("client --timeout 30s --nodes {}", ready["client"].as_str().unwrap()))
 }
 
@@ -75,6 +41,47 @@ fn keys_are_written_read_and_watched() {
 }
 
 #[test]
+fn every_answer_and_every_error_is_one_line_of_json() {
+    let place = Place::new();
+    let (_node, client) = node(&place);
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let add = format!("members add 2 {}", silent.local_addr().unwrap());
+    let odd = "##[a]\u{1b}\u{9b}\u{202e}\"";
+    for (words, code, field, expected) in [
+        (format!("put a {odd}").as_str(), 0, "/committed", json!(true)),
+        ("get a", 0, "/value", json!(odd)),
+        ("get b", 1, "/value", json!(null)),
+        ("list", 0, "/entries/0/key", json!("a")),
+        ("txn --if-absent a put b 9", 1, "/committed", json!(false)),
+        ("txn delete a get a", 0, "/reads/0/value", json!(null)),
+        ("status", 0, "/nodes/0/role", json!("leader")),
+        ("snapshot", 0, "/nodes/0/id", json!(1)),
+        ("transfer 1", 0, "/changed", json!(false)),
+        (&add, 0, "/changed", json!(true)),
+        (&add, 0, "/changed", json!(false)),
+        ("members", 0, "/members/1/state", json!("silent")),
+        ("members promote 2 --wait 100ms", 1, "/error/kind", json!("refused")),
+        ("members remove 1", 1, "/error/message", json!("node 1 is the last voter")),
+        ("members remove 2", 0, "/changed", json!(true)),
+        ("members --system etcd", 254, "/error/kind", json!("usage")),
+        ("get", 254, "/error/kind", json!("usage")),
+    ] {
+        let left = place.harness(&format!("{client} {words} --json"));
+        assert_eq!((left.code, left.stdout.lines().count()), (code, 1), "{words}: {left:?}");
+        let answer: Value = serde_json::from_str(&left.stdout).unwrap();
+        assert_eq!(answer.pointer(field), Some(&expected), "{words}: {left:?}");
+    }
+    for (words, field, expected) in [
+        ("watch a --from 1", "value", odd),
+        ("lock door --ttl 10m", "state", "held"),
+        ("bench --clients 1 --time 100ms", "operation", "write"),
+    ] {
+        let line = Background::start(&place, &format!("{client} --json {words}")).line();
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap()[field], expected);
+    }
+}
+
+#[test]
 fn a_lock_passes_on_and_its_old_token_is_refused() {
     let place = Place::new();
     let (_node, client) = node(&place);
@@ -85,7 +92,7 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
     let first = lock();
     let (old, second) = (token(&first), lock());
     assert_eq!(write(&old), 0);
-    kill(Pid::from_raw(first.child.id().cast_signed()), Signal::SIGINT).unwrap();
+    first.signal(Signal::SIGINT);
     assert_eq!([write(&token(&second)), write(&old)], [0, 1]);
 }
 

@@ -2,10 +2,15 @@
 
 use nix::fcntl::{OFlag, open};
 use nix::sched::{CloneFlags, unshare};
+use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::Mode;
+use nix::unistd::Pid;
 use std::fs::File;
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// A temporary directory for running commands.
@@ -87,6 +92,54 @@ impl Left {
             stderr: String::from_utf8(output.stderr).unwrap(),
         }
     }
+}
+
+/// A command in the background. It is killed when the test ends.
+pub(crate) struct Background {
+    child: Child,
+    lines: Receiver<String>,
+}
+
+impl Background {
+    pub(crate) fn start(place: &Place, words: &str) -> Self {
+        let mut child =
+            place.command(words).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let output = BufReader::new(child.stdout.take().unwrap());
+        let (sender, lines) = sync_channel(16);
+        std::thread::spawn(move || {
+            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+        });
+        Self { child, lines }
+    }
+
+    /// Returns the next line of standard output.
+    pub(crate) fn line(&self) -> String {
+        self.lines.recv_timeout(Duration::from_secs(60)).unwrap()
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        kill(Pid::from_raw(self.child.id().cast_signed()), signal).unwrap();
+    }
+
+    /// Waits for the command to end. Returns its exit code, or `None` if a signal ended it.
+    pub(crate) fn wait(mut self) -> Option<i32> {
+        let end = self.lines.recv_timeout(Duration::from_secs(60));
+        assert_eq!(end, Err(RecvTimeoutError::Disconnected), "its output goes on");
+        self.child.wait().unwrap().code()
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Returns the code blocks of a page that are in a language.
+pub(crate) fn code_blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
+    let blocks = page.split("```").skip(1).step_by(2);
+    blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
 /// Makes the kernel forbid network namespaces to `command`. In its own user namespace, a process

@@ -25,6 +25,7 @@ mod maelstrom;
 mod namespaces;
 mod nightly;
 mod node_errors;
+mod operations;
 mod packets;
 mod plan;
 mod postgres;

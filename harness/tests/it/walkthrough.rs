@@ -1,6 +1,6 @@
 //! Follows `docs/walkthrough.md`: the page shows the example's files, and its commands end as it says.
 
-use crate::command::{Left, Place};
+use crate::command::{Left, Place, code_blocks};
 use std::io::Write;
 use std::process::Command;
 
@@ -9,12 +9,6 @@ const STORE: &str = include_str!("../../../examples/walkthrough/store.py");
 const CLIENT: &str = include_str!("../../../examples/walkthrough/client.py");
 const SYSTEM: &str = include_str!("../../../examples/walkthrough/store.toml");
 const FIX: &str = include_str!("../../../examples/walkthrough/fix.patch");
-
-/// Returns the page's code blocks in a language.
-fn blocks(language: &str) -> Vec<&'static str> {
-    let blocks = PAGE.split("```").skip(1).step_by(2);
-    blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
-}
 
 /// Applies the only hunk of the fix.
 fn fixed_store() -> String {
@@ -50,7 +44,7 @@ struct Step {
 impl Step {
     /// Returns the page's steps: a run without faults, the run that fails, shrinking, and the run after the fix.
     fn all() -> [Self; 4] {
-        let blocks: [&str; 4] = blocks("console").try_into().unwrap();
+        let blocks: [&str; 4] = code_blocks(PAGE, "console").try_into().unwrap();
         blocks.map(|block| {
             let (words, shown) =
                 block.strip_prefix("$ harness ").unwrap().split_once('\n').unwrap();
@@ -80,9 +74,9 @@ impl Step {
 
 #[test]
 fn the_page_shows_the_files_of_the_example() {
-    assert_eq!(blocks("python"), [STORE, CLIENT]);
-    assert_eq!(blocks("toml")[0], SYSTEM);
-    assert_eq!(blocks("diff"), [FIX]);
+    assert_eq!(code_blocks(PAGE, "python"), [STORE, CLIENT]);
+    assert_eq!(code_blocks(PAGE, "toml")[0], SYSTEM);
+    assert_eq!(code_blocks(PAGE, "diff"), [FIX]);
     assert_ne!(fixed_store(), STORE);
 }
 

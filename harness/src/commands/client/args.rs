@@ -1,16 +1,18 @@
 //! The command line of `harness client`.
 
-use crate::values::duration;
+use super::members::MembersArgs;
+use super::values::{address, period};
 use crate::values::exit::Failure;
 use clap::{Args, Subcommand, value_parser};
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::time::Duration;
 use workloads::{Guard, StoreStep};
 
 const AFTER_HELP: &str = "\
-`harness help tutorial` shows how to start three nodes and use them.
+`harness help tutorial` shows how to start three nodes and use them, `harness help operations`
+how to operate them, and `harness help scripting` the output of `--json`.
 
-Exit codes: 0 done; 1 no such key, condition false, or lock lost; 2 outcome unknown;
+Exit codes: 0 done; 1 no such key, condition false, lock lost, or change refused; 2 outcome unknown;
 254 bad arguments; 255 no answer, and nothing was changed.";
 
 /// `harness client`.
@@ -27,6 +29,9 @@ pub struct ClientArgs {
     /// How long to wait for an answer, retries included
     #[arg(long, global = true, value_name = "DURATION", default_value = "3s", value_parser = period)]
     pub(super) timeout: Duration,
+    /// Print each result, and an error, as one line of JSON
+    #[arg(long, global = true)]
+    pub(super) json: bool,
     #[command(subcommand)]
     pub(super) command: ClientCommand,
 }
@@ -78,6 +83,19 @@ pub(super) enum ClientCommand {
         /// How long the lock outlasts this process if it is killed or paused
         #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = period)]
         ttl: Duration,
+    },
+    /// List, add, promote, remove or replace the members of the cluster
+    Members(MembersArgs),
+    /// Hand the leadership to another voter
+    Transfer {
+        /// The number of the next leader [default: the voter with the longest log]
+        id: Option<u64>,
+    },
+    /// Let each node of `--nodes` take a snapshot and discard its old log
+    Snapshot {
+        /// How long to wait for each node
+        #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = period)]
+        wait: Duration,
     },
     /// Measure throughput and latency; overwrites keys that start with `bench/`
     Bench(BenchArgs),
@@ -150,22 +168,9 @@ impl TxnArgs {
     }
 }
 
-/// Parses `HOST:PORT`. Prefers IPv4, because nodes listen there by default.
-fn address(text: &str) -> Result<SocketAddr, String> {
-    let found = text.trim().trim_start_matches("http://").to_socket_addrs();
-    let found = found.ok().and_then(|all| all.min_by_key(SocketAddr::is_ipv6));
-    found.ok_or_else(|| format!("`{text}` is not an address like `127.0.0.1:7001`"))
-}
-
 fn key_and_number(text: &str) -> Result<(String, u64), String> {
     let parsed = text
         .rsplit_once('=')
         .and_then(|(key, number)| Some((key.to_owned(), number.parse().ok()?)));
     parsed.ok_or_else(|| format!("`{text}` is not like `name=7`"))
-}
-
-fn period(text: &str) -> Result<Duration, String> {
-    let period = duration::parse(text).map_err(|error| error.to_string())?;
-    let is_allowed = (Duration::from_millis(100)..=Duration::from_secs(3600)).contains(&period);
-    is_allowed.then_some(period).ok_or_else(|| format!("`{text}` is out of range: 100ms to 1h"))
 }

@@ -6,10 +6,12 @@
 
 use super::args::BenchArgs;
 use super::endpoints::Endpoints;
+use super::printer::Printer;
 use crate::output::terminal::{to_stderr, to_stdout};
 use crate::systems::Role;
 use crate::values::exit::{Exit, Failure};
 use crate::values::histogram::Histogram;
+use serde_json::json;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -122,7 +124,11 @@ impl BenchTarget {
 
 /// Benchmarks the cluster, and etcd too if its addresses were given. Prints each operation's rows as soon as they are
 /// measured.
-pub(super) async fn compare(endpoints: &Endpoints, args: BenchArgs) -> Result<Exit, Failure> {
+pub(super) async fn compare(
+    endpoints: &Endpoints,
+    printer: Printer,
+    args: BenchArgs,
+) -> Result<Exit, Failure> {
     let BenchArgs { etcd, clients, time } = args;
     to_stderr(&format!(
         "{clients} clients, {ROUNDS} rounds of {} for each row\n",
@@ -135,7 +141,9 @@ pub(super) async fn compare(endpoints: &Endpoints, args: BenchArgs) -> Result<Ex
                 .await?,
         );
     }
-    to_stdout("operation    system     per second    p50 ms    p99 ms  errors\n")?;
+    if !printer.is_json {
+        to_stdout("operation    system     per second    p50 ms    p99 ms  errors\n")?;
+    }
     for (name, operation) in OPERATIONS {
         let mut results: Vec<Vec<BenchRound>> = targets.iter().map(|_| Vec::new()).collect();
         for turn in (0..targets.len()).cycle().take(ROUNDS * targets.len()) {
@@ -147,11 +155,22 @@ pub(super) async fn compare(endpoints: &Endpoints, args: BenchArgs) -> Result<Ex
             let [p50, p99] = [0.5, 0.99].map(|q| latencies.quantile(q).as_secs_f64() * 1e3);
             let errors: u64 = rounds.iter().map(|round| round.errors).sum();
             let system = target.leader.system.name();
-            to_stdout(&format!(
+            let text = format!(
                 "{name:<13}{system:<11}{per_second:>10.0}{p50:>10.2}{p99:>10.2}{errors:>8}\n"
-            ))?;
+            );
+            let json = json!({
+                "operation": name,
+                "system": system,
+                "per_second": per_second,
+                "p50_ms": p50,
+                "p99_ms": p99,
+                "errors": errors,
+            });
+            printer.print(&text, &json)?;
         }
-        if let [ours, theirs] = &results[..] {
+        if let [ours, theirs] = &results[..]
+            && !printer.is_json
+        {
             let ratio = ours[ROUNDS / 2].per_second / theirs[ROUNDS / 2].per_second;
             to_stdout(&format!("{name:<13}{:<11}{ratio:>10.2}\n", "ratio"))?;
         }

@@ -1,11 +1,11 @@
-//! Creates clients for a running cluster, and formats their answers and errors.
+//! Creates clients for a running cluster, and formats their errors.
 
 use crate::systems::{self, ClientObservers, ClientSettings, Route, System};
 use crate::values::exit::{Exit, Failure};
 use history::NodeId;
 use std::net::SocketAddr;
 use std::time::Duration;
-use workloads::{ClientError, ErrorClass, KvClient, Store, StoreEntry, StoreFuture};
+use workloads::{ClientError, ErrorClass, KvClient, Store, StoreFuture};
 
 /// The first placeholder node ID. The real IDs are unknown, so each address gets a placeholder. No placeholder
 /// matches the leader ID that a node reports, so a client tries the nodes in turn.
@@ -37,6 +37,17 @@ impl Endpoints {
             )
         })?;
         Ok(Self { system, addresses, timeout })
+    }
+
+    /// Refuses a command that only the reference cluster offers. `what` is a plural noun.
+    pub(super) fn require_reference(&self, what: &str) -> Result<(), Failure> {
+        match self.system.name() {
+            "reference" => Ok(()),
+            name => {
+                Err(Failure::usage(format!("`harness client` cannot manage {what} of `{name}`"))
+                    .hint("only `--system reference` offers that; use the system's own tools"))
+            }
+        }
     }
 
     /// Returns the timeout of one attempt, which leaves time to try other nodes if one is paused.
@@ -118,16 +129,5 @@ impl<'a> ShellClient<'a> {
             _ => self.endpoints.failure("not done: no leader answered"),
         };
         failure.details([error.to_string()])
-    }
-}
-
-/// Formats a key or a change as one line, with control characters escaped.
-pub(super) fn entry_line(entry: &StoreEntry) -> String {
-    let (key, revision) = (entry.key.escape_debug(), entry.revision);
-    match entry.created {
-        0 if entry.value.is_empty() && revision > 0 => {
-            format!("{key} deleted  (revision {revision})\n")
-        }
-        _ => format!("{key} = {}  (revision {revision})\n", entry.value.escape_debug()),
     }
 }

@@ -2,26 +2,37 @@
 //!
 //! The commands use the same clients as a run. `args` has the command line, `endpoints` creates the clients, and this
 //! file has the commands that end after one answer. `streams` has `watch` and `lock`, and `bench` the load generator.
-//! `programs` has the client and the probe for a system file. Nothing here starts a node or records a history.
+//! `members` and `snapshot` have the commands for operators, and `programs` the client and the probe for a system file.
+//! `printer` prints results as text or JSON. Nothing here starts a node or records a history.
 
 mod args;
 mod bench;
 mod endpoints;
+mod members;
+mod printer;
 mod programs;
+mod snapshot;
 mod streams;
+#[cfg(test)]
+mod tests;
+mod values;
 
 pub use args::ClientArgs;
+pub(super) use printer::failure_line;
 
-use crate::output::terminal::{print_value, to_stderr, to_stdout};
+use crate::output::terminal::{print_value, to_stdout};
 use crate::values::exit::{Exit, Failure};
 use args::ClientCommand;
-use endpoints::{Endpoints, ShellClient, entry_line};
-use workloads::{Guard, StoreStep};
+use endpoints::{Endpoints, ShellClient};
+use printer::{Printer, entry_json, entry_line};
+use serde_json::{Value, json};
+use workloads::{Guard, StoreEntry, StoreStep};
 
-/// Executes a command. The exit code is 1 if a key is missing, a condition does not hold, or a lock was lost.
+/// Executes a command. The exit code is 1 if a key is missing, a condition does not hold, a lock was lost, or the
+/// members have no leader.
 ///
 /// # Errors
-/// When the arguments are invalid, or the cluster did not answer.
+/// When the arguments are invalid, the cluster did not answer, or a change of the members was refused.
 pub fn execute(args: ClientArgs) -> Result<Exit, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime
@@ -32,33 +43,47 @@ pub fn execute(args: ClientArgs) -> Result<Exit, Failure> {
 async fn dispatch(args: ClientArgs) -> Result<Exit, Failure> {
     let endpoints = Endpoints::new(&args.system, args.nodes, args.timeout)?;
     let client = &mut ShellClient::new(&endpoints);
+    let printer = Printer { is_json: args.json };
     match args.command {
-        ClientCommand::Status => status(&endpoints).await,
-        ClientCommand::Get { key } => get(client, key).await,
+        ClientCommand::Status => status(&endpoints, printer).await,
+        ClientCommand::Get { key } => get(client, printer, key).await,
         ClientCommand::List { prefix } => {
             let entries = client.read(|store| store.range(prefix)).await?;
-            to_stdout(&entries.iter().map(entry_line).collect::<String>()).map(|()| Exit::Valid)
+            let json = json!({"entries": entries.iter().map(entry_json).collect::<Value>()});
+            let text: String = entries.iter().map(entry_line).collect();
+            printer.print(&text, &json).map(|()| Exit::Valid)
         }
         ClientCommand::Put { key, value } => {
-            transact(client, Vec::new(), vec![StoreStep::Write(key, value)]).await
+            transact(client, printer, Vec::new(), vec![StoreStep::Write(key, value)]).await
         }
         ClientCommand::Delete { key } => {
-            transact(client, Vec::new(), vec![StoreStep::Delete(key)]).await
+            transact(client, printer, Vec::new(), vec![StoreStep::Delete(key)]).await
         }
-        ClientCommand::Txn(txn) => transact(client, txn.guards(), txn.steps()?).await,
-        ClientCommand::Watch { prefix, from } => streams::watch(client, &prefix, from).await,
-        ClientCommand::Lock { name, ttl } => streams::lock(client, &name, ttl).await,
+        ClientCommand::Txn(txn) => transact(client, printer, txn.guards(), txn.steps()?).await,
+        ClientCommand::Watch { prefix, from } => {
+            streams::watch(client, printer, &prefix, from).await
+        }
+        ClientCommand::Lock { name, ttl } => streams::lock(client, printer, &name, ttl).await,
+        ClientCommand::Members(args) => members::execute(&endpoints, printer, args).await,
+        ClientCommand::Transfer { id } => members::transfer(&endpoints, printer, id).await,
+        ClientCommand::Snapshot { wait } => snapshot::execute(&endpoints, printer, wait).await,
         ClientCommand::Answer => programs::answer(&endpoints).await,
         ClientCommand::Role => programs::role(&endpoints).await,
-        ClientCommand::Bench(bench) => bench::compare(&endpoints, bench).await,
+        ClientCommand::Bench(bench) => bench::compare(&endpoints, printer, bench).await,
     }
 }
 
-async fn status(endpoints: &Endpoints) -> Result<Exit, Failure> {
-    let mut has_answer = false;
+async fn status(endpoints: &Endpoints, printer: Printer) -> Result<Exit, Failure> {
+    let (mut nodes, mut has_answer) = (Vec::new(), false);
     for address in &endpoints.addresses {
-        let status = endpoints.system.probe(None, *address).status(endpoints.attempt()).await;
-        has_answer |= status.is_ok();
+        let status = endpoints.system.probe(None, *address).status(endpoints.attempt()).await.ok();
+        has_answer |= status.is_some();
+        nodes.push(json!({
+            "address": address,
+            "role": status.as_ref().map(|node| node.role),
+            "term": status.as_ref().map(|node| node.term),
+            "commit": status.as_ref().map(|node| node.commit),
+        }));
         let line = status.map_or("no answer".to_owned(), |node| {
             format!(
                 "{:<9}  term {}  commit index {}",
@@ -67,37 +92,56 @@ async fn status(endpoints: &Endpoints) -> Result<Exit, Failure> {
                 node.commit
             )
         });
-        to_stdout(&format!("{address}  {line}\n"))?;
+        if !printer.is_json {
+            to_stdout(&format!("{address}  {line}\n"))?;
+        }
     }
-    if has_answer { Ok(Exit::Valid) } else { Err(endpoints.failure("no node answered")) }
+    if !has_answer {
+        return Err(endpoints.failure("no node answered"));
+    }
+    printer.print("", &json!({ "nodes": nodes })).map(|()| Exit::Valid)
 }
 
-async fn get(client: &mut ShellClient<'_>, key: String) -> Result<Exit, Failure> {
+async fn get(client: &mut ShellClient<'_>, printer: Printer, key: String) -> Result<Exit, Failure> {
     let read = vec![StoreStep::Read(key.clone())];
     let committed = client.read(|store| store.transact(Vec::new(), read)).await?;
-    let Some(entry) = committed.and_then(|mut committed| committed.reads.pop()).flatten() else {
-        to_stderr(&format!("{} does not exist\n", key.escape_debug()));
-        return Ok(Exit::Invalid);
-    };
-    print_value(&format!("{}\n", entry.value)).map(|()| Exit::Valid)
+    let entry = committed.and_then(|mut committed| committed.reads.pop()).flatten();
+    let json = read_json(&key, entry.as_ref());
+    match entry {
+        None => return printer.deny(&format!("{} does not exist\n", key.escape_debug()), &json),
+        Some(_) if printer.is_json => printer.print("", &json)?,
+        Some(entry) => print_value(&format!("{}\n", entry.value))?,
+    }
+    Ok(Exit::Valid)
 }
 
 async fn transact(
     client: &mut ShellClient<'_>,
+    printer: Printer,
     guards: Vec<Guard>,
     steps: Vec<StoreStep>,
 ) -> Result<Exit, Failure> {
     let Some(committed) = client.change(|store| store.transact(guards, steps.clone())).await?
     else {
-        to_stderr("refused: a condition does not hold, so nothing was changed\n");
-        return Ok(Exit::Invalid);
+        let text = "refused: a condition does not hold, so nothing was changed\n";
+        return printer.deny(text, &json!({"committed": false, "revision": null, "reads": []}));
     };
     let keys = steps.iter().filter_map(|step| match step {
-        StoreStep::Read(key) => Some(key.escape_debug()),
+        StoreStep::Read(key) => Some(key),
         _ => None,
     });
+    let (mut text, mut reads) = (String::new(), Vec::new());
     for (key, entry) in keys.zip(&committed.reads) {
-        to_stdout(&entry.as_ref().map_or(format!("{key} does not exist\n"), entry_line))?;
+        let missing = || format!("{} does not exist\n", key.escape_debug());
+        text += &entry.as_ref().map_or_else(missing, entry_line);
+        reads.push(read_json(key, entry.as_ref()));
     }
-    to_stdout(&format!("ok, revision {}\n", committed.revision)).map(|()| Exit::Valid)
+    let revision = committed.revision;
+    let json = json!({"committed": true, "revision": revision, "reads": reads});
+    printer.print(&format!("{text}ok, revision {revision}\n"), &json).map(|()| Exit::Valid)
+}
+
+/// Returns the result of reading a key as JSON.
+fn read_json(key: &str, entry: Option<&StoreEntry>) -> Value {
+    entry.map_or_else(|| json!({"key": key, "value": null, "revision": null}), entry_json)
 }

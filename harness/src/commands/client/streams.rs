@@ -1,9 +1,11 @@
 //! The commands that run until interrupted: `watch` and `lock`.
 
-use super::endpoints::{ShellClient, entry_line};
-use crate::output::terminal::{to_stderr, to_stdout};
+use super::endpoints::ShellClient;
+use super::printer::{Printer, entry_json, entry_line};
+use crate::output::terminal::to_stderr;
 use crate::values::exit::{Exit, Failure};
 use nix::poll::{PollFd, PollFlags, poll};
+use serde_json::json;
 use std::os::fd::AsFd;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -16,6 +18,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Prints changes. After an error, resumes after the last revision that was printed.
 pub(super) async fn watch(
     client: &mut ShellClient<'_>,
+    printer: Printer,
     prefix: &str,
     from: Option<u64>,
 ) -> Result<Exit, Failure> {
@@ -36,7 +39,9 @@ pub(super) async fn watch(
     while !is_output_closed() {
         match client.store().watch(prefix.to_owned(), from).await {
             Ok(batch) => {
-                to_stdout(&batch.changes.iter().map(entry_line).collect::<String>())?;
+                for change in &batch.changes {
+                    printer.print(&entry_line(change), &entry_json(change))?;
+                }
                 (from, was_answered) = (batch.through.saturating_add(1), true);
             }
             Err(error) if error.code == COMPACTED => {
@@ -67,6 +72,7 @@ fn is_output_closed() -> bool {
 /// Acquires a lock and holds it until a signal arrives or the lease ends.
 pub(super) async fn lock(
     client: &mut ShellClient<'_>,
+    printer: Printer,
     name: &str,
     ttl: Duration,
 ) -> Result<Exit, Failure> {
@@ -79,20 +85,22 @@ pub(super) async fn lock(
     let lease =
         client.change(|store| store.grant(ttl.as_millis().try_into().unwrap_or(u32::MAX))).await?;
     tokio::select! {
-        held = hold(client, name, lease, ttl, start) => {
+        held = hold(client, printer, name, lease, ttl, start) => {
             held?;
-            to_stderr(&format!("lost the lease for {}: it was not renewed in time\n", name.escape_debug()));
-            return Ok(Exit::Invalid);
+            let text = format!("lost the lease for {}: it was not renewed in time\n", name.escape_debug());
+            return printer.deny(&text, &json!({"lock": name, "state": "lost"}));
         }
         _ = interrupt.recv() => {}
         _ = terminate.recv() => {}
     }
-    client.change(|store| store.revoke(lease)).await.map(|()| Exit::Valid)
+    client.change(|store| store.revoke(lease)).await?;
+    printer.print("", &json!({"lock": name, "state": "released"})).map(|()| Exit::Valid)
 }
 
 /// Waits for the lock and renews its lease. Returns once the lease may have expired.
 async fn hold(
     client: &mut ShellClient<'_>,
+    printer: Printer,
     name: &str,
     lease: u64,
     ttl: Duration,
@@ -104,10 +112,13 @@ async fn hold(
             token = client.change(|store| store.acquire(name.to_owned(), lease)).await?;
             match token {
                 Some(token) => {
-                    to_stdout(&format!("holding {} with token {token}\n", name.escape_debug()))?
+                    let text = format!("holding {} with token {token}\n", name.escape_debug());
+                    printer
+                        .print(&text, &json!({"lock": name, "state": "held", "token": token}))?;
                 }
                 None if std::mem::take(&mut is_first) => {
-                    to_stderr("another client holds the lock; waiting\n")
+                    to_stderr("another client holds the lock; waiting\n");
+                    printer.print("", &json!({"lock": name, "state": "waiting"}))?;
                 }
                 None => {}
             }

@@ -13,6 +13,7 @@
 //! | `messages` | the record of the messages between nodes, and what they mean |
 //! | [`probe`] | a node's status |
 //! | [`administrator`] | membership changes, leadership transfers, snapshots on demand, member IDs |
+//! | `members` | the calls behind `harness client members`, `transfer` and `snapshot` |
 //! | [`simulate`] | whole clusters in simulated time, for `harness simulate` |
 
 pub mod administrator;
@@ -21,6 +22,7 @@ pub mod attempt_log;
 mod channel;
 pub mod client;
 mod containers;
+pub(crate) mod members;
 pub(crate) mod messages;
 pub mod probe;
 pub mod simulate;

@@ -1,0 +1,121 @@
+//! `harness client members` and `harness client transfer`: shows and changes who the members are, and who leads.
+//!
+//! Read `goal` first: it decides the next step from the leader's view, and refuses what would lose the quorum.
+//! `procedure` takes those steps, and `survey` finds the leader. `list` prints the table, `start` builds the command
+//! for a new node, and this file prints the results. No command keeps any state of its own.
+
+mod args;
+mod goal;
+mod list;
+mod procedure;
+mod start;
+mod survey;
+#[cfg(test)]
+mod tests;
+
+pub(super) use args::MembersArgs;
+
+use super::endpoints::Endpoints;
+use super::printer::Printer;
+use crate::output::terminal::to_stderr;
+use crate::systems::reference::members::{LeaderRequest, MemberKind, NodeView};
+use crate::values::exit::{Exit, Failure};
+use args::{MembersCommand, NewNodeArgs};
+use goal::Goal;
+use procedure::{Milestone, Procedure};
+use serde_json::json;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// Lists or changes the members.
+pub(super) async fn execute(
+    endpoints: &Endpoints,
+    printer: Printer,
+    args: MembersArgs,
+) -> Result<Exit, Failure> {
+    endpoints.require_reference("members")?;
+    let mut procedure = Procedure::new(endpoints);
+    let (text, mut json) = match args.command.unwrap_or(MembersCommand::List) {
+        MembersCommand::List => return list::execute(endpoints, printer).await,
+        MembersCommand::Add { id, address, node } => {
+            let (view, _) = procedure.complete(Goal::Add { id, address }, Duration::ZERO).await?;
+            if view.member(id).is_some_and(|member| member.kind == MemberKind::Voter) {
+                (format!("node {id} is a voter"), json!({"id": id, "kind": "voter"}))
+            } else {
+                print_learner(printer, &view, (id, address), &node, procedure.has_changed)?;
+                to_stderr(&format!("`harness client members promote {id}` makes it a voter\n"));
+                return Ok(Exit::Valid);
+            }
+        }
+        MembersCommand::Promote { id, wait } => {
+            procedure.complete(Goal::Promote(id), wait.wait).await?;
+            (format!("node {id} is a voter"), json!({"id": id, "kind": "voter"}))
+        }
+        MembersCommand::Remove { id } => {
+            procedure.complete(Goal::Remove(id), Duration::ZERO).await?;
+            let text = match procedure.has_changed {
+                true => format!("node {id} is removed; {}", retire(id)),
+                false => format!("node {id} is not a member"),
+            };
+            (text, json!({"id": id, "kind": null}))
+        }
+        MembersCommand::Replace { old, new, address, node, wait } => {
+            if old == new {
+                let hint = "the new node needs a number that no node of this cluster has ever had";
+                return Err(Failure::usage(format!("node {old} cannot replace itself")).hint(hint));
+            }
+            let goal = Goal::Replace { old, new, address };
+            if let Milestone::CatchUp(view, _) = procedure.advance(goal).await? {
+                if let Some(address) = view.member(new).and_then(|learner| learner.peer) {
+                    print_learner(printer, &view, (new, address), &node, procedure.has_changed)?;
+                }
+                procedure.complete(goal, wait.wait).await?;
+            }
+            let text = format!("node {new} is a voter in place of node {old}; {}", retire(old));
+            (text, json!({"id": new, "kind": "voter", "replaced": old}))
+        }
+    };
+    json["changed"] = procedure.has_changed.into();
+    let already = if procedure.has_changed { "" } else { "nothing to do: " };
+    printer.print(&format!("{already}{text}\n"), &json).map(|()| Exit::Valid)
+}
+
+/// Hands the leadership to the voter `to`, or to any other voter.
+pub(super) async fn transfer(
+    endpoints: &Endpoints,
+    printer: Printer,
+    to: Option<u64>,
+) -> Result<Exit, Failure> {
+    endpoints.require_reference("transfers of leadership")?;
+    let mut procedure = Procedure::new(endpoints);
+    let goal = match to {
+        Some(id) => Goal::Lead(id),
+        None => Goal::StepDown(procedure.leader().await?.1.id),
+    };
+    let leader = match procedure.complete(goal, Duration::ZERO).await? {
+        (_, Some(LeaderRequest::Transfer(id))) => id,
+        (view, _) => view.id,
+    };
+    let json = json!({"leader": leader, "changed": procedure.has_changed});
+    printer.print(&format!("node {leader} leads\n"), &json).map(|()| Exit::Valid)
+}
+
+/// Says that a node is a learner, and how to start it.
+fn print_learner(
+    printer: Printer,
+    leader: &NodeView,
+    (id, address): (u64, SocketAddr),
+    args: &NewNodeArgs,
+    has_changed: bool,
+) -> Result<(), Failure> {
+    let words = start::start_command(leader, id, address, args);
+    let line: Vec<String> = words.iter().map(|word| history::shell_word(word)).collect();
+    let text =
+        format!("node {id} is a learner; unless it runs, start it with\n  {}\n", line.join(" "));
+    printer
+        .print(&text, &json!({"id": id, "kind": "learner", "start": words, "changed": has_changed}))
+}
+
+fn retire(id: u64) -> String {
+    format!("stop node {id} if it runs, and do not use its number again")
+}

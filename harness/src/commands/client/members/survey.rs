@@ -1,0 +1,79 @@
+//! Asks all nodes for their views, and finds the leader among them.
+//!
+//! The nodes tell each other their client addresses, so one running node in `--nodes` is enough. A node at such an
+//! address counts only if it has the identity that was expected there.
+
+use crate::commands::client::endpoints::Endpoints;
+use crate::systems::reference::members::{self, NodeView};
+use crate::values::exit::Failure;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// The views of the nodes that answered, each with the address at which it was reached.
+pub(super) struct Survey {
+    pub(super) views: Vec<(SocketAddr, NodeView)>,
+    /// Why the other addresses of `--nodes` did not answer.
+    pub(super) errors: Vec<String>,
+}
+
+impl Survey {
+    pub(super) async fn take(endpoints: &Endpoints) -> Self {
+        let given: BTreeSet<SocketAddr> = endpoints.addresses.iter().copied().collect();
+        let mut survey = Self::ask(&given, endpoints.attempt()).await;
+        let members = survey.views.iter().flat_map(|(_, view)| &view.members);
+        let missing = members.filter(|member| {
+            survey.views.iter().all(|(_, view)| Some(view.identity) != member.identity)
+        });
+        let reported: BTreeSet<SocketAddr> = missing.filter_map(|member| member.client).collect();
+        let mut others = Self::ask(&(&reported - &given), endpoints.attempt()).await.views;
+        others.retain(|(_, other)| survey.views.iter().any(|(_, view)| view.knows(other)));
+        survey.views.append(&mut others);
+        survey
+    }
+
+    async fn ask(addresses: &BTreeSet<SocketAddr>, limit: Duration) -> Self {
+        let calls = addresses.iter().copied();
+        let calls =
+            calls.map(|address| async move { (address, members::view(address, limit).await) });
+        let mut answers = calls.collect::<JoinSet<_>>().join_all().await;
+        answers.sort_by_key(|(address, _)| *address);
+        let mut survey = Self { views: Vec::new(), errors: Vec::new() };
+        for (address, answer) in answers {
+            match answer {
+                Ok(view) => survey.views.push((address, view)),
+                Err(why) => survey.errors.push(format!("{address}: {why}")),
+            }
+        }
+        survey
+    }
+
+    /// Returns the leader of the highest term.
+    ///
+    /// # Errors
+    /// When no node leads, or when the leaders of two clusters answered.
+    pub(super) fn leader(&self, endpoints: &Endpoints) -> Result<&(SocketAddr, NodeView), Failure> {
+        let leaders = || self.views.iter().filter(|(_, view)| view.is_leader());
+        let Some(newest) = leaders().max_by_key(|(_, view)| view.term) else {
+            return Err(self.no_leader(endpoints));
+        };
+        match leaders().find(|(_, other)| !newest.1.knows(other)) {
+            Some((other, _)) => {
+                let message = format!("{} and {other} lead different clusters", newest.0);
+                Err(Failure::usage(message).hint("name the nodes of one cluster in `--nodes`"))
+            }
+            None => Ok(newest),
+        }
+    }
+
+    fn no_leader(&self, endpoints: &Endpoints) -> Failure {
+        let answers = self.views.iter().map(|(address, view)| match view.leader {
+            Some(leader) => format!("{address}: node {} follows node {leader}", view.id),
+            None => format!("{address}: node {} knows no leader", view.id),
+        });
+        let failure = endpoints.failure("not done: no leader answered");
+        let hint = "if a majority is lost for good, see `harness help operations`";
+        failure.details(answers.chain(self.errors.iter().cloned())).hint(hint)
+    }
+}

@@ -1,0 +1,82 @@
+//! `harness client snapshot`: lets each node take a snapshot and discard its old log.
+//!
+//! The nodes take their snapshots one after the other, so that only one disk is busy at a time.
+
+use super::endpoints::Endpoints;
+use super::printer::Printer;
+use crate::output::terminal::progress::{Progress, busy};
+use crate::systems::reference::members::{self, CallError};
+use crate::values::exit::{Exit, Failure};
+use serde_json::json;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How often a node is asked whether its snapshot is complete.
+const POLL: Duration = Duration::from_millis(200);
+
+/// Takes a snapshot on every node of `--nodes`, and waits for each for at most `wait`.
+pub(super) async fn execute(
+    endpoints: &Endpoints,
+    printer: Printer,
+    wait: Duration,
+) -> Result<Exit, Failure> {
+    endpoints.require_reference("snapshots")?;
+    let (mut lines, mut nodes) = (Vec::new(), Vec::new());
+    let mut is_unknown = false;
+    for address in &endpoints.addresses {
+        let _progress = Progress::start(false, busy("Writing", format!("a snapshot at {address}")));
+        lines.push(match take(*address, endpoints.timeout, wait).await {
+            Ok((id, index)) => {
+                nodes.push(json!({"address": address, "id": id, "index": index}));
+                format!("{address}  node {id} has a snapshot up to index {index}")
+            }
+            Err(CallError::Definite(why)) => format!("{address}  no snapshot: {why}"),
+            Err(CallError::Unknown(why)) => {
+                is_unknown = true;
+                format!("{address}  unknown: {why}")
+            }
+        });
+    }
+    if nodes.len() < lines.len() {
+        let failure = Failure::environment(format!(
+            "{} of {} nodes confirmed a snapshot",
+            nodes.len(),
+            lines.len()
+        ));
+        let exit = if is_unknown { Exit::Unknown } else { Exit::Error };
+        let hint = "the command can be repeated; `--nodes` chooses the nodes";
+        return Err(Failure { exit, ..failure }.details(lines).hint(hint));
+    }
+    printer.print(&(lines.join("\n") + "\n"), &json!({ "nodes": nodes })).map(|()| Exit::Valid)
+}
+
+/// Returns the node's ID and the last index that its snapshot covers.
+async fn take(
+    address: SocketAddr,
+    timeout: Duration,
+    wait: Duration,
+) -> Result<(u64, u64), CallError> {
+    let deadline = Instant::now() + wait;
+    let before = members::snapshot_progress(address, timeout).await.map_err(CallError::Definite)?;
+    loop {
+        match members::take_snapshot(address, timeout.min(wait)).await {
+            Err(CallError::Unknown(_)) => {}
+            answered => return answered.map(|index| (before.id, index)),
+        }
+        // A large snapshot outlasts the call. Asking again now would start yet another one.
+        loop {
+            let now = members::snapshot_progress(address, timeout).await;
+            let now = now.map_err(CallError::Unknown)?;
+            if now.covered >= before.applied {
+                return Ok((now.id, now.covered));
+            } else if Instant::now() >= deadline {
+                return Err(CallError::Unknown("the snapshot is still being written".to_owned()));
+            }
+            sleep(POLL).await;
+            if !now.is_writing {
+                break;
+            }
+        }
+    }
+}
