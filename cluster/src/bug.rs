@@ -10,11 +10,16 @@
 //! The marks are counted in a separate file that does not affect the verdict. If a bug is not
 //! found, the marks show whether the checker missed it or the bug had no effect.
 //!
+//! [`Bug`] lists the bugs of Raft, the log and the state machine, and [`LayerBug`] those of the
+//! layers above them. [`Bugs`] is a set of both kinds.
+//!
 //! A node with a bug never panics. The violation must show up as a history that no correct system
 //! could produce, not as a crash.
 
+mod layer;
 mod raft;
 
+pub use layer::LayerBug;
 pub(crate) use raft::rules;
 
 use std::fmt;
@@ -32,8 +37,8 @@ macro_rules! bugs {
         }
 
         impl Bug {
-            /// All bugs, in the order in which they are listed for users. Add new ones at the end,
-            /// because `bug_counters` stores the counters by position.
+            /// All bugs, in the order in which they are listed for users. `bug_counters` stores the
+            /// counters by position.
             pub const ALL: [Bug; [$(Bug::$bug),+].len()] = [$(Bug::$bug),+];
 
             /// Returns the name used on the command line.
@@ -342,9 +347,12 @@ pub enum Mark {
     Triggered,
 }
 
-/// A set of enabled bugs.
+/// A set of enabled bugs, of both kinds.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Bugs(u64);
+pub struct Bugs {
+    core: u64,
+    layers: u64,
+}
 
 const _: () = assert!(
     Bug::ALL.len() <= u64::BITS as usize,
@@ -353,22 +361,55 @@ const _: () = assert!(
 
 impl Bugs {
     /// No bugs: a correct node.
-    pub const NONE: Bugs = Bugs(0);
+    pub const NONE: Bugs = Bugs { core: 0, layers: 0 };
 
     /// Adds a bug to the set.
     #[must_use]
     pub fn with(self, bug: Bug) -> Bugs {
-        Bugs(self.0 | bug.bit())
+        Bugs { core: self.core | bug.bit(), ..self }
+    }
+
+    /// Adds a bug of a layer to the set.
+    #[must_use]
+    pub fn with_layer(self, bug: LayerBug) -> Bugs {
+        Bugs { layers: self.layers | bug.bit(), ..self }
+    }
+
+    /// Returns the bugs that are in either set.
+    #[must_use]
+    pub fn union(self, other: Bugs) -> Bugs {
+        Bugs { core: self.core | other.core, layers: self.layers | other.layers }
+    }
+
+    /// Returns the set of all bugs of both kinds.
+    pub fn all() -> Bugs {
+        LayerBug::ALL.iter().copied().fold(Bug::ALL.into_iter().collect(), Bugs::with_layer)
+    }
+
+    /// Returns the set that holds only the bug with this name, of either kind.
+    ///
+    /// # Errors
+    /// No bug has this name.
+    pub fn named(name: &str) -> Result<Bugs, UnknownBug> {
+        match LayerBug::ALL.iter().find(|bug| bug.name() == name) {
+            Some(bug) => Ok(Bugs::NONE.with_layer(*bug)),
+            None => name.parse::<Bug>().map(Bugs::from),
+        }
     }
 
     /// Checks whether this bug is enabled.
     pub fn has(self, bug: Bug) -> bool {
-        self.0 & bug.bit() != 0
+        self.core & bug.bit() != 0
+    }
+
+    /// Checks whether this bug of a layer is enabled.
+    pub fn has_layer(self, bug: LayerBug) -> bool {
+        self.layers & bug.bit() != 0
     }
 
     /// Checks whether no bug is enabled.
     pub fn is_empty(self) -> bool {
-        self.0 == 0
+        self == Bugs::NONE
     }
 
     /// Returns the combined settings that these bugs need.
@@ -381,9 +422,19 @@ impl Bugs {
         }
     }
 
-    /// Returns the enabled bugs, in the order of [`Bug::ALL`].
+    /// Returns the enabled bugs of [`Bug::ALL`], in that order.
     pub fn iter(self) -> impl Iterator<Item = Bug> {
         Bug::ALL.into_iter().filter(move |bug| self.has(*bug))
+    }
+
+    /// Returns the enabled bugs of [`LayerBug::ALL`], in that order.
+    pub fn layers(self) -> impl Iterator<Item = LayerBug> {
+        LayerBug::ALL.iter().copied().filter(move |bug| self.has_layer(*bug))
+    }
+
+    /// Returns the names of all enabled bugs, of both kinds.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        self.iter().map(Bug::name).chain(self.layers().map(LayerBug::name))
     }
 }
 
@@ -401,7 +452,7 @@ impl FromIterator<Bug> for Bugs {
 
 impl fmt::Debug for Bugs {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_list().entries(self.iter().map(Bug::name)).finish()
+        formatter.debug_list().entries(self.names()).finish()
     }
 }
 
@@ -420,6 +471,21 @@ mod tests {
             "stale-read".parse::<Bug>().unwrap_err().to_string(),
             "unknown bug `stale-read`"
         );
+    }
+
+    #[test]
+    fn every_name_of_either_kind_selects_exactly_its_bug() {
+        let names: Vec<&str> = Bugs::all().names().collect();
+        assert_eq!(names.len(), Bug::ALL.len() + LayerBug::ALL.len());
+        let mut all = Bugs::NONE;
+        for name in names {
+            let one = Bugs::named(name).unwrap();
+            assert_eq!(one.names().collect::<Vec<_>>(), [name]);
+            assert!(!one.is_empty() && all.union(one) != all, "`{name}` is listed twice");
+            all = all.union(one);
+        }
+        assert_eq!(all, Bugs::all());
+        assert!(Bugs::named("stale-read").is_err());
     }
 
     #[test]

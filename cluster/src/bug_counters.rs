@@ -6,7 +6,8 @@
 //! statistics. They do not affect the verdict.
 //!
 //! Layout, little-endian: `"MARKS\0\0\1"`, then from byte 64 on, for each bug of [`Bug::ALL`] in
-//! order, `reached:u64 triggered:u64`. A restarted node continues to count.
+//! order, `reached:u64 triggered:u64`. The same follows from byte 2048 on for [`LayerBug::ALL`]. A
+//! restarted node continues to count.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -14,18 +15,31 @@ use std::path::Path;
 
 use memmap2::MmapMut;
 
-use crate::bug::{Bug, Mark};
+use crate::bug::{Bug, LayerBug, Mark};
 use crate::encoding::u64_at;
 
 const MAGIC: &[u8; 8] = b"MARKS\0\0\x01";
 const PAGE_SIZE: u64 = 4096;
 const COUNTERS_START: usize = 64;
+const LAYER_COUNTERS_START: usize = 2048;
 
 /// The counters of one bug on one node, over all restarts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Count {
     /// The bug.
     pub bug: Bug,
+    /// How often the changed code ran.
+    pub reached: u64,
+    /// How often a correct node would have decided differently.
+    pub triggered: u64,
+}
+
+/// The counters of one bug of a layer on one node, over all restarts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LayerCount {
+    /// The bug.
+    pub bug: LayerBug,
     /// How often the changed code ran.
     pub reached: u64,
     /// How often a correct node would have decided differently.
@@ -61,7 +75,16 @@ impl BugCounters {
 
     /// Increments a bug's reached or triggered counter.
     pub fn count(&mut self, bug: Bug, mark: Mark) {
-        let at = place(bug) + if mark == Mark::Reached { 0 } else { 8 };
+        self.increment(place(bug), mark);
+    }
+
+    /// Increments the reached or triggered counter of a bug of a layer.
+    pub fn count_layer(&mut self, bug: LayerBug, mark: Mark) {
+        self.increment(layer_place(bug), mark);
+    }
+
+    fn increment(&mut self, place: usize, mark: Mark) {
+        let at = place + if mark == Mark::Reached { 0 } else { 8 };
         let count = u64_at(&self.page, at).wrapping_add(1);
         self.page[at..at + 8].copy_from_slice(&count.to_le_bytes());
     }
@@ -82,6 +105,22 @@ pub fn read(path: &Path) -> io::Result<Vec<Count>> {
     Ok(Bug::ALL.into_iter().map(count).collect())
 }
 
+/// Reads the counters of a running or stopped node, one [`LayerCount`] for each bug of
+/// [`LayerBug::ALL`].
+///
+/// # Errors
+/// Returns an error if the file cannot be read or has another format.
+pub fn read_layers(path: &Path) -> io::Result<Vec<LayerCount>> {
+    let page = fs::read(path)?;
+    check(&page)?;
+    let count = |&bug| LayerCount {
+        bug,
+        reached: u64_at(&page, layer_place(bug)),
+        triggered: u64_at(&page, layer_place(bug) + 8),
+    };
+    Ok(LayerBug::ALL.iter().map(count).collect())
+}
+
 fn check(page: &[u8]) -> io::Result<()> {
     if page.len() as u64 >= PAGE_SIZE && page.starts_with(MAGIC) {
         return Ok(());
@@ -94,6 +133,10 @@ fn check(page: &[u8]) -> io::Result<()> {
 
 fn place(bug: Bug) -> usize {
     COUNTERS_START + 16 * bug as usize
+}
+
+fn layer_place(bug: LayerBug) -> usize {
+    LAYER_COUNTERS_START + 16 * bug as usize
 }
 
 #[cfg(test)]
@@ -120,6 +163,20 @@ mod tests {
                 Count { bug: Bug::CasAtLeader, reached: incarnation, triggered: incarnation }
             );
         }
+    }
+
+    #[test]
+    fn the_two_kinds_of_bugs_are_counted_apart() {
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("marks");
+        let mut counters = BugCounters::open(&path).unwrap();
+        counters.count_layer(LayerBug::BackupTorn, Mark::Reached);
+        counters.count_layer(LayerBug::BackupTorn, Mark::Reached);
+        counters.count_layer(LayerBug::BackupTorn, Mark::Triggered);
+        assert!(read(&path).unwrap().iter().all(|count| count.reached + count.triggered == 0));
+        let mut counts = read_layers(&path).unwrap();
+        counts.retain(|count| count.reached + count.triggered > 0);
+        assert_eq!(counts, [LayerCount { bug: LayerBug::BackupTorn, reached: 2, triggered: 1 }]);
     }
 
     #[test]

@@ -35,7 +35,7 @@ use super::{
 use crate::records::messages::Format;
 use crate::records::recorder::ring;
 use crate::values::exit::Failure;
-use cluster::bug::Bug;
+use cluster::bug::{Bug, LayerBug};
 use faults::{Budget, Capability, Member};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -177,7 +177,9 @@ fn profile() -> Profile {
             ..FaultProfile::default()
         },
         administrator: Box::new(|| Some(Box::new(administrator::ReferenceAdministrator))),
-        bugs: Bug::ALL.into_iter().map(seeded_bug).collect(),
+        bugs: (Bug::ALL.into_iter().map(seeded_bug))
+            .chain(LayerBug::ALL.iter().map(seeded_layer_bug))
+            .collect(),
         read_bug_counters: Box::new(read_bug_counters),
         ..Profile::new("reference", about)
     }
@@ -190,6 +192,10 @@ fn seeded_bug(bug: Bug) -> SeededBug {
         lease_drift_ppm: bug.needs().lease.then_some(LEASE_BUG_DRIFT_PPM),
         workloads: workloads_for(bug),
     }
+}
+
+fn seeded_layer_bug(bug: &LayerBug) -> SeededBug {
+    SeededBug { name: bug.name(), about: bug.about(), lease_drift_ppm: None, workloads: &[] }
 }
 
 /// Returns the workloads that exercise the buggy operation, the most effective first. Empty for bugs that `kv` can
@@ -215,13 +221,11 @@ fn workloads_for(bug: Bug) -> &'static [&'static str] {
 
 fn read_bug_counters(files: &[PathBuf]) -> Vec<BugCount> {
     let counts = |(file, path): (usize, &PathBuf)| {
-        let counts = cluster::bug_counters::read(path).unwrap_or_default().into_iter();
-        counts.map(move |count| BugCount {
-            file,
-            bug: count.bug.name(),
-            reached: count.reached,
-            triggered: count.triggered,
-        })
+        let core = cluster::bug_counters::read(path).unwrap_or_default().into_iter();
+        let layers = cluster::bug_counters::read_layers(path).unwrap_or_default().into_iter();
+        (core.map(|count| (count.bug.name(), count.reached, count.triggered)))
+            .chain(layers.map(|count| (count.bug.name(), count.reached, count.triggered)))
+            .map(move |(bug, reached, triggered)| BugCount { file, bug, reached, triggered })
     };
     files.iter().enumerate().flat_map(counts).collect()
 }

@@ -89,6 +89,11 @@ impl Simulation {
     /// The selected bug cannot be simulated.
     pub fn check_bug_is_simulated(&self) -> Result<(), Failure> {
         let name = self.bug.as_deref().unwrap_or_default();
+        if self.bugs()?.layers().next().is_some() {
+            let text = format!("`{name}` is in a layer that no simulated node has");
+            let hint = format!("real processes have it: `harness hunt --bugs {name}`");
+            return Err(Failure::usage(text).hint(hint));
+        }
         let (layer, hint) = match self.bugs()?.iter().next() {
             Some(bug) if !bug.needs().locks && !super::workloads_for(bug).is_empty() => {
                 let workload = super::workloads_for(bug)[0];
@@ -116,9 +121,8 @@ impl Simulation {
 
     fn bugs(&self) -> Result<Bugs, Failure> {
         let Some(name) = &self.bug else { return Ok(Bugs::NONE) };
-        let known: Vec<&str> = Bug::ALL.iter().map(|bug| bug.name()).collect();
-        let bug: Result<Bug, _> = name.parse();
-        bug.map(Bugs::from).map_err(|_| Failure::unknown_name("bug", name, "--bug", &known))
+        let known: Vec<&str> = Bugs::all().names().collect();
+        Bugs::named(name).map_err(|_| Failure::unknown_name("bug", name, "--bug", &known))
     }
 }
 
