@@ -1,7 +1,7 @@
-//! Log messages on stderr: one line for each event, with the milliseconds since the first message.
+//! Log messages on stderr: one line for each event, with the date and the time of day in UTC.
 //!
 //! ```text
-//!      412 info  leads term 3
+//! 2026-01-31T14:05:09.412Z info  leads term 3
 //! ```
 //!
 //! Only events that explain a run are logged (role changes, elections, recovery, connections,
@@ -13,9 +13,10 @@
 
 use std::fmt::{self, Write as _};
 use std::io::{self, Write};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::SystemTime;
+
+use jiff::Timestamp;
 
 /// The severity of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,16 +41,20 @@ pub fn line(level: Level, message: fmt::Arguments<'_>) {
     if SILENT.load(Ordering::Relaxed) {
         return;
     }
-    static START: OnceLock<Instant> = OnceLock::new();
-    let milliseconds = START.get_or_init(Instant::now).elapsed().as_millis();
+    let text = format_line(SystemTime::now(), level, &message.to_string());
+    // If stderr fails, there is nowhere to report it.
+    drop(io::stderr().write_all(text.as_bytes()));
+}
+
+fn format_line(time: SystemTime, level: Level, message: &str) -> String {
+    // A clock beyond the year 9999 must not stop the node.
+    let time = Timestamp::try_from(time).unwrap_or(Timestamp::MAX);
     let word = match level {
         Level::Info => "info ",
         Level::Warn => "warn ",
         Level::Error => "error",
     };
-    let text = format!("{milliseconds:>8} {word} {}\n", escape(&message.to_string()));
-    // If stderr fails, there is nowhere to report it.
-    drop(io::stderr().write_all(text.as_bytes()));
+    format!("{time:.3} {word} {}\n", escape(message))
 }
 
 /// Escapes control characters, line breaks, changes of the writing direction, and `##[`, which begins
@@ -81,7 +86,13 @@ pub(crate) use {info, warning};
 
 #[cfg(test)]
 mod tests {
-    use super::escape;
+    use super::*;
+
+    #[test]
+    fn a_line_begins_with_the_time_of_day() {
+        let time = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(86_400 + 3_723);
+        assert_eq!(format_line(time, Level::Warn, "late"), "1970-01-02T01:02:03.000Z warn  late\n");
+    }
 
     #[test]
     fn a_message_stays_one_line_of_text() {

@@ -27,6 +27,7 @@ mod cpu;
 mod etcd;
 mod failover;
 mod load;
+mod metrics;
 mod processes;
 mod rows;
 mod table;

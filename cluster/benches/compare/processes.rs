@@ -47,6 +47,7 @@ pub(crate) struct Cluster {
 pub(crate) struct Member {
     pub(crate) peer: SocketAddr,
     pub(crate) client: SocketAddr,
+    pub(crate) metrics: Option<SocketAddr>,
     child: Option<Child>,
     campaigns: Arc<Mutex<Vec<Instant>>>,
 }
@@ -87,21 +88,31 @@ impl Member {
 impl Cluster {
     /// Starts a cluster in the temporary directory and waits until it has a leader.
     pub(crate) async fn start(system: System) -> Result<Cluster> {
+        Cluster::launch(system, false).await
+    }
+
+    /// Starts this cluster with `--listen-metrics`, and waits until it has a leader.
+    pub(crate) async fn start_with_metrics() -> Result<Cluster> {
+        Cluster::launch(System::Ours, true).await
+    }
+
+    async fn launch(system: System, has_metrics: bool) -> Result<Cluster> {
         // Keep all listeners open until every address is known, so that all ports are different.
         let mut ports = Vec::new();
-        for _ in 0..6 {
+        for _ in 0..9 {
             ports.push(TcpListener::bind("127.0.0.1:0")?);
         }
         let addresses: Vec<_> =
             ports.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
         drop(ports);
-        let member = |pair: &[SocketAddr]| Member {
-            peer: pair[0],
-            client: pair[1],
+        let member = |own: &[SocketAddr]| Member {
+            peer: own[0],
+            client: own[1],
+            metrics: has_metrics.then_some(own[2]),
             child: None,
             campaigns: Arc::default(),
         };
-        let members = addresses.chunks(2).map(member).collect();
+        let members = addresses.chunks(3).map(member).collect();
         let mut cluster = Cluster { system, members, directory: tempfile::tempdir()? };
         for place in 0..cluster.members.len() {
             cluster.start_member(place)?;
@@ -136,7 +147,9 @@ impl Cluster {
         let member = &self.members[place];
         let data = self.directory.path().join(format!("n{}", place + 1));
         let own = [(place + 1).to_string(), data.display().to_string()];
-        let own = own.into_iter().chain([member.peer.to_string(), member.client.to_string()]);
+        let metrics = member.metrics.map(|address| address.to_string()).unwrap_or_default();
+        let own =
+            own.into_iter().chain([member.peer.to_string(), member.client.to_string(), metrics]);
         let others = self.members.iter().enumerate().filter(|(other, _)| *other != place);
         own.chain(others.map(|(other, member)| format!("{}={}", other + 1, member.peer))).collect()
     }
@@ -215,8 +228,8 @@ fn watch_log(output: ChildStderr, mut log: File, needle: &str, campaigns: &Mutex
 
 /// Runs a node of this cluster until it ends.
 pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
-    let [id, data, peer, client, peers @ ..] = arguments else {
-        return Err("a node needs id, data directory, two addresses and peers".into());
+    let [id, data, peer, client, metrics, peers @ ..] = arguments else {
+        return Err("a node needs id, data directory, three addresses and peers".into());
     };
     let mut config = Config::new(id.parse()?, PathBuf::from(data));
     (config.listen_peer, config.listen_client) = (peer.parse()?, client.parse()?);
@@ -226,7 +239,9 @@ pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
         let (id, address) = peer.split_once('=').ok_or("a peer is ID=ADDRESS")?;
         config.peers.insert(id.parse()?, address.parse()?);
     }
-    Ok(node::run(config)?)
+    let mut options = node::Options::default();
+    options.listen_metrics = (!metrics.is_empty()).then(|| metrics.parse()).transpose()?;
+    Ok(node::run_with(config, options)?)
 }
 
 /// Replaces this process with an etcd member. Returns only if etcd cannot be started.

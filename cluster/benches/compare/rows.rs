@@ -10,7 +10,7 @@ use crate::table::{Line, median, print_line};
 use crate::{Options, Result};
 
 /// The names of the rows.
-pub(crate) const ROWS: [&str; 5] = ["writes", "session", "latency", "reads", "failover"];
+pub(crate) const ROWS: [&str; 6] = ["writes", "session", "latency", "reads", "metrics", "failover"];
 
 /// The CPU usage allowed for other programs, in cores. Above this, the measured rates and latencies
 /// mean little.
@@ -37,7 +37,11 @@ impl Pair {
             for (series, windows) in series.iter().zip(&mut windows) {
                 let Some((cluster, idle)) = self.of(series.system) else { continue };
                 let seen = window(cluster, idle, series.load, options.window).await?;
-                print_window(series, &seen)?;
+                let system = match series.system {
+                    System::Ours => "ours",
+                    System::Etcd => "etcd",
+                };
+                print_window(system, series.load, &seen)?;
                 windows.push(seen);
             }
         }
@@ -45,12 +49,9 @@ impl Pair {
     }
 }
 
-fn print_window(series: &Series, window: &Window) -> Result<()> {
-    let system = match series.system {
-        System::Ours => "ours",
-        System::Etcd => "etcd",
-    };
-    let load = format!("{:?}", series.load);
+/// Prints the results of one window of the cluster that is called `system`.
+pub(crate) fn print_window(system: &str, load: Load, window: &Window) -> Result<()> {
+    let load = format!("{load:?}");
     let syncs = window.syncs.map_or(String::new(), |syncs| format!(", {syncs} syncs"));
     let (others, failures) = (window.used.others_cores, window.failures);
     let failed = if failures > 0 { format!(", {failures} FAILED") } else { String::new() };
@@ -91,6 +92,7 @@ pub(crate) async fn measure(row: &str, pair: &mut Pair, options: &Options) -> Re
         "session" => session(pair, options).await,
         "latency" => latency(pair, options).await,
         "reads" => reads(pair, options).await,
+        "metrics" => crate::metrics::measure(options).await,
         _ => failover(pair, options).await,
     }
 }

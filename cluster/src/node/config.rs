@@ -80,6 +80,14 @@ pub struct Config {
     pub parent_death_signal: bool,
 }
 
+/// The settings of a node that [`Config`] lacks. Start from the default, and set fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Options {
+    /// The address on which to serve `/metrics` and `/ready` over HTTP. Port 0 chooses a free port.
+    pub listen_metrics: Option<SocketAddr>,
+}
+
 impl Config {
     /// Returns the settings for a single-node cluster with default timing and free ports on the
     /// loopback interface.

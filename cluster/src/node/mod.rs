@@ -1,6 +1,6 @@
 //! Runs a Raft node: its log, state machine, network connections and services.
 //!
-//! `harness node` calls [`run`]. Tests call [`serve`], which runs a node in-process, with the
+//! `harness node` calls [`run_with`]. Tests call [`serve`], which runs a node in-process, with the
 //! test's own disk, sockets and stop signal. A node has one thread with a tokio runtime (services,
 //! driver, connections to other nodes) and one thread for its log.
 //!
@@ -18,7 +18,8 @@
 //! 3. `server`: the gRPC services, which receive all calls.
 //! 4. `transport`: the connections on which this node calls the others. [`tap`] lets a test watch them.
 //! 5. `admission` and `notices`: how a node knows its cluster, and learns that it must stop.
-//! 6. `config`, `process`, `data_directory` and [`serve`]: how a node starts.
+//! 6. `config`, `process`, `data_directory` and [`serve_with`]: how a node starts.
+//! 7. `metrics`: what a node reports to Prometheus.
 //!
 //! Invariants:
 //!
@@ -32,6 +33,7 @@ mod admission;
 mod config;
 mod data_directory;
 mod driver;
+mod metrics;
 mod notices;
 mod process;
 mod reply;
@@ -48,11 +50,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-pub use config::{Config, DEADLINE_MAX, REQUEST_MAX};
-pub use process::{Addresses, run};
+pub use config::{Config, DEADLINE_MAX, Options, REQUEST_MAX};
+pub use process::{Addresses, run, run_with};
 
 use crate::advice::{self, REPLACE_THIS};
 use crate::bug_counters::BugCounters;
@@ -72,6 +75,7 @@ use driver::snapshots::Snapshots;
 use driver::timers::Timers;
 use driver::watches::Watches;
 use driver::{Driver, Shutdown, StatusCounters};
+use metrics::requests::RequestMetrics;
 use server::DriverHandle;
 use server::forward::Forwarder;
 use transport::Transport;
@@ -157,12 +161,10 @@ impl NodeError {
     }
 }
 
-/// Runs a node on `disk` with open listeners until `stop` completes. Needs a tokio runtime. Calls
-/// `ready` once the log has been read and connections are accepted.
+/// Calls [`serve_with`] with the default [`Options`].
 ///
 /// # Errors
-/// Returns an error if the settings contradict the data on `disk`, the log cannot be opened or
-/// written, a server stopped, or `ready` failed.
+/// Returns the errors of [`serve_with`].
 pub async fn serve(
     config: Config,
     disk: Arc<dyn Disk>,
@@ -170,18 +172,35 @@ pub async fn serve(
     ready: impl FnOnce() -> io::Result<()>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
+    serve_with(config, Options::default(), disk, listeners, |_| ready(), stop).await
+}
+
+/// Runs a node on `disk` with open listeners until `stop` completes. Needs a tokio runtime. Calls
+/// `ready` once the log has been read and connections are accepted.
+///
+/// # Errors
+/// Returns an error if the settings contradict the data on `disk`, the log cannot be opened or
+/// written, a server stopped, or `ready` failed.
+pub async fn serve_with(
+    config: Config,
+    options: Options,
+    disk: Arc<dyn Disk>,
+    listeners: Listeners,
+    ready: impl FnOnce(&Listening) -> io::Result<()>,
+    stop: impl Future<Output = ()>,
+) -> Result<(), NodeError> {
     config.validate()?;
+    let (listening, monitoring, metrics) = listeners.complete(&options).await?;
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, config.bugs);
     let DataDirectory { identities, founders, wal, recovered, store } =
         DataDirectory::open(&config, &disk, &files)?;
     let admission = Admission::new(&config, disk, identities, &founders);
     let bug_counters = config.marks.as_deref().map(BugCounters::open).transpose()?;
-    let own =
-        Addresses { peer: listeners.peer.local_addr()?, client: listeners.client.local_addr()? };
+    let own = Addresses { peer: listening.peer, client: listening.client };
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());
     let (driver_handle, inputs, term) =
-        DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone());
+        DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone(), metrics);
     let first = first_configuration(&config, &founders, own.peer);
     let raft = Raft::new(raft_settings(&config, first), recovered);
     let driver = Driver {
@@ -213,13 +232,11 @@ pub async fn serve(
         watches: Watches::default(),
         leases: LeaseClock::new(),
     };
+    let forwarder = Forwarder::new(&config, addresses, admission);
+    let _monitoring = server::monitoring::serve(&config, &driver_handle, &forwarder, monitoring);
     let mut peers = server::serve_peers(driver_handle.clone(), listeners.peer);
-    let mut clients = server::serve_clients(
-        driver_handle,
-        Forwarder::new(&config, addresses, admission),
-        listeners.client,
-    );
-    ready()?;
+    let mut clients = server::serve_clients(driver_handle, forwarder, listeners.client);
+    ready(&listening)?;
     let ended = |result| NodeError::Server(format!("{result:?}"));
     let result = tokio::select! {
         result = driver.run(inputs, stop) => result,
@@ -276,6 +293,33 @@ impl Listeners {
     pub async fn bind(peer: SocketAddr, client: SocketAddr) -> io::Result<Listeners> {
         Ok(Listeners { peer: bind(peer).await?, client: bind(client).await? })
     }
+
+    /// Binds the listener for metrics if `options` ask for one. Requests are measured only then.
+    async fn complete(
+        &self,
+        options: &Options,
+    ) -> io::Result<(Listening, Option<TcpListener>, RequestMetrics)> {
+        let (monitoring, requests) = match options.listen_metrics {
+            Some(address) => (Some(bind(address).await?), RequestMetrics::enabled()),
+            None => (None, RequestMetrics::default()),
+        };
+        let (peer, client) = (self.peer.local_addr()?, self.client.local_addr()?);
+        let metrics = monitoring.as_ref().map(TcpListener::local_addr).transpose()?;
+        Ok((Listening { peer, client, metrics }, monitoring, requests))
+    }
+}
+
+/// The addresses on which a node listens, as written in the ready line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Listening {
+    /// The address for other nodes.
+    pub peer: SocketAddr,
+    /// The address for clients and operators.
+    pub client: SocketAddr,
+    /// The address of `/metrics` and `/ready`, if the node serves them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metrics: Option<SocketAddr>,
 }
 
 async fn bind(address: SocketAddr) -> io::Result<TcpListener> {

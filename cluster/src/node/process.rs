@@ -12,14 +12,14 @@ use nix::sys::signal::{SigHandler, Signal, signal as set_handler};
 use serde::{Deserialize, Serialize};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Config, Listeners, NodeError, serve};
-use crate::log::info;
+use super::{Config, Listeners, Listening, NodeError, Options, serve_with};
+use crate::log::{info, warning};
 use crate::wal::{Directory, Disk};
 
 /// How long threads may take to finish after the node has stopped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The addresses of a node, as written in the ready line.
+/// The addresses that every ready line has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addresses {
     /// The address for other nodes.
@@ -28,12 +28,20 @@ pub struct Addresses {
     pub client: SocketAddr,
 }
 
+/// Calls [`run_with`] with the default [`Options`].
+///
+/// # Errors
+/// Returns the errors of [`run_with`].
+pub fn run(config: Config) -> Result<(), NodeError> {
+    run_with(config, Options::default())
+}
+
 /// Runs a node until SIGTERM or an error. On SIGTERM it stops serving, finishes writing its log and
 /// returns.
 ///
 /// # Errors
 /// Returns a [`NodeError`]. The process should exit with its [`NodeError::exit_code`].
-pub fn run(config: Config) -> Result<(), NodeError> {
+pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     config.validate()?;
     if config.parent_death_signal {
         prctl::set_pdeathsig(Signal::SIGKILL).map_err(io::Error::from)?;
@@ -53,26 +61,69 @@ pub fn run(config: Config) -> Result<(), NodeError> {
         };
         info!("node {} in {}", config.id, config.data.display());
         info!("listening for nodes on {}, for clients on {}", addresses.peer, addresses.client);
-        for bug in config.bugs.iter() {
+        for bug in config.bugs.names() {
             info!("deliberate bug switched on: {bug}");
         }
         let ready_fd = config.ready_fd;
-        let ready = || ready_fd.map_or(Ok(()), |fd| announce(fd, addresses));
+        let ready = |listening: &Listening| {
+            if let Some(address) = listening.metrics {
+                info!("serving http://{address}/metrics and /ready");
+            }
+            exposures(listening).for_each(|exposure| warning!("{exposure}"));
+            ready_fd.map_or(Ok(()), |fd| announce(fd, listening))
+        };
         let stop = async move {
             terminate.recv().await;
             info!("stopping on SIGTERM");
         };
-        serve(config, disk, listeners, ready, stop).await
+        serve_with(config, options, disk, listeners, ready, stop).await
     });
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     result
 }
 
-fn announce(fd: RawFd, addresses: Addresses) -> io::Result<()> {
+/// Returns a warning for each address that other machines may reach.
+fn exposures(listening: &Listening) -> impl Iterator<Item = String> {
+    let ports = [
+        ("--listen-peer", Some(listening.peer), "act as a member"),
+        ("--listen-client", Some(listening.client), "read and change all data and the members"),
+        ("--listen-metrics", listening.metrics, "read the metrics"),
+    ];
+    ports.into_iter().filter_map(|(flag, address, power)| {
+        let address = address.filter(|address| !address.ip().to_canonical().is_loopback())?;
+        Some(format!(
+            "{flag} {address} has no authentication and no encryption: anyone who reaches it can \
+             {power}; keep it on a private network"
+        ))
+    })
+}
+
+fn announce(fd: RawFd, listening: &Listening) -> io::Result<()> {
     // SAFETY: the process that started this node opened the descriptor for this purpose. Nothing
     // else in this process uses it, and it is closed here.
     let pipe = unsafe { OwnedFd::from_raw_fd(fd) };
-    let mut line = serde_json::to_string(&addresses)?;
+    let mut line = serde_json::to_string(listening)?;
     line.push('\n');
     File::from(pipe).write_all(line.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_beyond_loopback_are_warned_of() {
+        let warned = |addresses: [&str; 3]| {
+            let [peer, client, metrics] = addresses.map(|address| address.parse().unwrap());
+            let listening = Listening { peer, client, metrics: Some(metrics) };
+            let flag = |warning: String| warning.split(' ').next().unwrap().to_owned();
+            exposures(&listening).map(flag).collect::<Vec<_>>()
+        };
+        assert!(warned(["127.0.0.2:1", "[::1]:2", "[::ffff:127.0.0.1]:3"]).is_empty());
+        assert_eq!(warned(["127.0.0.1:1", "0.0.0.0:2", "[::1]:3"]), ["--listen-client"]);
+        assert_eq!(
+            warned(["10.0.0.1:1", "[::1]:2", "[::]:3"]),
+            ["--listen-peer", "--listen-metrics"]
+        );
+    }
 }

@@ -111,6 +111,12 @@ impl SnapshotFiles {
         Ok(names.iter().filter_map(|name| file::position(name)).max())
     }
 
+    /// Returns the size of the newest snapshot file in bytes; 0 if there is none.
+    pub(crate) fn newest_size(&self) -> Result<u64, SnapshotError> {
+        let Some(name) = self.newest()?.map(file::name) else { return Ok(0) };
+        self.disk.length(&name).map_err(|e| self.failed("read", &name, e))
+    }
+
     /// Describes the newest snapshot file, to offer it to another node.
     pub(crate) fn offer_newest(&self) -> Result<Offer, SnapshotError> {
         // The lock is needed because installing a newer snapshot removes the old file.

@@ -19,6 +19,7 @@ use super::next_segment::FULL_DISK_RETRY;
 use super::recovery::RecoveryReport;
 use super::replay::RecoveredLog;
 use super::segments::Segments;
+use super::timing::SyncTimer;
 use crate::bug::{Bug, Bugs, Mark};
 use crate::raft::Batch;
 
@@ -80,6 +81,7 @@ struct Shared {
     held: AtomicUsize,
     queue: Mutex<Queue>,
     changed: Condvar,
+    timer: SyncTimer,
 }
 
 #[derive(Default)]
@@ -166,6 +168,11 @@ impl Wal {
     pub fn metrics(&self) -> &WalMetrics {
         &self.metrics
     }
+
+    /// Returns the durations of the group commits.
+    pub(crate) fn timer(&self) -> SyncTimer {
+        self.shared.timer.clone()
+    }
 }
 
 impl Drop for Wal {
@@ -190,8 +197,12 @@ impl Writer {
     fn run(mut self) {
         while let Some(batches) = self.next() {
             let (count, start) = (batches.len() as u64, Instant::now());
+            let syncs = self.segments.syncs;
+            self.shared.timer.start(start);
             self.segments.push(batches);
-            if let Err(error) = self.segments.flush() {
+            let flushed = self.segments.flush();
+            self.shared.timer.stop(self.segments.syncs > syncs);
+            if let Err(error) = flushed {
                 self.progress.send_modify(|p| p.failed = Some(error.to_string()));
                 return;
             }

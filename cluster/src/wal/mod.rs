@@ -45,6 +45,7 @@ mod replay;
 mod segments;
 #[cfg(test)]
 mod tests;
+mod timing;
 
 use std::io;
 
@@ -57,6 +58,7 @@ pub use recovery::RecoveryReport;
 pub(crate) use recovery::is_segment;
 pub use replay::RecoveredLog;
 pub use segments::SEGMENT_MIN;
+pub(crate) use timing::{SyncTimer, duration_histogram};
 
 #[allow(deprecated)]
 pub use crate::released::{Contents, Failure, Figures, HEADER, RECORD, Report};

@@ -3,18 +3,19 @@
 //! The node runs until SIGTERM (exit code 0) or until it fails: 254 for invalid settings, 255 for
 //! anything else. It writes the reason to stderr, which is its log. `harness node --id 1 --data
 //! DIR` starts a cluster of a single node. This module turns the flags into a
-//! `cluster::node::Config`. Only this module and `system::reference` depend on the crate `cluster`.
+//! `cluster::node::Config` and its `Options`. Only this module and `system::reference` depend on the crate `cluster`.
 
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
-use cluster::bug::Bug;
-use cluster::node::{Config, NodeError};
+pub(crate) use cluster::bug::{Bug, Bugs};
+use cluster::node::{Config, NodeError, Options};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// The flags of `harness node`.
 #[derive(Clone, Debug, clap::Args)]
+#[non_exhaustive]
 pub struct Args {
     /// Number of this node, starting at 1
     #[arg(long, value_name = "N")]
@@ -37,7 +38,10 @@ pub struct Args {
     /// Address to listen on for clients; port 0 chooses a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub listen_client: SocketAddr,
-    /// Open file descriptor to which the node writes one JSON line with both addresses when it is ready
+    /// Address to serve /metrics for Prometheus and /ready on, over HTTP; `harness help metrics`
+    #[arg(long, value_name = "ADDRESS")]
+    pub listen_metrics: Option<SocketAddr>,
+    /// Open file descriptor to which the node writes one JSON line with its addresses when it is ready
     #[arg(long, value_name = "FD")]
     pub ready_fd: Option<i32>,
     /// Heartbeat interval of a leader
@@ -63,7 +67,7 @@ pub struct Args {
     pub snapshot_tail: Option<u64>,
     /// A deliberate bug; `harness list bugs`
     #[arg(long = "bug", value_name = "NAME", value_parser = parse_bug)]
-    pub bugs: Vec<Bug>,
+    pub bugs: Vec<Bugs>,
     /// A file that counts how often each deliberate bug was reached and had an effect
     #[arg(long, value_name = "FILE")]
     pub marks: Option<PathBuf>,
@@ -80,11 +84,18 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
     // Restore the default panic hook, because the harness searches the node's log for the standard panic message.
     drop(std::panic::take_hook());
     crate::systems::reference::messages::record();
-    match cluster::node::run(config(args)?) {
+    let options = options(&args);
+    match cluster::node::run_with(config(args)?, options) {
         Ok(()) => Ok(Exit::Valid),
         Err(NodeError::Config(problem)) => Err(Failure::usage(problem)),
         Err(error) => Err(Failure::environment(error.to_string())),
     }
+}
+
+fn options(args: &Args) -> Options {
+    let mut options = Options::default();
+    options.listen_metrics = args.listen_metrics;
+    options
 }
 
 fn config(args: Args) -> Result<Config, Failure> {
@@ -115,7 +126,7 @@ fn config(args: Args) -> Result<Config, Failure> {
     config.message_size = args.message_size;
     config.snapshot_entries = args.snapshot_every;
     config.snapshot_tail = args.snapshot_tail;
-    config.bugs = args.bugs.into_iter().collect();
+    config.bugs = args.bugs.into_iter().fold(Bugs::NONE, Bugs::union);
     config.marks = args.marks;
     config.parent_death_signal = args.parent_death_signal;
     Ok(config)
@@ -127,9 +138,9 @@ fn parse_peer(text: &str) -> Result<(u64, SocketAddr), String> {
     Ok((node.parse().map_err(|_| wrong())?, address.parse().map_err(|_| wrong())?))
 }
 
-fn parse_bug(name: &str) -> Result<Bug, String> {
-    name.parse().map_err(|_| {
-        let known: Vec<&str> = Bug::ALL.iter().map(|bug| bug.name()).collect();
+fn parse_bug(name: &str) -> Result<Bugs, String> {
+    Bugs::named(name).map_err(|_| {
+        let known: Vec<&str> = Bugs::all().names().collect();
         format!("unknown bug `{name}`; known: {}", known.join(", "))
     })
 }

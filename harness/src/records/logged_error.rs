@@ -148,6 +148,16 @@ mod tests {
     }
 
     #[test]
+    fn the_level_follows_a_time_of_day_or_a_count_of_milliseconds() {
+        for time in ["2026-01-31T14:05:09.412Z", "     412"] {
+            let level = |rest: &str| super::level(&format!("{time} {rest}"));
+            let warning = "warn  --listen-peer 0.0.0.0:7101 has no authentication";
+            assert_eq!(level(warning), Some(super::Level::Lower));
+            assert_eq!(level("error the log failed"), Some(super::Level::Error));
+        }
+    }
+
+    #[test]
     fn the_first_of_the_last_errors_is_the_reason() {
         let frames = "\tat org.apache.Frame.run(Frame.java:1)\n".repeat(30);
         let zookeeper = format!(

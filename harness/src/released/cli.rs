@@ -1,11 +1,12 @@
 //! The released command line. Its types parse with their successors.
 
+use super::node;
 pub use crate::commands::cli::{
     CheckArgs, FormatArg, GenerateArgs, GeneratedFile, HelpArgs, HuntArgs, ListArgs, ListTopic,
     MergeArgs, NightArgs, NightlyArgs, OutputArgs, ReportArgs, ReportKind, ServeArgs, Shard,
     ShrinkArgs, SimulateArgs,
 };
-use crate::commands::{cli, client, node};
+use crate::commands::{cli, client};
 use crate::deployment::{disk_server, supervisor};
 use crate::plans::Request;
 use crate::systems::{Isolation, maelstrom, postgres};
@@ -98,7 +99,7 @@ macro_rules! verb {
                     cli::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
                     cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
                     cli::Command::Supervisor(args) => Self::Guardian(args),
-                    $(cli::Command::$name(args) => Self::$name(args),)*
+                    $(cli::Command::$name(args) => Self::$name(args.into()),)*
                     $(cli::Command::$last(args) => Self::$last(args),)*
                 }
             }
@@ -166,6 +167,11 @@ macro_rules! parsed_as {
 }
 
 parsed_as!(RunArgs, cli::RunArgs, clap::Args { augment_args, augment_args_for_update });
+parsed_as!(
+    node::Args,
+    crate::commands::node::Args,
+    clap::Args { augment_args, augment_args_for_update }
+);
 parsed_as!(Cli, cli::Cli, clap::Args { augment_args, augment_args_for_update });
 parsed_as! {
     Verb, cli::Command, Subcommand { augment_subcommands, augment_subcommands_for_update }

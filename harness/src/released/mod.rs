@@ -43,6 +43,9 @@ pub mod cli;
 #[deprecated(note = "use `harness::deployment`")]
 pub mod deploy;
 #[doc(hidden)]
+#[deprecated(note = "use `harness::commands::node`")]
+pub mod node;
+#[doc(hidden)]
 #[deprecated(note = "use `harness::plans`")]
 pub mod plan;
 #[doc(hidden)]
@@ -52,7 +55,7 @@ pub mod system;
 #[doc(hidden)]
 #[deprecated(note = "use the parts that the crate's documentation lists")]
 pub use crate::{
-    commands::{client, generate, hunt, list, node, serve, shrink, simulate},
+    commands::{client, generate, hunt, list, serve, shrink, simulate},
     commands::{help as manual, report as export},
     deployment::disk_server as disk,
     engine::{observer, stall, worker},

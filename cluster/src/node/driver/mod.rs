@@ -53,6 +53,7 @@ use crate::kv::Action;
 use crate::log::{info, warning};
 use crate::node::NodeError;
 use crate::node::admission::Admission;
+use crate::node::metrics::{LeaderChanges, Sample};
 use crate::node::notices::Notice;
 use crate::node::reply::{PendingRequest, Query, Reply, RequestKind, STOPPING, not_applied};
 use crate::node::transport::Transport;
@@ -84,6 +85,7 @@ pub(crate) struct Inputs {
     pub(crate) requests: mpsc::Receiver<PendingRequest>,
     pub(crate) status: mpsc::Receiver<oneshot::Sender<StatusResponse>>,
     pub(crate) members: mpsc::Receiver<oneshot::Sender<ListMembersResponse>>,
+    pub(crate) samples: mpsc::Receiver<oneshot::Sender<Sample>>,
     pub(crate) state: mpsc::Receiver<StateRequest>,
     pub(crate) snapshot_events: mpsc::Receiver<SnapshotEvent>,
     pub(crate) notices: mpsc::Receiver<Notice>,
@@ -91,10 +93,11 @@ pub(crate) struct Inputs {
     pub(crate) watches: mpsc::Receiver<NextChanges>,
 }
 
-/// Event counters since the node started, for `Status`.
+/// Event counters since the node started, for `Status` and the metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StatusCounters {
     pub(crate) truncations: u64,
+    pub(crate) leader_changes: LeaderChanges,
     pub(crate) leaderless_elections: u64,
 }
 
@@ -162,6 +165,7 @@ impl Driver {
                 _ = inputs.requests.recv_many(&mut requests, INPUTS_AT_ONCE) => {}
                 Some(reply) = inputs.status.recv() => drop(reply.send(self.status())),
                 Some(reply) = inputs.members.recv() => drop(reply.send(self.list_members())),
+                Some(reply) = inputs.samples.recv() => drop(reply.send(self.sample())),
                 Some(request) = inputs.state.recv() => self.read_state(request),
                 Some(event) = inputs.snapshot_events.recv() => {
                     result = self.handle_snapshot_event(event);
@@ -395,7 +399,10 @@ impl Driver {
                     self.admission.identities().set_configuration(&configuration);
                     self.transport.set_configuration(&configuration);
                 }
-                Effect::Role { role, term, .. } => self.role_changed(role, term),
+                Effect::Role { role, term, leader } => {
+                    self.counters.leader_changes.observe(term, leader);
+                    self.role_changed(role, term);
+                }
                 Effect::Mark(bug, mark) => self.mark(bug, mark),
                 Effect::SendSnapshot { to, snapshot } => self.snapshots.send(to, term, &snapshot),
                 Effect::Forgotten(entries) => self.snapshots.free(entries),

@@ -1,13 +1,24 @@
-//! The answer to `Status` requests.
+//! The answer to `Status` requests, and the sample for the metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Driver;
 use crate::kv::sessions::SESSIONS_MAX;
+use crate::node::metrics::Sample;
 use crate::proto::{self, SessionStatus, SnapshotStatus, StatusResponse, WalStatus};
 use crate::raft::Role;
 
 impl Driver {
+    /// Returns what a scrape of the metrics needs.
+    pub(super) fn sample(&self) -> Sample {
+        Sample {
+            status: self.status(),
+            matched: self.raft.matched(),
+            leader_changes: self.counters.leader_changes,
+            syncs: self.wal.timer(),
+        }
+    }
+
     /// Returns the current state of the node, as the node itself sees it.
     pub(super) fn status(&self) -> StatusResponse {
         let raft = &self.raft;

@@ -9,6 +9,7 @@ use tonic::{Request as Call, Response as Answer, Status, Streaming};
 use super::DriverHandle;
 use super::forward::Forwarder;
 use super::session::{self, SessionStream};
+use super::validate::is_read;
 use super::watch::{self, WatchStream};
 use crate::node::config::DEADLINE_MAX;
 use crate::node::driver::state::StateRequest;
@@ -44,6 +45,7 @@ impl Kv for ClientService {
     ) -> Result<Answer<OpenSessionResponse>, Status> {
         let request = call.into_inner();
         let deadline = super::deadline(request.deadline_ms);
+        let arrival = self.driver.metrics.arrive(false);
         let reply = self.driver.open_session(deadline).await;
         let (leader, local) = (reply.other_leader(), reply.into_session(self.driver.id));
         let answer = match leader {
@@ -52,12 +54,14 @@ impl Kv for ClientService {
             }
             _ => local,
         };
+        self.driver.metrics.record(arrival, &answer);
         Ok(Answer::new(answer))
     }
 
     async fn execute(&self, call: Call<Request>) -> Result<Answer<Response>, Status> {
         let request = call.into_inner();
         let deadline = super::deadline(request.deadline_ms);
+        let arrival = self.driver.metrics.arrive(request.operation.as_ref().is_some_and(is_read));
         let copy = request.forward.then(|| request.clone());
         let reply = self.driver.execute(request, deadline).await;
         let (leader, local) = (reply.other_leader(), reply.into_response(self.driver.id));
@@ -69,6 +73,7 @@ impl Kv for ClientService {
             }
             _ => local,
         };
+        self.driver.metrics.record(arrival, &answer);
         Ok(Answer::new(answer))
     }
 
@@ -79,13 +84,15 @@ impl Kv for ClientService {
         call: Call<Streaming<SessionRequest>>,
     ) -> Result<Answer<SessionStream>, Status> {
         let (driver, forwarder) = (self.driver.clone(), self.forwarder.clone());
-        session::serve(driver, forwarder, call.into_inner()).map(Answer::new)
+        let stream = session::serve(driver, forwarder, call.into_inner());
+        stream.inspect_err(|_| self.driver.metrics.refuse_stream()).map(Answer::new)
     }
 
     type WatchStream = WatchStream;
 
     async fn watch(&self, call: Call<WatchRequest>) -> Result<Answer<WatchStream>, Status> {
-        watch::serve(self.driver.clone(), call.into_inner()).map(Answer::new)
+        let stream = watch::serve(self.driver.clone(), call.into_inner());
+        stream.inspect_err(|_| self.driver.metrics.refuse_stream()).map(Answer::new)
     }
 }
 

@@ -6,13 +6,15 @@
 //!
 //! Read `client` and `peer` first. `validate` checks a client's request, and `forward` passes it to
 //! the leader. `session`, `watch` and `snapshot` serve the streams. `routes` and `buffered` only
-//! make the server faster.
+//! make the server faster. `monitoring` serves the metrics and `readiness` over HTTP.
 
 mod buffered;
 mod client;
 pub(super) mod forward;
 mod members;
+pub(super) mod monitoring;
 mod peer;
+mod readiness;
 mod routes;
 pub(super) mod session;
 mod snapshot;
@@ -40,6 +42,8 @@ use crate::node::driver::Inputs;
 use crate::node::driver::snapshots::{SnapshotEvent, SnapshotRequest};
 use crate::node::driver::state::StateRequest;
 use crate::node::driver::watches::NextChanges;
+use crate::node::metrics::Sample;
+use crate::node::metrics::requests::RequestMetrics;
 use crate::node::notices::Notice;
 use crate::node::reply::{
     PendingRequest, Reply, ReplyTo, RequestKind, STOPPING, not_applied, unknown_outcome,
@@ -98,6 +102,8 @@ pub(super) struct DriverHandle {
     requests: mpsc::Sender<PendingRequest>,
     status: mpsc::Sender<oneshot::Sender<StatusResponse>>,
     members: mpsc::Sender<oneshot::Sender<ListMembersResponse>>,
+    samples: mpsc::Sender<oneshot::Sender<Sample>>,
+    metrics: RequestMetrics,
     state: mpsc::Sender<StateRequest>,
     /// Limits the number of threads that compute digests of the state.
     state_readers: Arc<Semaphore>,
@@ -124,11 +130,13 @@ impl DriverHandle {
         addresses: AddressBook,
         files: SnapshotFiles,
         admission: Admission,
+        metrics: RequestMetrics,
     ) -> (DriverHandle, Inputs, Arc<AtomicU64>) {
         let (message_sender, messages) = mpsc::channel(MESSAGE_QUEUE);
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE);
         let (status_sender, status) = mpsc::channel(STATUS_QUEUE);
         let (members_sender, members) = mpsc::channel(STATUS_QUEUE);
+        let (sample_sender, samples) = mpsc::channel(STATUS_QUEUE);
         let (state_sender, state) = mpsc::channel(STATE_READERS);
         let (notice_sender, notices) = mpsc::channel(NOTICE_QUEUE);
         let (snapshot_event_sender, snapshot_events) = mpsc::channel(SNAPSHOT_EVENT_QUEUE);
@@ -144,6 +152,8 @@ impl DriverHandle {
             requests: request_sender,
             status: status_sender,
             members: members_sender,
+            samples: sample_sender,
+            metrics,
             state: state_sender,
             state_readers: Arc::new(Semaphore::new(STATE_READERS)),
             notices: notice_sender,
@@ -164,6 +174,7 @@ impl DriverHandle {
                 requests,
                 status,
                 members,
+                samples,
                 state,
                 snapshot_events,
                 notices,

@@ -33,6 +33,8 @@ use tonic::{Status, Streaming};
 
 use super::DriverHandle;
 use super::forward::Forwarder;
+use super::validate::is_read;
+use crate::node::metrics::requests::Arrival;
 use crate::node::reply::{
     PendingRequest, Reply, ReplyTo, RequestKind, STOPPING, not_applied, unknown_outcome,
 };
@@ -110,7 +112,15 @@ impl Outbox {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, (id, calls): (u64, usize), answer: session_response::Answer) {
+    fn push(&self, (id, calls, arrival): (u64, usize, Arrival), answer: session_response::Answer) {
+        match &answer {
+            session_response::Answer::Execute(answer) => {
+                self.driver.metrics.record(arrival, answer)
+            }
+            session_response::Answer::OpenSession(answer) => {
+                self.driver.metrics.record(arrival, answer)
+            }
+        }
         let mut state = self.state();
         state.answers.push_back((calls, SessionResponse { id, answer: Some(answer) }));
         state.changed();
@@ -178,6 +188,10 @@ async fn start_call(
     SessionRequest { id, call }: SessionRequest,
     calls: usize,
 ) {
+    let arrival = outbox.driver.metrics.arrive(matches!(
+        &call,
+        Some(session_request::Call::Execute(request)) if request.operation.as_ref().is_some_and(is_read)
+    ));
     let (checked, deadline, kind) = match call {
         Some(session_request::Call::Execute(request)) => {
             let deadline = super::deadline(request.deadline_ms);
@@ -195,7 +209,14 @@ async fn start_call(
             (Err(error), Instant::now(), CallKind::Execute(None))
         }
     };
-    let call = UnansweredCall { outbox: Arc::clone(outbox), id, calls, deadline, kind: Some(kind) };
+    let call = UnansweredCall {
+        outbox: Arc::clone(outbox),
+        id,
+        calls,
+        arrival,
+        deadline,
+        kind: Some(kind),
+    };
     match checked {
         Ok(kind) => {
             let request = PendingRequest { kind, deadline, reply: ReplyTo::Stream(call) };
@@ -213,6 +234,7 @@ pub(crate) struct UnansweredCall {
     id: u64,
     /// The weight of this call in the limit on outstanding calls.
     calls: usize,
+    arrival: Arrival,
     deadline: Instant,
     /// The kind of the call, or `None` once it is answered.
     kind: Option<CallKind>,
@@ -252,7 +274,8 @@ impl UnansweredCall {
     fn send_reply(&mut self, reply: Reply) {
         use session_response::Answer;
         let Some(kind) = self.kind.take() else { return };
-        let (id, node, deadline) = ((self.id, self.calls), self.outbox.driver.id, self.deadline);
+        let id = (self.id, self.calls, self.arrival);
+        let (node, deadline) = (self.outbox.driver.id, self.deadline);
         match (kind, reply.other_leader()) {
             (CallKind::Execute(Some(request)), Some(leader)) => {
                 let (outbox, local) = (Arc::clone(&self.outbox), reply.into_response(node));
