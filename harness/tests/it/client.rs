@@ -3,6 +3,8 @@
 use crate::command::{Background, Place};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 
 /// Starts a node. Returns it with the argument prefix for client commands against it.
 fn node(place: &Place) -> (Background, String) {
@@ -79,6 +81,55 @@ fn every_answer_and_every_error_is_one_line_of_json() {
         let line = Background::start(&place, &format!("{client} --json {words}")).line();
         assert_eq!(serde_json::from_str::<Value>(&line).unwrap()[field], expected);
     }
+}
+
+/// Relays connections to a node until a request contains `marker`. From then on, nothing is passed on.
+async fn relay_until(listener: TcpListener, node: String, marker: String) {
+    while let Ok((mut client, _)) = listener.accept().await {
+        let mut node = TcpStream::connect(&node).await.unwrap();
+        let ((mut from_client, mut to_client), (mut from_node, mut to_node)) =
+            (client.split(), node.split());
+        let mut requests = Vec::new();
+        let forward = async {
+            let mut sent = 0;
+            while from_client.read_buf(&mut requests).await.is_ok_and(|count| count > 0)
+                && !String::from_utf8_lossy(&requests).contains(&marker)
+                && to_node.write_all(&requests[sent..]).await.is_ok()
+            {
+                sent = requests.len();
+            }
+        };
+        tokio::select! {
+            () = forward => {}
+            _ = tokio::io::copy(&mut from_node, &mut to_client) => {}
+        }
+        if String::from_utf8_lossy(&requests).contains(&marker) {
+            break;
+        }
+    }
+    // The port stays bound, so that the client cannot reach another test's node there.
+    while listener.accept().await.is_ok() {}
+}
+
+#[test]
+fn a_change_without_an_answer_is_unknown_and_can_be_repeated() {
+    let place = Place::new();
+    let (_node, client) = node(&place);
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let learner = silent.local_addr().unwrap().to_string();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+    let relay = listener.local_addr().unwrap();
+    let node = client.rsplit(' ').next().unwrap().to_owned();
+    let work = relay_until(listener, node, learner.clone());
+    std::thread::spawn(move || runtime.block_on(work));
+    let add = format!("members add 2 {learner}");
+    // On a busy machine, an attempt may end before it has found the leader.
+    let mut attempts =
+        (0..60).map(|_| place.harness(&format!("client --timeout 1s --nodes {relay} {add}")));
+    let left = attempts.find(|left| left.code != 255).unwrap();
+    assert!(left.code == 2 && left.stderr.contains("may or may not happen"), "{left:?}");
+    assert_eq!(place.harness(&format!("{client} {add}")).code, 0);
 }
 
 #[test]

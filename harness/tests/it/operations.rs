@@ -83,10 +83,11 @@ fn assert_prints(job: &Background, shown: &[&str]) {
 
 /// Compares a command's output with the page, apart from what depends on elections. A page may omit all output.
 fn is_as_shown(left: &Left, shown: &[&str]) -> bool {
-    let varying =
-        Regex::new(r"(term|revision|index) \d+|\d+ in |leader  |following|\d\.\d+\.\d+$| ");
+    let varying = Regex::new(
+        r"(term|revision|index) \d+|\d+ in |leader  |following|(silent).*|\d\.\d+\.\d+$| ",
+    );
     let varying = varying.unwrap();
-    let constant = |line: &str| varying.replace_all(line, "").into_owned();
+    let constant = |line: &str| varying.replace_all(line, "$1").into_owned();
     let code = i32::from(shown.iter().any(|line| line.ends_with("no leader answered")));
     let is_same = left.stdout.lines().map(constant).eq(shown.iter().copied().map(constant));
     left.code == code && (is_same || shown.is_empty())
