@@ -22,6 +22,7 @@ use crate::proto::{
     AddLearner, ChangeRequest, Read, Request, SessionRequest, TakeSnapshotRequest, Write,
     change_request, request, session_request,
 };
+use crate::raft::Limits;
 use crate::wal::MemoryDisk;
 
 /// How long a test waits for something that must happen.
@@ -68,7 +69,10 @@ impl Node {
 
     /// Starts a cluster of one node. A long election timeout keeps it from stepping down on a busy machine.
     async fn leader() -> Node {
-        let node = Node::start(1, |config| config.election = Duration::from_millis(1500));
+        let node = Node::start(1, |config| {
+            config.election = Duration::from_millis(1500);
+            config.message_size = 1;
+        });
         node.until("/ready", |answer| answer.ends_with("\r\n\r\nready\n")).await;
         node
     }
@@ -206,9 +210,12 @@ async fn a_node_is_ready_only_as_a_member_that_has_caught_up() {
     learner.until("/ready", |answer| answer.starts_with("HTTP/1.1 200")).await;
     leader.until("/metrics", |text| lag(text) == Some(0.0)).await;
 
-    // The learner still hears heartbeats, and has applied all that it knows to be committed.
+    // An append holds one entry, and the leader stops sending when a few are unanswered. The learner
+    // then still hears heartbeats, and has applied all that it knows to be committed.
     learner.disk.stall(true);
-    leader.execute(write(1)).await;
+    for _ in 0..2 * Limits::default().appends_in_flight {
+        leader.execute(write(1)).await;
+    }
     learner.until("/ready", |answer| answer.contains("not ready: node 2 has applied")).await;
     assert!(lag(&leader.get("/metrics").await) >= Some(1.0));
     learner.disk.stall(false);
