@@ -14,6 +14,7 @@
 //! | [`wal`] | the write-ahead log, with group commit and recovery | files |
 //! | [`snapshot`] | snapshot files, written locally or received from another node | files |
 //! | [`node`] | the node process around the other modules: driver, services, connections, timers | all |
+//! | [`backup`] | backup files: taking, verifying and restoring them | files, gRPC |
 //! | [`bug_counters`] | counters of the deliberate bugs, in a file that survives a crash | a mapped page |
 //! | `config` | the settings of the Raft core | none |
 //! | `encoding`, `members` | the encoding of numbers, and of a configuration, on disk | none |
@@ -25,6 +26,7 @@
 //! sockets.
 
 mod advice;
+pub mod backup;
 pub mod bug;
 pub mod bug_counters;
 pub mod codec;

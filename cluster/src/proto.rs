@@ -20,6 +20,7 @@ mod tests {
             include_str!("../proto/kv.proto"),
             include_str!("../proto/peer.proto"),
             include_str!("../proto/admin.proto"),
+            include_str!("../proto/backup.proto"),
             include_str!("../proto/members.proto"),
         );
         let checksum = crc32c::crc32c(sources.as_bytes());

@@ -22,6 +22,7 @@
 //! If `etcd` is not installed, only this cluster is measured. The exit code is 1 if the measurement
 //! failed.
 
+mod backup;
 mod client;
 mod cpu;
 mod etcd;

@@ -10,7 +10,8 @@ use crate::table::{Line, median, print_line};
 use crate::{Options, Result};
 
 /// The names of the rows.
-pub(crate) const ROWS: [&str; 6] = ["writes", "session", "latency", "reads", "metrics", "failover"];
+pub(crate) const ROWS: [&str; 7] =
+    ["writes", "session", "latency", "reads", "metrics", "backup", "failover"];
 
 /// The CPU usage allowed for other programs, in cores. Above this, the measured rates and latencies
 /// mean little.
@@ -92,6 +93,7 @@ pub(crate) async fn measure(row: &str, pair: &mut Pair, options: &Options) -> Re
         "session" => session(pair, options).await,
         "latency" => latency(pair, options).await,
         "reads" => reads(pair, options).await,
+        "backup" => crate::backup::measure(options).await,
         "metrics" => crate::metrics::measure(options).await,
         _ => failover(pair, options).await,
     }

@@ -20,7 +20,9 @@
 //! | `recent` | the latest changes, for watches |
 //! | `sessions` | the answers to earlier commands, for retries |
 //! | `export`, `digest` | snapshots and digests of the state |
+//! | `backup` | the state after a restore from a backup |
 
+mod backup;
 mod command;
 mod digest;
 mod execution;

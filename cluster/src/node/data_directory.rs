@@ -49,8 +49,14 @@ impl DataDirectory {
     }
 }
 
+/// Validates the settings, and gives them the cluster ID of a restored directory.
+pub(super) fn settle_settings(config: Config, disk: &dyn Disk) -> Result<Config, NodeError> {
+    config.validate()?;
+    Ok(Config { cluster: founders::cluster(disk, config.cluster)?, ..config })
+}
+
 /// Combines the recovered snapshot and log. Fails if entries are missing between them.
-fn recovered(
+pub(super) fn recovered(
     disk: &dyn Disk,
     snapshot: Option<Snapshot>,
     contents: RecoveredLog,

@@ -20,6 +20,7 @@
 //! 5. `admission` and `notices`: how a node knows its cluster, and learns that it must stop.
 //! 6. `config`, `process`, `data_directory` and [`serve_with`]: how a node starts.
 //! 7. `metrics`: what a node reports to Prometheus.
+//! 8. `restored`: the data directories that a restore from a backup writes.
 //!
 //! Invariants:
 //!
@@ -37,6 +38,7 @@ mod metrics;
 mod notices;
 mod process;
 mod reply;
+mod restored;
 mod results;
 mod server;
 pub mod tap;
@@ -58,6 +60,10 @@ pub use config::{Config, DEADLINE_MAX, Options, REQUEST_MAX};
 pub use process::{Addresses, run, run_with};
 
 use crate::advice::{self, REPLACE_THIS};
+pub(crate) use admission::founders::RESTORED_CLUSTERS;
+pub(crate) use restored::{Remains, found};
+pub(crate) use transport::{connect, wire};
+
 use crate::bug_counters::BugCounters;
 use crate::kv::Store;
 pub use crate::kv::{KEY_MAX, VALUE_MAX};
@@ -189,7 +195,7 @@ pub async fn serve_with(
     ready: impl FnOnce(&Listening) -> io::Result<()>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
-    config.validate()?;
+    let config = data_directory::settle_settings(config, &*disk)?;
     let (listening, monitoring, metrics) = listeners.complete(&options).await?;
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, config.bugs);
     let DataDirectory { identities, founders, wal, recovered, store } =

@@ -72,6 +72,11 @@ impl Raft {
         self.log.term_at(index)
     }
 
+    /// Returns the applied entries after `index` that are still in the log.
+    pub(crate) fn applied_after(&self, index: Index) -> &[super::Entry] {
+        self.log.between(index, self.applied)
+    }
+
     /// Returns the configuration in effect: the latest one in the log, committed or not.
     pub fn configuration(&self) -> &Configuration {
         self.membership.newest().1

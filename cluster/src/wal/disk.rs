@@ -206,7 +206,7 @@ fn fill(file: &File, size: u64) -> io::Result<()> {
 /// Writes back a range of the file with `sync_file_range`. A sync of the file would also work, but
 /// each call would commit the file system's journal, and other files on the disk would have to wait
 /// for it.
-fn hand_over(file: &File, offset: u64, length: u64) -> io::Result<()> {
+pub(crate) fn hand_over(file: &File, offset: u64, length: u64) -> io::Result<()> {
     use nix::libc::{
         SYNC_FILE_RANGE_WAIT_AFTER, SYNC_FILE_RANGE_WAIT_BEFORE, SYNC_FILE_RANGE_WRITE,
         sync_file_range,

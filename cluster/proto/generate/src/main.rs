@@ -11,7 +11,7 @@
 use std::error::Error;
 use std::{env, fs};
 
-const FILES: [&str; 4] = ["kv.proto", "peer.proto", "admin.proto", "members.proto"];
+const FILES: [&str; 5] = ["kv.proto", "peer.proto", "admin.proto", "backup.proto", "members.proto"];
 const OUTPUT: &str = "generated/cluster.v1.rs";
 
 fn main() -> Result<(), Box<dyn Error>> {

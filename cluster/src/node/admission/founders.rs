@@ -39,6 +39,11 @@ const FILE: RecordFile = RecordFile { name: "founders", magic: b"RAFTFNDR", widt
 /// peers, although it knows the identity of none.
 const ASSUMED_MARK: &str = "founders-assumed";
 
+/// The ID of a cluster whose settings name no other.
+pub(crate) const DEFAULT_CLUSTER: u64 = 1;
+/// The IDs from which a restore chooses. They are exact in a JSON number.
+pub(crate) const RESTORED_CLUSTERS: std::ops::Range<u64> = 1 << 32..1 << 53;
+
 /// A set of nodes.
 pub(crate) type NodeIds = BTreeSet<NodeId>;
 
@@ -83,6 +88,17 @@ impl Founders {
             Founders::Unknown => NodeIds::new(),
         }
     }
+}
+
+/// Returns the ID of the node's cluster. It is the one in the settings, unless they have the default
+/// and the directory belongs to a restored cluster.
+///
+/// # Errors
+/// Returns an error if the disk fails or the file is damaged.
+pub(crate) fn cluster(disk: &dyn Disk, configured: u64) -> Result<u64, NodeError> {
+    let stored = FILE.read(disk)?.map(|(cluster, _)| cluster);
+    let restored = stored.filter(|cluster| RESTORED_CLUSTERS.contains(cluster));
+    Ok(restored.filter(|_| configured == DEFAULT_CLUSTER).unwrap_or(configured))
 }
 
 /// Reads the founders. Must be called before the identity and the log are opened, because opening

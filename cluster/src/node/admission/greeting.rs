@@ -54,6 +54,13 @@ pub(crate) enum Refusal {
     )]
     Misdirected { cluster: u64, from: NodeId, to: NodeId },
     #[error(
+        "node {} of cluster {} calls node {} of cluster {}: a restore founds a new cluster, so \
+         stop the nodes of the old one. A node that joins a restored cluster needs an empty data \
+         directory and `--cluster ID`",
+        .caller.0, .caller.1, .callee.0, .callee.1
+    )]
+    OtherCluster { caller: (NodeId, u64), callee: (NodeId, u64) },
+    #[error(
         "node {} belongs to a cluster founded by {}, and node {} to one founded by {}: check `--peer` \
          and `--data` of both. If a node's first start was wrong, start it with an empty data \
          directory",
@@ -97,7 +104,11 @@ impl Greeting {
     /// Checks whether the node that this greeting describes accepts a call from `caller`.
     pub(crate) fn check(&self, caller: &Greeting) -> Result<(), Refusal> {
         let (id, from) = (self.from, caller.from);
-        if (caller.cluster, caller.to) != (self.cluster, id) {
+        if caller.cluster != self.cluster {
+            let (caller, callee) = ((from, caller.cluster), (id, self.cluster));
+            return Err(Refusal::OtherCluster { caller, callee });
+        }
+        if caller.to != id {
             return Err(Refusal::Misdirected { cluster: caller.cluster, from, to: caller.to });
         }
         caller.check_founders(id, self.founders.as_ref())?;
@@ -188,9 +199,10 @@ mod tests {
     #[test]
     fn a_call_for_another_node_or_cluster_is_refused() {
         let (caller, callee) = (node(1, Active, &[(1, 10)]), node(2, Active, &[(2, 20)]));
-        for wrong in [Greeting { to: 3, ..caller.clone() }, Greeting { cluster: 2, ..caller }] {
-            assert!(matches!(callee.check(&wrong), Err(Refusal::Misdirected { .. })));
-        }
+        let misdirected = callee.check(&Greeting { to: 3, ..caller.clone() });
+        assert!(matches!(misdirected, Err(Refusal::Misdirected { .. })));
+        let foreign = callee.check(&Greeting { cluster: 2, ..caller });
+        assert_eq!(foreign, Err(Refusal::OtherCluster { caller: (1, 2), callee: (2, 1) }));
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl Admission {
         let Some(caller) = Greeting::of(metadata)? else { return Ok(None) };
         let (own, from) = (self.greeting(caller.from), caller.from);
         if let Err(refusal) = own.check(&caller) {
-            if !matches!(refusal, Refusal::Misdirected { .. }) {
+            if !matches!(refusal, Refusal::Misdirected { .. } | Refusal::OtherCluster { .. }) {
                 let is_replaced = refusal == Refusal::OtherDirectory { node: own.from, by: from };
                 let replaced_says_leader = is_replaced && caller.stage == Stage::Leading;
                 // If the queue is full, the caller's next attempt causes another notice.

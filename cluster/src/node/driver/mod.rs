@@ -18,11 +18,13 @@
 //! | `timers`, `clock` | the core's timers, and the clocks for its lease |
 //! | `snapshots` | writing, sending and restoring snapshots |
 //! | `leases`, `watches` | the expiry of clients' leases, and watches that wait for changes |
+//! | `backups` | copies of the state, and the entries after them, for backups |
 //! | `notices` | telling a node that it must stop |
 //! | `steps` | the lines of the log about elections, truncations and members |
 //! | `status`, `hard_states`, `state` | the answers to `Status` and `ReadState` |
 //! | `members` | the answer to `Members.List` |
 
+pub(super) mod backups;
 mod clock;
 pub(super) mod hard_states;
 pub(super) mod leases;
@@ -60,6 +62,7 @@ use crate::node::transport::Transport;
 use crate::proto::{Error, ListMembersResponse, ReadKind, Reason, StatusResponse};
 use crate::raft::{Body, Effect, Event, Message, Proposal, Raft, Role};
 use crate::wal::{Progress, Wal};
+use backups::BackupInput;
 use hard_states::HardStates;
 use leases::LeaseClock;
 use members::Roster;
@@ -91,6 +94,7 @@ pub(crate) struct Inputs {
     pub(crate) notices: mpsc::Receiver<Notice>,
     pub(crate) snapshot_requests: mpsc::Receiver<SnapshotRequest>,
     pub(crate) watches: mpsc::Receiver<NextChanges>,
+    pub(crate) backups: mpsc::Receiver<BackupInput>,
 }
 
 /// Event counters since the node started, for `Status` and the metrics.
@@ -175,6 +179,7 @@ impl Driver {
                 }
                 Some(notice) = inputs.notices.recv() => result = self.handle_notice(notice),
                 Some(request) = inputs.watches.recv() => self.handle_watch(request),
+                Some(input) = inputs.backups.recv() => self.handle_backup(input),
                 // Apply the next slice of committed entries. The next iteration polls the other
                 // inputs again.
                 () = std::future::ready(()), if self.raft.more_to_apply() => {
@@ -261,6 +266,7 @@ impl Driver {
         let now = Instant::now();
         self.responder.expire(now, self.raft.term());
         self.update_watches(now);
+        self.update_backups();
         self.take_snapshot_if_due();
         Ok(())
     }

@@ -11,6 +11,7 @@
 
 use tokio::time::Instant;
 
+use super::backups::Backups;
 use super::pending::{PENDING_MAX, PendingRequests};
 use super::state::AwaitedStates;
 use crate::bug::Bugs;
@@ -27,14 +28,15 @@ pub(crate) struct Responder {
     pub(crate) store: Store,
     pub(crate) bugs: Bugs,
     pub(crate) awaited_states: AwaitedStates,
+    pub(crate) backups: Backups,
     pending: PendingRequests,
 }
 
 impl Responder {
     /// Creates a responder without waiting requests.
     pub(crate) fn new(store: Store, bugs: Bugs) -> Responder {
-        let awaited_states = AwaitedStates::default();
-        Responder { store, bugs, awaited_states, pending: PendingRequests::default() }
+        let (awaited_states, backups) = (AwaitedStates::default(), Backups::default());
+        Responder { store, bugs, awaited_states, backups, pending: PendingRequests::default() }
     }
 
     /// Adds a request, and returns the tag that identifies it in Raft.

@@ -5,9 +5,10 @@
 //! "overloaded" at once. A Raft message waits instead, which applies backpressure to its sender.
 //!
 //! Read `client` and `peer` first. `validate` checks a client's request, and `forward` passes it to
-//! the leader. `session`, `watch` and `snapshot` serve the streams. `routes` and `buffered` only
+//! the leader. `session`, `watch`, `backup` and `snapshot` serve the streams. `routes` and `buffered` only
 //! make the server faster. `monitoring` serves the metrics and `readiness` over HTTP.
 
+mod backup;
 mod buffered;
 mod client;
 pub(super) mod forward;
@@ -35,10 +36,12 @@ use tonic::metadata::MetadataMap;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
+use crate::bug::Bugs;
 use crate::node::admission::Admission;
 use crate::node::admission::greeting::Greeting;
 use crate::node::config::{Config, DEADLINE_MAX, REQUEST_MAX};
 use crate::node::driver::Inputs;
+use crate::node::driver::backups::BackupInput;
 use crate::node::driver::snapshots::{SnapshotEvent, SnapshotRequest};
 use crate::node::driver::state::StateRequest;
 use crate::node::driver::watches::NextChanges;
@@ -50,6 +53,7 @@ use crate::node::reply::{
 };
 use crate::node::transport::addresses::AddressBook;
 use crate::proto::admin_server::AdminServer;
+use crate::proto::backup_server::BackupServer;
 use crate::proto::kv_server::KvServer;
 use crate::proto::members_server::MembersServer;
 use crate::proto::peer_server::PeerServer;
@@ -121,6 +125,8 @@ pub(super) struct DriverHandle {
     watches: mpsc::Sender<NextChanges>,
     /// Limits the number of watches.
     watch_permits: Arc<Semaphore>,
+    backups: mpsc::Sender<BackupInput>,
+    bugs: Bugs,
 }
 
 impl DriverHandle {
@@ -142,6 +148,7 @@ impl DriverHandle {
         let (snapshot_event_sender, snapshot_events) = mpsc::channel(SNAPSHOT_EVENT_QUEUE);
         let (snapshot_request_sender, snapshot_requests) = mpsc::channel(SNAPSHOT_REQUEST_QUEUE);
         let (watch_sender, watches) = mpsc::channel(WATCH_QUEUE);
+        let (backup_sender, backups) = mpsc::channel(backup::STREAMS_MAX);
         let term = Arc::new(AtomicU64::new(0));
         let driver = DriverHandle {
             id: config.id,
@@ -166,6 +173,8 @@ impl DriverHandle {
             streams: Arc::new(Semaphore::new(session::STREAMS_MAX)),
             watches: watch_sender,
             watch_permits: Arc::new(Semaphore::new(watch::WATCHES_MAX)),
+            backups: backup_sender,
+            bugs: config.bugs,
         };
         (
             driver,
@@ -180,6 +189,7 @@ impl DriverHandle {
                 notices,
                 snapshot_requests,
                 watches,
+                backups,
             },
             term,
         )
@@ -263,9 +273,10 @@ pub(super) fn serve_clients(
     listener: TcpListener,
 ) -> JoinHandle<Result<(), tonic::transport::Error>> {
     let members = MembersServer::new(members::MembersService { driver: driver.clone() });
+    let backup = BackupServer::new(backup::BackupService::new(driver.clone(), forwarder.clone()));
     let service = client::ClientService::new(driver, forwarder);
     let kv = KvServer::new(service.clone()).max_decoding_message_size(REQUEST_MAX);
-    spawn(Routes::Clients(kv, AdminServer::new(service), members), listener)
+    spawn(Routes::Clients(kv, AdminServer::new(service), members, backup), listener)
 }
 
 /// Runs the service for the other nodes.

@@ -10,10 +10,12 @@ use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 
+use super::backup::BackupService;
 use super::client::ClientService;
 use super::members::MembersService;
 use super::peer::PeerService;
 use crate::proto::admin_server::{self, AdminServer};
+use crate::proto::backup_server::{self, BackupServer};
 use crate::proto::kv_server::KvServer;
 use crate::proto::members_server::{self, MembersServer};
 use crate::proto::peer_server::PeerServer;
@@ -23,7 +25,12 @@ use crate::proto::peer_server::PeerServer;
 #[derive(Clone)]
 pub(super) enum Routes {
     /// The services for clients and for operators.
-    Clients(KvServer<ClientService>, AdminServer<ClientService>, MembersServer<MembersService>),
+    Clients(
+        KvServer<ClientService>,
+        AdminServer<ClientService>,
+        MembersServer<MembersService>,
+        BackupServer<BackupService>,
+    ),
     /// The service for the other nodes.
     Peers(PeerServer<PeerService>),
 }
@@ -48,11 +55,14 @@ impl Service<Request<Body>> for Routes {
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let path = request.uri().path();
         match self {
-            Routes::Clients(_, admin, _) if is_for(admin_server::SERVICE_NAME, path) => {
+            Routes::Clients(_, admin, ..) if is_for(admin_server::SERVICE_NAME, path) => {
                 admin.call(request)
             }
-            Routes::Clients(_, _, members) if is_for(members_server::SERVICE_NAME, path) => {
+            Routes::Clients(_, _, members, _) if is_for(members_server::SERVICE_NAME, path) => {
                 members.call(request)
+            }
+            Routes::Clients(.., backup) if is_for(backup_server::SERVICE_NAME, path) => {
+                backup.call(request)
             }
             Routes::Clients(kv, ..) => kv.call(request),
             Routes::Peers(peer) => peer.call(request),

@@ -11,7 +11,7 @@
 //! `addresses` says where the other nodes are, and `wire` converts the messages.
 
 pub(super) mod addresses;
-pub(super) mod wire;
+pub(crate) mod wire;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;

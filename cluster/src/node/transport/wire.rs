@@ -127,15 +127,15 @@ fn decode_body(body: envelope::Body) -> Option<Body> {
     })
 }
 
-fn encode_position(position: Position) -> Option<proto::Position> {
+pub(crate) fn encode_position(position: Position) -> Option<proto::Position> {
     Some(proto::Position { term: position.term, index: position.index })
 }
 
-fn decode_position(position: Option<proto::Position>) -> Option<Position> {
+pub(crate) fn decode_position(position: Option<proto::Position>) -> Option<Position> {
     position.map(|p| Position { term: p.term, index: p.index })
 }
 
-fn encode_entry(entry: Entry) -> proto::Entry {
+pub(crate) fn encode_entry(entry: Entry) -> proto::Entry {
     let (command, configuration) = match entry.payload {
         Payload::Noop => (None, None),
         // The command shares its memory with the log.
@@ -145,7 +145,7 @@ fn encode_entry(entry: Entry) -> proto::Entry {
     proto::Entry { term: entry.term, index: entry.index, command, configuration }
 }
 
-fn decode_entry(entry: proto::Entry) -> Entry {
+pub(crate) fn decode_entry(entry: proto::Entry) -> Entry {
     let payload = match (entry.configuration, entry.command) {
         (Some(configuration), _) => {
             Payload::Configuration(Arc::new(decode_configuration(configuration)))
@@ -156,7 +156,7 @@ fn decode_entry(entry: proto::Entry) -> Entry {
     Entry { term: entry.term, index: entry.index, payload }
 }
 
-fn encode_configuration(configuration: &Configuration) -> proto::Configuration {
+pub(crate) fn encode_configuration(configuration: &Configuration) -> proto::Configuration {
     let list = |ids: &BTreeSet<NodeId>| ids.iter().copied().collect();
     let address = |(id, address): (&NodeId, &Arc<str>)| (*id, address.to_string());
     proto::Configuration {

@@ -1,6 +1,7 @@
 //! Tests of three nodes in one process, each with its own thread and runtime. They use gRPC like
 //! any client: writes, reads, redirects, forwarding, sessions, restarts and snapshots.
 
+mod backups;
 mod changes;
 mod full;
 mod kill;

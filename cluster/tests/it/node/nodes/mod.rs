@@ -109,6 +109,14 @@ impl Nodes {
         self.addresses[&id].0.to_string()
     }
 
+    pub(crate) fn client_address(&self, id: NodeId) -> SocketAddr {
+        self.addresses[&id].1
+    }
+
+    pub(crate) fn data(&self, id: NodeId) -> PathBuf {
+        self.directory.path().join(format!("data-{id}"))
+    }
+
     async fn admin(&self, id: NodeId) -> Option<AdminClient<Channel>> {
         AdminClient::connect(format!("http://{}", self.addresses[&id].1)).await.ok()
     }

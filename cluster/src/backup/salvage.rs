@@ -1,0 +1,55 @@
+//! Makes a backup from the data directory of a stopped node, for a cluster that has lost its majority.
+//!
+//! A node alone cannot know which of its entries were committed, so the backup has all of them.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::file::Writer;
+use super::{BackupError, Summary};
+use crate::node::{NodeError, Remains, wire};
+use crate::proto::backup_response::Part;
+use crate::proto::{BackupEntries, BackupHead};
+use crate::raft::NodeId;
+use crate::wal::{Directory, is_segment};
+
+/// Writes the snapshot and the whole log of a stopped node to a new backup file.
+///
+/// The backup lacks acknowledged writes that only other nodes stored, and may hold writes that were
+/// never acknowledged. The directory is recovered as at a start of the node.
+///
+/// # Errors
+/// Returns an error if the directory is in use, damaged or not that of node `id`, or if the file exists
+/// or cannot be written.
+pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupError> {
+    let mut names = std::fs::read_dir(data).map_err(BackupError::io("read", data))?.flatten();
+    if !names.any(|entry| is_segment(&entry.file_name().to_string_lossy())) {
+        let message = format!("{} is not the data directory of a node", data.display());
+        return Err(BackupError::Refused(message));
+    }
+    let mut writer = Writer::create(file)?;
+    let disk = Directory::open(data).map_err(NodeError::from)?;
+    let Remains { cluster, snapshot, store, entries } = Remains::read(Arc::new(disk), id)?;
+    let mut append = |part| {
+        let damaged = |problem| BackupError::Refused(format!("{}: {problem}", data.display()));
+        writer.append(part)?.map_err(damaged)
+    };
+    append(Part::Head(BackupHead {
+        cluster,
+        node: id,
+        last: wire::encode_position(snapshot.last),
+        configuration: Some(wire::encode_configuration(&snapshot.configuration)),
+        keys: store.key_count() as u64,
+        ..BackupHead::default()
+    }))?;
+    let mut crc = 0;
+    for block in store.export() {
+        crc = crc32c::crc32c_append(crc, &block);
+        append(Part::Block(block.into()))?;
+    }
+    append(Part::End(crc))?;
+    for entry in entries {
+        append(Part::Entries(BackupEntries { entries: vec![wire::encode_entry(entry)] }))?;
+    }
+    writer.seal(true)
+}

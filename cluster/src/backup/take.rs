@@ -1,0 +1,301 @@
+//! Takes a backup from a running cluster, and archives its log.
+//!
+//! The nodes are tried in turn. A broken copy of the state starts again, because the next node has
+//! another revision. A broken stream of entries is resumed on any node, because committed entries are
+//! the same everywhere.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Streaming;
+
+use super::file::{RECORD_MAX, Writer};
+use super::{BackupError, Progress, Summary};
+use crate::node::connect;
+use crate::proto::backup_client::BackupClient;
+use crate::proto::backup_response::Part;
+use crate::proto::kv_client::KvClient;
+use crate::proto::{
+    BackupRequest, BackupResponse, BackupResume, Reason, Request, Transaction, request, response,
+};
+use crate::raft::Index;
+
+/// The pause before the next node is tried.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often a copy of the state may break before the backup fails.
+const BROKEN_COPIES_MAX: usize = 5;
+/// The shortest interval between two seals of an archive.
+const SEAL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The cluster to back up.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Source {
+    /// The addresses for clients, in the order in which they are tried.
+    pub nodes: Vec<SocketAddr>,
+    /// How long to look for a node that serves the backup. An archive waits until it is stopped.
+    pub timeout: Duration,
+    /// Whether to archive the log after the state is copied.
+    pub follow: bool,
+}
+
+impl Source {
+    /// Returns the settings for a copy of the state, with a timeout of ten seconds.
+    pub fn new(nodes: Vec<SocketAddr>) -> Source {
+        Source { nodes, timeout: Duration::from_secs(10), follow: false }
+    }
+
+    /// Returns how long one node may be silent. This leaves time to try others if it is paused.
+    fn attempt(&self) -> Duration {
+        self.timeout / 3
+    }
+
+    /// Returns the time limit that a node is given, so that its reason arrives within the attempt.
+    fn deadline_ms(&self) -> u32 {
+        u32::try_from(self.attempt().as_millis() * 3 / 4).unwrap_or(u32::MAX).max(1)
+    }
+}
+
+/// Writes a backup that holds everything that was acknowledged before this call.
+///
+/// With [`Source::follow`], committed entries are then archived until `stop` completes. The archive
+/// holds everything that was acknowledged before `stop`, if the cluster answers within the timeout.
+///
+/// # Errors
+/// Returns an error if the file exists or cannot be written, or if no node delivers its state before
+/// the timeout or `stop`. After [`BackupError::Behind`], the file is a valid backup.
+pub async fn take(
+    source: &Source,
+    file: &Path,
+    stop: impl Future<Output = ()>,
+    mut progress: impl FnMut(Progress),
+) -> Result<Summary, BackupError> {
+    if source.nodes.is_empty() {
+        return Err(BackupError::Refused("a backup needs the address of a node".to_owned()));
+    }
+    let writer = SharedWriter(Arc::new(Mutex::new(Writer::create(file)?)));
+    let result = {
+        let mut transfer = Transfer { source, writer: &writer, progress: &mut progress };
+        let mut running = pin!(transfer.run());
+        tokio::select! {
+            result = &mut running => result,
+            () = stop => tokio::select! {
+                result = &mut running => result,
+                _ = timeout(source.timeout, catch_up(source, &writer)) => Ok(()),
+            }
+        }
+    };
+    let close = |writer: &mut Writer| match writer.contents.has_state {
+        true => writer.seal(true),
+        false => Err(BackupError::Unavailable("it was stopped before the state was copied".into())),
+    };
+    match result {
+        Ok(()) => writer.run(close).await,
+        Err(error @ BackupError::Behind { .. }) => writer.run(close).await.and(Err(error)),
+        Err(error) => Err(error),
+    }
+}
+
+/// Waits until the archive has everything that was acknowledged before this call. Returns at once if
+/// there is no archive yet. The caller limits the time.
+async fn catch_up(source: &Source, writer: &SharedWriter) {
+    if !writer.lock().contents.has_state {
+        return;
+    }
+    for &node in source.nodes.iter().cycle() {
+        if let Ok(Some(revision)) = timeout(source.attempt(), current_revision(node)).await {
+            while writer.lock().contents.last.index < revision {
+                sleep(RETRY_PAUSE).await;
+            }
+            return;
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+async fn current_revision(node: SocketAddr) -> Option<Index> {
+    let operation = Some(request::Operation::Transaction(Transaction::default()));
+    let read = Request { operation, forward: true, ..Request::default() };
+    let answer = KvClient::new(connect(node).await.ok()?).execute(read).await.ok()?;
+    match answer.into_inner().outcome? {
+        response::Outcome::Transaction(result) => Some(result.revision),
+        _ => None,
+    }
+}
+
+/// A writer that works on another thread, so that the runtime does not wait for the disk.
+#[derive(Clone)]
+struct SharedWriter(Arc<Mutex<Writer>>);
+
+impl SharedWriter {
+    fn lock(&self) -> MutexGuard<'_, Writer> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Writer) -> Result<T, BackupError> + Send + 'static,
+    ) -> Result<T, BackupError> {
+        let writer = self.clone();
+        let done = tokio::task::spawn_blocking(move || work(&mut writer.lock())).await;
+        done.map_err(|error| BackupError::Unavailable(error.to_string()))?
+    }
+}
+
+/// Why a node's stream ended.
+struct Interruption {
+    reason: String,
+    /// Whether this node will never have the entries that the archive needs.
+    is_final: bool,
+}
+
+impl Interruption {
+    fn new(reason: impl Into<String>) -> Interruption {
+        Interruption { reason: reason.into(), is_final: false }
+    }
+}
+
+/// A backup in progress.
+struct Transfer<'a, P> {
+    source: &'a Source,
+    writer: &'a SharedWriter,
+    progress: &'a mut P,
+}
+
+impl<P: FnMut(Progress)> Transfer<'_, P> {
+    /// Tries the nodes in turn. With `follow`, this ends only with an error.
+    async fn run(&mut self) -> Result<(), BackupError> {
+        let (mut served, mut broken_copies) = (Instant::now(), 0);
+        // The last interruption of each node since a node has served.
+        let mut problems: BTreeMap<SocketAddr, Interruption> = BTreeMap::new();
+        for &node in self.source.nodes.iter().cycle() {
+            let mut has_served = false;
+            let Some(problem) = self.receive(node, &mut has_served).await? else { break };
+            (self.progress)(Progress::Waiting { reason: format!("{node}: {}", problem.reason) });
+            if has_served {
+                served = Instant::now();
+                problems.clear();
+            }
+            problems.insert(node, problem);
+            let is_late = served.elapsed() >= self.source.timeout;
+            let reasons =
+                problems.iter().map(|(node, problem)| format!("{node}: {}", problem.reason));
+            let reason = reasons.collect::<Vec<_>>().join("; ");
+            if self.writer.lock().contents.has_state {
+                if has_served {
+                    self.seal().await?;
+                }
+                let is_final = |node| problems.get(node).is_some_and(|problem| problem.is_final);
+                let mut nodes = self.source.nodes.iter();
+                // A node that is down may have the entries, but an archive must not stall unnoticed.
+                if nodes.clone().all(is_final) || (is_late && nodes.any(is_final)) {
+                    let revision = self.writer.lock().contents.last.index;
+                    return Err(BackupError::Behind { revision, reason });
+                }
+            } else {
+                broken_copies += usize::from(has_served);
+                if is_late || broken_copies >= BROKEN_COPIES_MAX {
+                    return Err(BackupError::Unavailable(reason));
+                }
+                self.writer.run(Writer::clear).await?;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Writes what one node sends. Returns `None` if the backup is complete.
+    async fn receive(
+        &mut self,
+        node: SocketAddr,
+        has_served: &mut bool,
+    ) -> Result<Option<Interruption>, BackupError> {
+        let mut stream = match timeout(self.source.attempt(), call(node, self.request())).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(reason)) => return Ok(Some(Interruption::new(reason))),
+            Err(_) => return Ok(Some(Interruption::new("no answer"))),
+        };
+        let (mut patience, mut sealed) = (self.source.attempt(), None::<Instant>);
+        let mut is_dirty = false;
+        loop {
+            let part = match next_part(&mut stream, patience).await {
+                Ok(part) => part,
+                Err(interruption) => return Ok(Some(interruption)),
+            };
+            if !matches!(&part, Part::Entries(batch) if batch.entries.is_empty()) {
+                if let Err(problem) = self.writer.run(|writer| writer.append(part)).await? {
+                    return Ok(Some(Interruption::new(problem)));
+                }
+                is_dirty = true;
+            }
+            *has_served = true;
+            let (has_state, bytes, total) = {
+                let writer = self.writer.lock();
+                let total = writer.contents.head.as_ref().map_or(0, |head| head.size);
+                (writer.contents.has_state, writer.length(), total)
+            };
+            // Giving up on a copy costs more than giving up on a stream of entries.
+            patience = if has_state { self.source.attempt() } else { self.source.timeout };
+            if !has_state {
+                (self.progress)(Progress::Copying { bytes, total: total.max(bytes) });
+            } else if !self.source.follow {
+                return Ok(None);
+            } else if sealed.is_none_or(|at| is_dirty && at.elapsed() >= SEAL_INTERVAL) {
+                self.seal().await?;
+                (sealed, is_dirty) = (Some(Instant::now()), false);
+            }
+        }
+    }
+
+    fn request(&self) -> BackupRequest {
+        let writer = self.writer.lock();
+        let resume = writer.contents.head.clone().map(|head| BackupResume {
+            cluster: head.cluster,
+            identities: head.identities,
+            after: Some(writer.contents.last),
+        });
+        BackupRequest { deadline_ms: self.source.deadline_ms(), follow: self.source.follow, resume }
+    }
+
+    async fn seal(&mut self) -> Result<(), BackupError> {
+        let summary = self.writer.run(|writer| writer.seal(false)).await?;
+        (self.progress)(Progress::Following { revision: summary.last_revision });
+        Ok(())
+    }
+}
+
+async fn call(
+    node: SocketAddr,
+    request: BackupRequest,
+) -> Result<Streaming<BackupResponse>, String> {
+    let mut client = BackupClient::new(connect(node).await?).max_decoding_message_size(RECORD_MAX);
+    client.copy(request).await.map(tonic::Response::into_inner).map_err(|status| {
+        match status.code() {
+            tonic::Code::Unimplemented => {
+                "this is not the client port of a node with backups".into()
+            }
+            _ => status.message().to_owned(),
+        }
+    })
+}
+
+async fn next_part(
+    stream: &mut Streaming<BackupResponse>,
+    patience: Duration,
+) -> Result<Part, Interruption> {
+    let next = timeout(patience, stream.message()).await;
+    let next = next.map_err(|_| Interruption::new("no answer"))?;
+    match next.map_err(|_| Interruption::new("the connection broke"))?.and_then(|next| next.part) {
+        Some(Part::Error(error)) => {
+            let is_final = matches!(error.reason(), Reason::RevisionTooOld | Reason::Malformed);
+            Err(Interruption { reason: error.message, is_final })
+        }
+        Some(part) => Ok(part),
+        None => Err(Interruption::new("the stream ended early")),
+    }
+}

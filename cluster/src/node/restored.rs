@@ -1,0 +1,67 @@
+//! Data directories outside a running node: those that a restore writes, and those that a salvage reads.
+//!
+//! A restored directory looks like that of a founder that has received a snapshot and crashed before
+//! it could reset its log. A start handles that case anyway, so it needs no code for restores.
+
+use std::sync::Arc;
+
+use super::admission::founders::{self, Stored};
+use super::admission::identity::Identities;
+use super::{NodeError, data_directory};
+use crate::bug::Bugs;
+use crate::kv::Store;
+use crate::raft::{Configuration, Entry, NodeId, Position, Recovered, Snapshot};
+use crate::snapshot::{RateLimiter, SnapshotFiles};
+use crate::wal::{Disk, Wal};
+
+/// The size of a log segment that is created here, in bytes. Later segments follow the node's settings.
+const SEGMENT_SIZE: u64 = 1 << 20;
+
+/// Durably writes the data directory of a founder whose state is `store`.
+pub(crate) fn found(
+    disk: Arc<dyn Disk>,
+    id: NodeId,
+    cluster: u64,
+    snapshot: &Snapshot,
+    store: &Store,
+) -> Result<(), NodeError> {
+    let unlimited = RateLimiter { rate: u64::MAX, stop: Arc::default() };
+    SnapshotFiles::new(Arc::clone(&disk), cluster, Bugs::NONE)
+        .write(snapshot, store, &unlimited)?;
+    drop(Wal::open(Arc::clone(&disk), id, SEGMENT_SIZE, Bugs::NONE)?);
+    Identities::open(Arc::clone(&disk))?;
+    Ok(founders::save(&*disk, cluster, &snapshot.configuration.voters)?)
+}
+
+/// What a stopped node has stored.
+pub(crate) struct Remains {
+    pub(crate) cluster: u64,
+    /// Describes `store`. Its position is 0 if the node has no snapshot.
+    pub(crate) snapshot: Snapshot,
+    pub(crate) store: Store,
+    /// The entries after the snapshot, committed or not.
+    pub(crate) entries: Vec<Entry>,
+}
+
+impl Remains {
+    /// Reads the data directory of node `id`.
+    pub(crate) fn read(disk: Arc<dyn Disk>, id: NodeId) -> Result<Remains, NodeError> {
+        let cluster = founders::cluster(&*disk, founders::DEFAULT_CLUSTER)?;
+        let voters = match founders::read(&*disk, cluster)? {
+            Stored::Founders(ids) => ids,
+            _ => founders::NodeIds::new(),
+        };
+        let (snapshot, store) =
+            SnapshotFiles::new(Arc::clone(&disk), cluster, Bugs::NONE).load()?.unzip();
+        let (_, contents, _) = Wal::open(Arc::clone(&disk), id, SEGMENT_SIZE, Bugs::NONE)?;
+        let Recovered { snapshot, base, log, .. } =
+            data_directory::recovered(&*disk, snapshot, contents)?;
+        let configuration = Arc::new(Configuration::of(voters));
+        let snapshot = snapshot.unwrap_or(Snapshot { last: Position::default(), configuration });
+        // A log without the snapshot's last entry was about to be replaced.
+        let mut positions = std::iter::once(base).chain(log.iter().map(Entry::position));
+        let covered = positions.position(|position| position == snapshot.last);
+        let entries = log.into_iter().skip(covered.unwrap_or(usize::MAX)).collect();
+        Ok(Remains { cluster, snapshot, store: store.unwrap_or_default(), entries })
+    }
+}
