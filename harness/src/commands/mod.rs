@@ -73,6 +73,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Generate(args) => generate::execute(&args),
         Command::Node(args) => node::execute(args),
         Command::Client(args) => client::execute(args),
+        Command::Backup(args) => client::backup::files::execute(args),
         Command::Maelstrom(args) => maelstrom::bridge::execute(&args),
         Command::Postgres(args) => postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),

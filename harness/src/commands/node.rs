@@ -7,6 +7,7 @@
 
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
+pub(crate) use cluster::backup as backup_files;
 pub(crate) use cluster::bug::{Bug, Bugs};
 use cluster::node::{Config, NodeError, Options};
 use std::net::SocketAddr;
@@ -32,6 +33,9 @@ pub struct Args {
     /// Join a running cluster: wait until its leader adds this node
     #[arg(long)]
     pub join: bool,
+    /// ID of the cluster; needed only to join a restored cluster [default: that of the data directory, or 1]
+    #[arg(long, value_name = "ID")]
+    pub cluster: Option<u64>,
     /// Address to listen on for other nodes; port 0 chooses a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub listen_peer: SocketAddr,
@@ -116,6 +120,7 @@ fn config(args: Args) -> Result<Config, Failure> {
         return Err(Failure::usage(format!("descriptor {fd} in `--ready-fd` is not open")));
     }
     config.join = args.join;
+    config.cluster = args.cluster.unwrap_or(config.cluster);
     config.listen_peer = args.listen_peer;
     config.listen_client = args.listen_client;
     config.ready_fd = args.ready_fd;

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod administration;
+mod backups;
 mod bad_input;
 mod certificate;
 mod check;

@@ -83,6 +83,8 @@ pub(crate) enum Command {
     Node(crate::commands::node::Args),
     /// Read, write, watch, lock and measure a running cluster
     Client(crate::commands::client::ClientArgs),
+    /// Verify, restore or salvage a backup of the reference cluster
+    Backup(crate::commands::client::backup::files::Args),
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
     Maelstrom(crate::systems::maelstrom::bridge::Args),

@@ -1,5 +1,6 @@
 //! The command line of `harness client`.
 
+use super::backup::BackupArgs;
 use super::members::MembersArgs;
 use super::values::{address, period};
 use crate::values::exit::Failure;
@@ -97,6 +98,8 @@ pub(super) enum ClientCommand {
         #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = period)]
         wait: Duration,
     },
+    /// Copy the state to a file while clients go on writing; `harness help backups`
+    Backup(BackupArgs),
     /// Measure throughput and latency; overwrites keys that start with `bench/`
     Bench(BenchArgs),
     /// Act as the client of a system file: perform the operations on standard input

@@ -2,10 +2,11 @@
 //!
 //! The commands use the same clients as a run. `args` has the command line, `endpoints` creates the clients, and this
 //! file has the commands that end after one answer. `streams` has `watch` and `lock`, and `bench` the load generator.
-//! `members` and `snapshot` have the commands for operators, and `programs` the client and the probe for a system file.
+//! `members`, `snapshot` and `backup` have the commands for operators, and `programs` the client and the probe for a system file.
 //! `printer` prints results as text or JSON. Nothing here starts a node or records a history.
 
 mod args;
+pub(super) mod backup;
 mod bench;
 mod endpoints;
 mod members;
@@ -67,6 +68,7 @@ async fn dispatch(args: ClientArgs) -> Result<Exit, Failure> {
         ClientCommand::Members(args) => members::execute(&endpoints, printer, args).await,
         ClientCommand::Transfer { id } => members::transfer(&endpoints, printer, id).await,
         ClientCommand::Snapshot { wait } => snapshot::execute(&endpoints, printer, wait).await,
+        ClientCommand::Backup(args) => backup::execute(&endpoints, printer, args).await,
         ClientCommand::Answer => programs::answer(&endpoints).await,
         ClientCommand::Role => programs::role(&endpoints).await,
         ClientCommand::Bench(bench) => bench::compare(&endpoints, printer, bench).await,

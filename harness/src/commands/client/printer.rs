@@ -45,8 +45,8 @@ fn is_deletion(entry: &StoreEntry) -> bool {
     entry.created == 0 && entry.value.is_empty() && entry.revision > 0
 }
 
-/// Returns the line of JSON for a failure, if the command line is `harness client` with `--json`. The arguments are
-/// searched and not parsed, because the failure may be that they cannot be parsed.
+/// Returns the line of JSON for a failure, if the command line is `harness client` or `harness backup` with `--json`.
+/// The arguments are searched and not parsed, because the failure may be that they cannot be parsed.
 pub(crate) fn failure_line(
     arguments: impl Iterator<Item = OsString>,
     failure: &Failure,
@@ -61,6 +61,6 @@ pub(crate) fn failure_line(
         Exit::Valid | Exit::Error => "failed",
     };
     let error = json!({"kind": kind, "message": message, "details": details, "hints": hints});
-    (verb == "client" && arguments.iter().any(|word| word == "--json"))
+    ((verb == "client" || verb == "backup") && arguments.iter().any(|word| word == "--json"))
         .then(|| format!("{}\n", json!({ "error": error })))
 }

@@ -1,0 +1,58 @@
+//! Tests `harness client backup` and `harness backup` against a single-node cluster.
+
+use crate::command::{Background, Place};
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// Starts a node. Returns it with the argument prefix for client commands against it.
+fn node(place: &Place, data: &str) -> (Background, String) {
+    let words = format!("node --id 1 --data {data} --ready-fd 1 --parent-death-signal");
+    let node = Background::start(place, &words);
+    let ready: Value = serde_json::from_str(&node.line()).unwrap();
+    (node, format!("client --timeout 30s --nodes {}", ready["client"].as_str().unwrap()))
+}
+
+#[test]
+fn an_archive_is_ended_by_a_signal_verified_and_restored() {
+    let place = Place::new();
+    let (old, client) = node(&place, "data");
+    let revision = |words: &str| -> u64 {
+        let answer: Value = serde_json::from_str(&place.harness(words).stdout).unwrap();
+        answer["revision"].as_u64().unwrap()
+    };
+    place.harness(&format!("{client} put a 1"));
+    let archive = Background::start(&place, &format!("{client} backup archive --follow --json"));
+    let limit = Instant::now() + Duration::from_secs(60);
+    while !place.directory.path().join("archive").exists() {
+        assert!(Instant::now() < limit, "the archive has not begun");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+    let wanted = revision(&format!("{client} put a 2 --json"));
+    let seen = revision(&format!("{client} put a 3 --json"));
+    archive.signal(Signal::SIGINT);
+    let summary: Value = serde_json::from_str(&archive.line()).unwrap();
+    assert_eq!((&summary["last_revision"], &summary["is_closed"]), (&json!(seen), &json!(true)));
+    assert_eq!(archive.wait(), Some(0));
+
+    let whole = std::fs::read(place.directory.path().join("archive")).unwrap();
+    place.file("cut", &whole[..whole.len() - 1]);
+    for (words, code, expected) in [
+        ("backup verify archive", 0, "archive: cluster 1, revisions "),
+        ("backup verify cut --json", 1, r#"{"error":"#),
+        ("backup restore cut --data new", 1, "it was cut after"),
+        ("backup restore archive --data data", 254, "is not empty"),
+        ("backup restore archive --data new --revision 999", 254, "not revision 999"),
+        ("backup salvage saved --id 1 --data data", 255, "in use"),
+        (&format!("{client} backup archive"), 254, "archive exists"),
+        (&format!("backup restore archive --data new --revision {wanted}"), 0, "--data new/node-1"),
+    ] {
+        let left = place.harness(words);
+        let is_said = left.stdout.contains(expected) || left.stderr.contains(expected);
+        assert!(left.code == code && is_said, "{words}: {left:?}");
+    }
+    drop(old);
+    let (_new, client) = node(&place, "new/node-1");
+    assert_eq!(place.harness(&format!("{client} get a")).stdout, "2\n");
+    assert!(revision(&format!("{client} put b 1 --json")) > 1 << 50);
+}
