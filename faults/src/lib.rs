@@ -65,8 +65,9 @@ pub use classes::*;
 pub use clock::Clocks;
 pub use entry::{Entry, Trigger};
 pub use environment::{
-    Administration, AppliedPlan, CpuShare, Environment, Handover, Member, Members, Network,
-    ObservedProcess, ProcessState, ProcessUsage, Processors, Receipt, SnapshotTaken,
+    Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,
+    Members, Network, ObservedProcess, ProcessState, ProcessUsage, Processors, Receipt,
+    RestoreOutcome, SnapshotTaken,
 };
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load};

@@ -5,7 +5,7 @@
 //! | `network` | hold, delay or disturb the traffic between nodes, and between clients and nodes |
 //! | `process` | kill, pause or starve processes, or change their clocks |
 //! | `disk` | make the disk under a data folder fail, or damage its files |
-//! | `administration` | replace members, transfer the leadership or take snapshots |
+//! | `administration` | replace members, transfer the leadership, take snapshots, or restore backups |
 //!
 //! Read `process/kill.rs` first: it is the simplest class. `traffic`, `packets`, `disks` and `damage` hold what several
 //! classes share, and [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class
@@ -60,4 +60,5 @@ classes! {
     "network/packet_duplicate.rs" => packet_duplicate::PacketDuplicate,
     "network/packet_reorder.rs" => packet_reorder::PacketReorder,
     "disk/truncate.rs" => truncate::Truncate,
+    "administration/restore.rs" => restore::Restore,
 }

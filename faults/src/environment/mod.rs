@@ -6,14 +6,16 @@
 //!
 //! Every method that waits has its own time limit, and the nemesis adds a longer one.
 //!
-//! `process` and `administration` hold the optional interfaces for processes and cluster members. `receipt` holds the
-//! record that each fault leaves.
+//! `process`, `administration` and `backups` hold the optional interfaces for processes, cluster members and backups.
+//! `receipt` holds the record that each fault leaves.
 
 mod administration;
+mod backups;
 mod process;
 mod receipt;
 
 pub use administration::{Administration, Handover, Member, Members, SnapshotTaken};
+pub use backups::{BackupMode, Backups, RestoreOutcome};
 pub use process::{CpuShare, ObservedProcess, ProcessState, ProcessUsage, Processors};
 pub use receipt::Receipt;
 
@@ -101,6 +103,11 @@ pub trait Environment: Send + Sync {
 
     /// Returns the administrative operations, or `None` if the system does not support them.
     fn administration(&self) -> Option<&dyn Administration> {
+        None
+    }
+
+    /// Returns the interface for backups, or `None` if the system takes none.
+    fn backups(&self) -> Option<&dyn Backups> {
         None
     }
 

@@ -95,6 +95,11 @@ pub trait Fault: Send + Sync {
         false
     }
 
+    /// Returns whether the fault needs a system that can be backed up and restored.
+    fn needs_backups(&self) -> bool {
+        false
+    }
+
     /// Returns why the fault cannot have an effect on a cluster of this size, or `None` if it can.
     fn why_ineffective(&self, nodes: usize) -> Option<String> {
         (nodes == 0).then(|| "there is no node".to_owned())

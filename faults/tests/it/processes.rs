@@ -5,9 +5,10 @@ use crate::fake_environment::FakeEnvironment;
 use faults::clock::{ClockReading, Skew};
 use faults::disk::Disks;
 use faults::{
-    Administration, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment, EnvironmentError,
-    Load, Messages, Nemesis, Network, ObservedProcess, PlayedSchedule, ProcessUsage, Processors,
-    Receipt, Schedule, Settings, Target, Trigger, registry, schedule,
+    Administration, BackupMode, Backups, BoxFuture, Budget, Clocks, CpuShare, Entry, Environment,
+    EnvironmentError, Load, Messages, Nemesis, Network, ObservedProcess, PlayedSchedule,
+    ProcessUsage, Processors, Receipt, RestoreOutcome, Schedule, Settings, Target, Trigger,
+    registry, schedule,
 };
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
@@ -57,6 +58,12 @@ impl FakeProcesses {
     }
 }
 
+impl Backups for FakeProcesses {
+    fn restore(&self, _: BackupMode, _: Option<NodeId>) -> BoxFuture<'_, RestoreOutcome> {
+        Box::pin(async { RestoreOutcome::NotTaken { reason: "a fake has no data".to_owned() } })
+    }
+}
+
 impl Environment for FakeProcesses {
     fn nodes(&self) -> Vec<NodeId> {
         self.stage.nodes()
@@ -96,6 +103,9 @@ impl Environment for FakeProcesses {
     }
     fn administration(&self) -> Option<&dyn Administration> {
         self.stage.administration()
+    }
+    fn backups(&self) -> Option<&dyn Backups> {
+        Some(self)
     }
     fn disks(&self) -> Option<&dyn Disks> {
         self.stage.disks()

@@ -3,12 +3,13 @@
 //! Actions on processes block while they wait for the launcher. They therefore run on the
 //! runtime's blocking threads and never delay the clients.
 
+use super::restores::RestoreLog;
 use super::{DeployError, Deployment};
 use crate::systems::Administrator;
 use faults::disk::{DiskCommand, DiskReply, Disks, FlippedBit, TruncatedFile};
 use faults::{
-    Administration, BoxFuture, Budget, Clocks, CpuShare, Environment, EnvironmentError, Members,
-    Messages, Network, ObservedProcess, ProcessUsage, Processors, Receipt,
+    Administration, Backups, BoxFuture, Budget, Clocks, CpuShare, Environment, EnvironmentError,
+    Members, Messages, Network, ObservedProcess, ProcessUsage, Processors, Receipt,
 };
 use history::{Nanos, NodeId};
 use serde_json::Value;
@@ -46,6 +47,7 @@ pub struct RealEnvironment<W> {
     /// The latest observed membership. Holding the lock during a membership change serializes
     /// changes.
     pub(super) latest_members: tokio::sync::Mutex<Members>,
+    pub(super) restores: std::sync::Mutex<RestoreLog>,
 }
 
 impl<W: RunObserver> RealEnvironment<W> {
@@ -53,7 +55,8 @@ impl<W: RunObserver> RealEnvironment<W> {
     #[must_use]
     pub fn new(deployment: Deployment, observer: W) -> Self {
         let administrator = (deployment.under_test().profile().administrator)().map(Arc::from);
-        Self { deployment, observer, administrator, latest_members: tokio::sync::Mutex::default() }
+        let (latest_members, restores) = Default::default();
+        Self { deployment, observer, administrator, latest_members, restores }
     }
 
     pub(super) fn run_blocking<T: Send + 'static>(
@@ -115,6 +118,10 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn administration(&self) -> Option<&dyn Administration> {
         self.administrator.is_some().then_some(self as &dyn Administration)
+    }
+
+    fn backups(&self) -> Option<&dyn Backups> {
+        self.deployment.under_test().profile().faults.try_backup.map(|_| self as &dyn Backups)
     }
 
     fn disks(&self) -> Option<&dyn Disks> {

@@ -10,7 +10,7 @@
 //! | `containers` | how the containers of a compose file are launched |
 //! | `traffic` | how their traffic is carried; as packets, or through proxies |
 //! | `starting`, `stopping` | the beginning and the end of a deployment |
-//! | `environment`, `evidence`, `administration` | what faults do to it |
+//! | `environment`, `evidence`, `administration`, `restores` | what faults do to it |
 //! | `process_log`, `logs`, `record` | what it reports |
 //! | `audit` | which processes of this machine hold which sockets |
 //!
@@ -40,6 +40,7 @@ mod lock;
 mod logs;
 mod process_log;
 mod record;
+mod restores;
 mod settings;
 mod starting;
 mod stopping;

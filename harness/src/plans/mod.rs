@@ -15,6 +15,7 @@ mod pacing;
 mod programs;
 mod request;
 mod resolve;
+mod restores;
 mod rounds;
 mod schedule_file;
 mod schedule_text;
@@ -27,6 +28,7 @@ pub(crate) use programs::Programs;
 pub use request::Request;
 pub(crate) use request::consistency;
 pub(crate) use resolve::check_range;
+pub(crate) use restores::why_not_compared;
 pub(crate) use schedule_text::schedule_text;
 pub(crate) use subject::Subject;
 

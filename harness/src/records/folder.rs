@@ -146,6 +146,11 @@ impl RunFolder {
         node_ring(&self.node_data(node))
     }
 
+    /// Returns the path of the folder for one backup and its restored cluster. It is removed as soon as that was read.
+    pub(crate) fn restore(&self, number: u64) -> PathBuf {
+        self.root.join(format!("restore-{number}"))
+    }
+
     /// Returns the path of what nodes and the user's programs have stated.
     pub(crate) fn assertions(&self) -> PathBuf {
         self.root.join("assertions.jsonl")

@@ -1,5 +1,6 @@
 //! Which faults can be injected into a system, and which of them it claims to survive.
 
+use super::TryBackup;
 use faults::disk::Promises;
 use faults::{Capability, Fault};
 use std::time::Duration;
@@ -31,6 +32,8 @@ pub struct FaultProfile {
     pub(crate) survives_damage_anywhere: bool,
     /// Whether all that the nodes wrote before the work is made durable, as on a machine that was set up long ago.
     pub(crate) is_set_up_durable: bool,
+    /// Backs the system up and restores it, if it can.
+    pub(crate) try_backup: Option<TryBackup>,
 }
 
 impl Default for FaultProfile {
@@ -46,6 +49,7 @@ impl Default for FaultProfile {
             opens_with_outage: false,
             survives_damage_anywhere: false,
             is_set_up_durable: false,
+            try_backup: None,
         }
     }
 }
@@ -60,6 +64,9 @@ impl FaultProfile {
 
     /// Returns why a class of faults cannot be injected into the nodes of `system`, or `None` if it can.
     pub(crate) fn why_impossible(&self, fault: &dyn Fault, system: &str) -> Option<String> {
+        if fault.needs_backups() && self.try_backup.is_none() {
+            return Some(format!("the harness cannot back it up (system `{system}`)"));
+        }
         let (listed, power) =
             (self.impossible.iter().find(|one| one.0 == fault.name()), fault.power());
         let lacking = || format!("{} (system `{system}`)", power.lacking());

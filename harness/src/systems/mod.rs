@@ -23,6 +23,7 @@
 //!   the node itself said so, or if nothing was sent.
 
 mod administrator;
+mod backups;
 mod bugs;
 mod claims;
 mod client_notes;
@@ -42,6 +43,7 @@ mod status;
 mod workplace;
 
 pub use administrator::{Administrator, AdministratorView, Change};
+pub(crate) use backups::{BackupTrial, RESTORE_WORKLOADS, RestoredState, TryBackup};
 pub(crate) use bugs::KnownBug;
 pub use bugs::{BugCount, SeededBug};
 pub use claims::{FaultProfile, Recovery};

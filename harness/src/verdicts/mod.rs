@@ -7,7 +7,8 @@
 //! `harness check` call the same functions on the same files, so a run can be judged again at any time. The worst
 //! verdict wins. No check reads a clock or the counters of seeded bugs.
 //!
-//! A run with the user's own assertions or programs also has the checks of `promises`.
+//! A run with the user's own assertions or programs also has the checks of `promises`, and a run with the fault
+//! `restore` has the check `restores` (in `workload`).
 //!
 //! Read `document` first, which is `verdict.json`. [`judging`] loads the files and calls the checks; it is the only
 //! part that does I/O.
@@ -53,4 +54,5 @@ pub use protocol::protocol;
 pub use recovery::recovery;
 pub use replicas::replicas;
 pub use revisions::{name_known_bug, name_lease_bug, revisions};
+pub(crate) use workload::restores::restores;
 pub use workload::{isolation, workload};

@@ -66,3 +66,40 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     }
     assert_eq!(told[0], told[1], "the same faults, targets and order");
 }
+
+#[test]
+fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
+    let place = Place::new();
+    let entry = |mode| {
+        format!(
+            "[[entry]]\nat = '500ms'\nfault = 'restore'\ntarget = 'all'\nfor = '1s'\nhow.mode = '{mode}'\n"
+        )
+    };
+    place.file("my.toml", ["copy", "at-revision"].map(entry).concat());
+    let restores = |words: &str| {
+        let left = place.harness(words);
+        assert!([0, 2].contains(&left.code), "{left:?}");
+        let document: Value = serde_json::from_str(&left.stdout).unwrap();
+        let mut checks = document["checks"].as_array().unwrap().iter();
+        checks.find(|check| check["name"] == "restores").unwrap().clone()
+    };
+    let check = restores(
+        "run --quiet --json --workload append --schedule my.toml --nodes 3 --time 3s --clients 6 --rate 200",
+    );
+    // On a starved machine, every backup may run out of time.
+    let is_late = ["too long", "longer than", "no answer", "in time"]
+        .iter()
+        .any(|words| check["message"].as_str().unwrap().contains(words));
+    assert!(check["verdict"] == "valid" || is_late, "{check}");
+    assert_eq!(restores("check --json results/latest"), check);
+    let files = std::fs::read_dir(place.directory.path().join("results/latest")).unwrap().flatten();
+    assert!(
+        !files.into_iter().any(|file| file.file_name().to_string_lossy().starts_with("restore"))
+    );
+}
+
+#[test]
+fn a_restore_is_refused_if_its_state_cannot_be_compared() {
+    let left = Place::new().harness("run --faults restore --workload bank");
+    assert!(left.code != 0 && left.stderr.contains("`rw-register`"), "{left:?}");
+}

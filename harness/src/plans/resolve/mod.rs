@@ -7,7 +7,7 @@ use super::schedule_file::WrittenSchedule;
 use super::subject::find_system;
 use super::workload::{find_consistency, find_operations, find_workload};
 use super::{
-    ClientCounts, Omitted, Plan, Subject, budget, choice, machine, rounds, schedule_file,
+    ClientCounts, Omitted, Plan, Subject, budget, choice, machine, restores, rounds, schedule_file,
     single_node,
 };
 use crate::systems::{Installation, PROGRAMS, SeededBug, Setting, System, Timing};
@@ -77,7 +77,7 @@ impl Plan {
         let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
         let lease_drift_ppm = find_lease_drift(request, system)?.or(needed);
         let SelectedFaults { classes, intensities, swarm, omitted } =
-            find_faults(request, system, nodes, seed, in_rounds)?;
+            find_faults(request, system, workload, nodes, seed, in_rounds)?;
         let mut plan = Self {
             plan: Self::FORMAT,
             system: selection.name,
@@ -452,6 +452,7 @@ fn is_drawn(request: &Request) -> bool {
 fn find_faults(
     request: &Request,
     system: &dyn System,
+    workload: &dyn Workload,
     nodes: u16,
     seed: Seed,
     in_rounds: bool,
@@ -463,6 +464,9 @@ fn find_faults(
     }
     let mut chosen = BTreeSet::new();
     let mut omitted = Vec::new();
+    let applicable = |fault| {
+        check_applicable(fault, system, nodes).and(restores::check_workload(fault, workload.name()))
+    };
     if is_drawn(request) {
         for fault in faults::registry::all() {
             // Rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
@@ -475,7 +479,7 @@ fn find_faults(
                 .faults
                 .why_only_by_name(fault.power())
                 .map_or(Ok(()), |why| Err(why.to_owned()));
-            match wanted.and_then(|()| check_applicable(*fault, system, nodes)).and(named) {
+            match wanted.and_then(|()| applicable(*fault)).and(named) {
                 Ok(()) => {
                     chosen.insert(fault.name().to_owned());
                 }
@@ -503,7 +507,7 @@ fn find_faults(
             return Err(Failure::usage(message));
         }
         let fault = find_fault(name, "--faults")?;
-        check_applicable(fault, system, nodes).map_err(|why| {
+        applicable(fault).map_err(|why| {
             let is_excluded = system.profile().faults.why_not_survived(name) == Some(&why);
             let problem = if is_excluded { "is no fair test" } else { "would have no effect" };
             Failure::usage(format!("`--faults {name}` {problem}: {why}"))

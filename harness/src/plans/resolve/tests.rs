@@ -262,7 +262,12 @@ fn entries_that_mean_nothing_or_dodge_the_budget_are_refused() {
 fn what_a_system_does_not_claim_is_left_out_of_all_and_what_it_does_not_have_is_refused() {
     let nodes = "--system maelstrom --bin /bin/sh --workload register --time 60s";
     let all = resolve(&format!("{nodes} --faults all")).unwrap();
-    for (fault, why) in [("kill", "memory"), ("crash", "does not claim"), ("clock", "clocks")] {
+    for (fault, why) in [
+        ("kill", "memory"),
+        ("crash", "does not claim"),
+        ("clock", "clocks"),
+        ("restore", "back it up"),
+    ] {
         assert!(!all.faults.contains(&fault.to_owned()), "{fault}");
         let told = all.omitted.iter().find(|one| one.fault == fault).unwrap();
         assert!(told.reason.contains(why), "{told:?}");

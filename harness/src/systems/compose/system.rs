@@ -197,6 +197,7 @@ fn adopt(profile: &mut Profile, adapter: &Adapter) {
     // The other abilities need nodes that the built-in system starts itself.
     let abilities = [Capability::Cut, Capability::Kill, Capability::Pause, Capability::Disk];
     profile.faults.capabilities.retain(|one| abilities.contains(one));
+    profile.faults.try_backup = None;
     profile.faults.not_survived.extend(excluded);
     // The entry points of images do not sync what they create.
     profile.faults.is_set_up_durable = true;

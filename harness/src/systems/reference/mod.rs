@@ -2,8 +2,8 @@
 //!
 //! Only this folder and the command `harness node` use the `cluster` crate. This folder uses the
 //! crate's network protocol, the names of the seeded bugs, the reader of the seeded bugs' counter
-//! files, and the simulator. No node code runs in the harness's own process, except for simulated
-//! nodes, which are plain values.
+//! files, the library for backups, and the simulator. No node runs in the harness's own process,
+//! except for simulated nodes, which are plain values.
 //!
 //! | module | contents |
 //! |---|---|
@@ -14,11 +14,13 @@
 //! | [`probe`] | a node's status |
 //! | [`administrator`] | membership changes, leadership transfers, snapshots on demand, member IDs |
 //! | `members` | the calls behind `harness client members`, `transfer` and `snapshot` |
+//! | `backup` | a backup and its restore as a new cluster, for the fault `restore` |
 //! | [`simulate`] | whole clusters in simulated time, for `harness simulate` |
 
 pub mod administrator;
 pub mod answer;
 pub mod attempt_log;
+mod backup;
 mod channel;
 pub mod client;
 mod containers;
@@ -29,8 +31,8 @@ pub mod simulate;
 
 use super::{
     BugCount, ClientObservers, ClientProfile, ClientSettings, FaultProfile, INCARNATIONS,
-    NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, Recovery, SeededBug,
-    Selection, System, Timing,
+    NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, RESTORE_WORKLOADS,
+    Recovery, SeededBug, Selection, System, Timing,
 };
 use crate::records::messages::Format;
 use crate::records::recorder::ring;
@@ -174,6 +176,7 @@ fn profile() -> Profile {
             ],
             // This leaves time for a slow machine, a long log and a few failed elections.
             recovery: Recovery::claimed(Duration::from_secs(30), 100),
+            try_backup: Some(backup::try_backup),
             ..FaultProfile::default()
         },
         administrator: Box::new(|| Some(Box::new(administrator::ReferenceAdministrator))),
@@ -195,7 +198,11 @@ fn seeded_bug(bug: Bug) -> SeededBug {
 }
 
 fn seeded_layer_bug(bug: &LayerBug) -> SeededBug {
-    SeededBug { name: bug.name(), about: bug.about(), lease_drift_ppm: None, workloads: &[] }
+    let workloads: &[&str] = match bug {
+        LayerBug::BackupFromAnyNode | LayerBug::BackupTorn => &RESTORE_WORKLOADS,
+        _ => &[],
+    };
+    SeededBug { name: bug.name(), about: bug.about(), lease_drift_ppm: None, workloads }
 }
 
 /// Returns the workloads that exercise the buggy operation, the most effective first. Empty for bugs that `kv` can

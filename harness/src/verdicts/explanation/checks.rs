@@ -48,7 +48,7 @@ impl ShownChecks {
 /// Returns whether an early end explains why a check is unknown.
 fn needs_the_end(check: &Check) -> bool {
     match check.name.as_str() {
-        "recovery" | "coverage" => true,
+        "recovery" | "coverage" | "restores" => true,
         "power" => !check.message.ends_with(UNMATCHED_ANSWERS),
         // Unless some were not read, the assertions are unknown because one was never seen.
         "assertions" => {

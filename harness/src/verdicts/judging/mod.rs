@@ -360,6 +360,7 @@ fn judge_since(
             verdicts::note_stalled_rounds(&mut checks, &facts, &plan.rounds, plan.time);
             failover::add_to_coverage(&mut checks, &facts, plan, &recorded.receipts);
             checks.extend(verdicts::replicas(&facts));
+            checks.extend(verdicts::restores(&facts, &recorded.receipts));
             checks.extend(systems::is_file(plan.adapter()).then(|| verdicts::clients(&facts)));
             checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(&facts)));
             outages::note_durability(&mut checks, &facts, &recorded.receipts, &plan.fault_budget);

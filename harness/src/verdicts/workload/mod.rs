@@ -2,6 +2,7 @@
 
 mod durability;
 mod levels;
+pub(super) mod restores;
 mod wrong_answers;
 
 use super::coverage::overlapping;

@@ -1,0 +1,181 @@
+//! The fault `restore` takes backups while clients work, and restores each as a new cluster beside the run.
+//!
+//! The fault disables nothing. Its purpose is to overlap other faults, so it lasts several seconds and takes one
+//! backup after the other. The receipt records what each new cluster held. Whether that was right is decided later,
+//! from the history.
+
+use crate::entry::Entry;
+use crate::environment::{BackupMode, Backups, RestoreOutcome};
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::random::Random;
+use crate::target::Target;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The random stream that chooses the mode and the node of each backup.
+const BACKUP_STREAM: u64 = 2;
+const MODES: [(u64, BackupMode); 3] =
+    [(50, BackupMode::Copy), (20, BackupMode::Follow), (30, BackupMode::AtRevision)];
+const DEFAULT_PAUSE_MS: u64 = 400;
+const LONGEST_PAUSE_MS: u64 = 60_000;
+
+/// The fault class `restore`.
+#[derive(Clone, Copy, Debug)]
+pub struct Restore;
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RestoreOptions {
+    /// The mode of all backups. Without it, each backup draws its own.
+    mode: Option<BackupMode>,
+    /// The pause between two backups.
+    pause_ms: Option<u64>,
+}
+
+impl Fault for Restore {
+    fn name(&self) -> &'static str {
+        "restore"
+    }
+
+    fn about(&self) -> &'static str {
+        "takes backups while clients work, restores each as a new cluster of one node beside the run, and records its \
+         keys for the check `restores`; clients never move to the new cluster"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "take backups from NODES for TIME, and restore each as a new cluster".to_owned()
+    }
+
+    /// A backup is a snapshot that leaves the node. See also [`Fault::needs_backups`].
+    fn power(&self) -> Capability {
+        Capability::Snapshot
+    }
+
+    fn needs_backups(&self) -> bool {
+        true
+    }
+
+    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+        draft(random.between(Duration::from_secs(3), Duration::from_secs(6)))
+    }
+
+    /// A round is short, so it has time for one backup.
+    fn draw_for_round(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+        draft(random.between(Duration::from_millis(100), Duration::from_millis(400)))
+    }
+
+    /// Returns no load, because a backup disables no node.
+    fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
+        Load::Nodes(0)
+    }
+
+    fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+        match entry.options_or_default::<RestoreOptions>()?.pause_ms {
+            Some(pause) if pause > LONGEST_PAUSE_MS => {
+                Err(format!("`pause_ms` of a restore is at most {LONGEST_PAUSE_MS}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn can_target_down_node(&self) -> bool {
+        true
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move { context.require_nodes().and(backups(context)).map(|_| json!([])) })
+    }
+
+    fn sustain<'a>(&'a self, context: &'a Context<'a>, seen: &'a mut Value) -> TryFuture<'a, ()> {
+        Box::pin(async move {
+            let (backups, options) =
+                (backups(context)?, context.options_or_default::<RestoreOptions>()?);
+            let pause = Duration::from_millis(options.pause_ms.unwrap_or(DEFAULT_PAUSE_MS));
+            let mut random = Random::new(context.entry.seed, BACKUP_STREAM);
+            let end = Instant::now() + context.entry.duration;
+            let left = || end.saturating_duration_since(Instant::now());
+            // The first backup may outlast the entry, or else a slow machine would never finish one.
+            let mut limit = Duration::MAX;
+            loop {
+                let mode = options.mode.or(random.weighted(&MODES)).unwrap_or(BackupMode::Copy);
+                // A node that lags is the likeliest to serve a wrong backup.
+                let nodes: Vec<_> = context.nodes.iter().map(|node| (1, *node)).collect();
+                let may_choose = context.entry.target == Target::All && random.chance(70);
+                let first = random.weighted(&nodes).filter(|_| !may_choose);
+                let outcome = tokio::select! {
+                    biased;
+                    outcome = backups.restore(mode, first) => outcome,
+                    _ = context.sleep(limit) => return Ok(()),
+                };
+                seen.as_array_mut().into_iter().for_each(|all| all.push(json!(outcome)));
+                if !context.sleep(pause.max(Duration::from_millis(1)).min(left())).await
+                    || left().is_zero()
+                {
+                    return Ok(());
+                }
+                limit = left();
+            }
+        })
+    }
+
+    fn heal<'a>(&'a self, _context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(async move { Ok(prove(seen)) })
+    }
+}
+
+fn draft(duration: Duration) -> Draft {
+    let (load, how) = (Load::Nodes(0), Value::Null);
+    Draft { target: Target::All, shape: None, heal: None, duration, load, how }
+}
+
+fn backups<'a>(context: &Context<'a>) -> Result<&'a dyn Backups, EnvironmentError> {
+    let missing = || EnvironmentError("this cluster cannot be backed up".to_owned());
+    context.environment.backups().ok_or_else(missing)
+}
+
+fn prove(seen: &Value) -> Evidence {
+    let outcomes = Vec::<RestoreOutcome>::deserialize(seen).unwrap_or_default();
+    let (mut restored, mut unusable, mut obstacle) = (0, 0, "the fault ended first");
+    for outcome in &outcomes {
+        match outcome {
+            RestoreOutcome::Restored { .. } => restored += 1,
+            RestoreOutcome::Unusable { .. } => unusable += 1,
+            RestoreOutcome::NotTaken { reason } | RestoreOutcome::Undecided { reason } => {
+                obstacle = reason;
+            }
+        }
+    }
+    let tried = outcomes.len();
+    let reason = match (restored, unusable) {
+        (0, 0) => format!("no backup was restored: {obstacle}"),
+        (_, 0) => format!("backups restored and read: {restored} of {tried}"),
+        _ => format!("backups restored and read: {restored} of {tried}; unusable: {unusable}"),
+    };
+    let effective = restored + unusable > 0;
+    Evidence { effective, reason, evidence: json!({ "backups": outcomes }) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::prove;
+    use serde_json::{Value, json};
+
+    #[test]
+    fn only_a_backup_that_was_tried_out_counts() {
+        let down = json!({"outcome": "not-taken", "reason": "no leader"});
+        let slow = json!({"outcome": "undecided", "reason": "too slow"});
+        let cut = json!({"outcome": "unusable", "at": 5, "reason": "cut"});
+        let read =
+            json!({"outcome": "restored", "number": 1, "from": 1, "until": 2, "changes": {}});
+        let nothing = prove(&json!([slow, down]));
+        assert!(!nothing.effective && !prove(&Value::Null).effective);
+        assert_eq!(nothing.reason, "no backup was restored: no leader");
+        assert!(prove(&json!([cut])).effective);
+        let one = prove(&json!([down, read]));
+        assert_eq!((one.effective, &*one.reason), (true, "backups restored and read: 1 of 2"));
+        assert_eq!(one.evidence["backups"], json!([down, read]));
+    }
+}

@@ -1,0 +1,291 @@
+//! Backs up the running reference cluster, restores the backup, starts a node on it and reads all keys.
+//!
+//! The steps are those of an operator, and the restored node is a real `harness node` process without seeded bugs.
+//! Only the system's own refusal makes a backup unusable. A timeout, a signal or an error of the machine leaves the
+//! question undecided.
+
+use super::channel;
+use crate::systems::{BackupTrial, OWN_PROGRAM, RestoredState};
+use cluster::backup::{self, BackupError, Progress, Source, Target};
+use cluster::node::Addresses;
+use cluster::proto::kv_client::KvClient as Stub;
+use cluster::proto::{self, Consistency, RangeResult, request, response};
+use faults::{BackupMode, RestoreOutcome};
+use history::Nanos;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+use workloads::BoxFuture;
+
+/// How long to look for a node that serves the backup, and to wait for each of its messages.
+const SOURCE_LIMIT: Duration = Duration::from_millis(1500);
+/// The limits of a backup and of its restore. The nemesis lets a fault overrun by 10 s.
+const BACKUP_LIMIT: Duration = Duration::from_secs(3);
+const RESTORE_LIMIT: Duration = Duration::from_secs(6);
+/// How long a node of the running cluster may take to name its revision.
+const REVISION_LIMIT: Duration = Duration::from_millis(100);
+/// How long the log is archived before a revision is chosen, and again after that.
+const FOLLOW_TIME: Duration = Duration::from_millis(120);
+/// The pause between reads while the restored node elects itself.
+const READ_PAUSE: Duration = Duration::from_millis(10);
+
+/// A revision of the running cluster, with the interval of the linearizable read that returned it.
+type ReadRevision = (Nanos, Nanos, u64);
+
+/// Implements [`TryBackup`](crate::systems::TryBackup).
+pub(super) fn try_backup(
+    trial: BackupTrial<'_>,
+) -> BoxFuture<'_, Result<RestoredState, RestoreOutcome>> {
+    Box::pin(async move {
+        let not_taken = |reason: String| RestoreOutcome::NotTaken { reason };
+        let folder = TrialFolder::create(&trial.folder).map_err(|e| not_taken(e.to_string()))?;
+        let taken = timeout(BACKUP_LIMIT, take(&trial, &folder.backup())).await;
+        let state = taken.map_err(|_| not_taken("the backup took too long".to_owned()))?;
+        let state = state.map_err(|error| not_taken(error.to_string()))?;
+        let at = (trial.now)();
+        match timeout(RESTORE_LIMIT, restore_and_read(Arc::new(folder), state.revision)).await {
+            Ok(Ok(keys)) => Ok(RestoredState { keys, ..state }),
+            Ok(Err(RestoreFailure::Refused(reason))) => {
+                Err(RestoreOutcome::Unusable { at, reason })
+            }
+            Ok(Err(RestoreFailure::Machine(reason))) => Err(RestoreOutcome::Undecided { reason }),
+            Err(_) => {
+                let reason = format!("the restore took longer than {} s", RESTORE_LIMIT.as_secs());
+                Err(RestoreOutcome::Undecided { reason })
+            }
+        }
+    })
+}
+
+/// Takes the backup. Returns when the cluster must have had its state, without the keys.
+async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, BackupError> {
+    let first = match trial.first {
+        Some(first) => Some(first),
+        None => lagging_node(&trial.nodes).await,
+    };
+    let mut source = Source::new(trial.nodes.clone());
+    source.nodes.sort_by_key(|node| Some(*node) != first);
+    source.timeout = SOURCE_LIMIT;
+    source.follow = trial.mode != BackupMode::Copy;
+    let (mut chosen, following) = (None, Notify::new());
+    let progress = |progress: Progress| {
+        if matches!(progress, Progress::Following { .. }) {
+            following.notify_one();
+        }
+    };
+    let stop = async {
+        following.notified().await;
+        sleep(FOLLOW_TIME).await;
+        if trial.mode == BackupMode::AtRevision {
+            chosen = read_revision(trial).await;
+        }
+        sleep(FOLLOW_TIME).await;
+    };
+    let began = (trial.now)();
+    let summary = backup::take(&source, file, stop, progress).await?;
+    let held = summary.first_revision..=summary.last_revision;
+    let (from, until, revision) = match chosen.filter(|(.., revision)| held.contains(revision)) {
+        Some((from, until, revision)) => (from, until, Some(revision)),
+        None => (began, (trial.now)(), None),
+    };
+    Ok(RestoredState { from, until, revision, keys: BTreeMap::new() })
+}
+
+/// Returns the node that has applied least, of those that answer.
+async fn lagging_node(nodes: &[SocketAddr]) -> Option<SocketAddr> {
+    let answers = ask_revisions(nodes, Consistency::Stale).join_all().await;
+    answers.into_iter().flatten().min().map(|(_, node)| node)
+}
+
+async fn read_revision(trial: &BackupTrial<'_>) -> Option<ReadRevision> {
+    let from = (trial.now)();
+    let mut answers = ask_revisions(&trial.nodes, Consistency::Linearizable);
+    while let Some(answer) = answers.join_next().await {
+        if let Ok(Some((revision, _))) = answer {
+            return Some((from, (trial.now)(), revision));
+        }
+    }
+    None
+}
+
+/// Asks all nodes at once for the revision at which they read.
+fn ask_revisions(
+    nodes: &[SocketAddr],
+    consistency: Consistency,
+) -> JoinSet<Option<(u64, SocketAddr)>> {
+    let ask = |&node: &SocketAddr| async move {
+        let range =
+            proto::Range { limit: 1, consistency: consistency.into(), ..Default::default() };
+        Some((read_range(node, range, REVISION_LIMIT).await?.applied, node))
+    };
+    nodes.iter().map(ask).collect()
+}
+
+async fn read_range(node: SocketAddr, range: proto::Range, limit: Duration) -> Option<RangeResult> {
+    let operation = Some(request::Operation::Range(range));
+    let mut stub = Stub::new(channel::lazy(node, limit));
+    let answer = timeout(limit, stub.execute(proto::Request { operation, ..Default::default() }));
+    match answer.await.ok()?.ok()?.into_inner().outcome? {
+        response::Outcome::Range(result) => Some(result),
+        _ => None,
+    }
+}
+
+/// Why a complete backup did not become a cluster that answers.
+#[derive(Debug)]
+enum RestoreFailure {
+    Refused(String),
+    Machine(String),
+}
+
+impl RestoreFailure {
+    /// Classifies an error by its text, which is all that a process leaves. Errors of the system calls name their number.
+    fn of(text: String) -> Self {
+        if text.contains("(os error ") { Self::Machine(text) } else { Self::Refused(text) }
+    }
+}
+
+impl From<io::Error> for RestoreFailure {
+    fn from(error: io::Error) -> Self {
+        Self::Machine(error.to_string())
+    }
+}
+
+async fn restore_and_read(
+    folder: Arc<TrialFolder>,
+    revision: Option<u64>,
+) -> Result<BTreeMap<String, String>, RestoreFailure> {
+    // The thread shares the folder, so that it is removed after the thread's last write even if this future is dropped.
+    let shared = Arc::clone(&folder);
+    let restoring = tokio::task::spawn_blocking(move || {
+        let mut target = Target::new(shared.0.join("data"));
+        target.revision = revision;
+        backup::restore(&shared.backup(), &target, |_| ())
+    });
+    let restored = restoring.await.map_err(io::Error::other)?;
+    let restored = restored.map_err(|error| RestoreFailure::of(error.to_string()))?;
+    let Some((id, data)) = restored.directories.first_key_value() else {
+        return Err(RestoreFailure::Refused("the restore made no data directory".to_owned()));
+    };
+    let mut node = RestoredNode::start(*id, data, folder.0.join("log"))?;
+    let address = node.address().await?;
+    let (mut keys, mut range) = (BTreeMap::new(), proto::Range::default());
+    range.set_consistency(Consistency::Linearizable);
+    loop {
+        let Some(page) = read_range(address, range.clone(), RESTORE_LIMIT).await else {
+            node.check_running()?;
+            sleep(READ_PAUSE).await;
+            continue;
+        };
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        keys.extend(page.entries.iter().map(|entry| (text(&entry.key), text(&entry.value))));
+        match page.entries.last().filter(|_| page.more) {
+            Some(last) => range.start = [&last.key[..], &[0]].concat().into(),
+            None => return Ok(keys),
+        }
+    }
+}
+
+/// The folder of one backup and its new cluster. It is removed when dropped.
+struct TrialFolder(PathBuf);
+
+impl TrialFolder {
+    fn create(path: &Path) -> io::Result<Self> {
+        fs::create_dir(path).map(|()| Self(path.to_owned()))
+    }
+
+    fn backup(&self) -> PathBuf {
+        self.0.join("backup")
+    }
+}
+
+impl Drop for TrialFolder {
+    fn drop(&mut self) {
+        if let Err(error) = fs::remove_dir_all(&self.0) {
+            tracing::debug!(%error, folder = %self.0.display(), "a restored cluster was not removed");
+        }
+    }
+}
+
+/// The process of a restored node. It is killed when dropped, and by the kernel if the harness dies. If the harness dies
+/// before the node has asked for that, the node fails to write its ready line and exits.
+struct RestoredNode {
+    process: Child,
+    log: PathBuf,
+}
+
+impl RestoredNode {
+    fn start(id: u64, data: &Path, log: PathBuf) -> io::Result<Self> {
+        let process = Command::new(OWN_PROGRAM)
+            .arg0(std::env::args_os().next().unwrap_or_default())
+            .args(["node", "--parent-death-signal", "--ready-fd=1", "--segment-size=1048576"])
+            .args(["--heartbeat=10ms", "--election=30ms", &format!("--id={id}"), "--data"])
+            .arg(data)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(fs::File::create(&log)?)
+            .process_group(0)
+            .spawn()?;
+        Ok(Self { process, log })
+    }
+
+    /// Waits until the node is ready, and returns its address for clients.
+    async fn address(&mut self) -> Result<SocketAddr, RestoreFailure> {
+        let pipe = self.process.stdout.take().ok_or(io::Error::from(io::ErrorKind::BrokenPipe))?;
+        let mut line = String::new();
+        BufReader::new(tokio::process::ChildStdout::from_std(pipe)?).read_line(&mut line).await?;
+        if let Ok(addresses) = serde_json::from_str::<Addresses>(&line) {
+            return Ok(addresses.client);
+        }
+        loop {
+            self.check_running()?;
+            sleep(READ_PAUSE).await;
+        }
+    }
+
+    fn check_running(&mut self) -> Result<(), RestoreFailure> {
+        let Some(status) = self.process.try_wait()? else { return Ok(()) };
+        let log = fs::read_to_string(&self.log)?;
+        let text = format!("the restored node ended: {}", log.lines().last().unwrap_or_default());
+        // A signal, including SIGTERM with its exit code 0, came from outside.
+        Err(match status.code() {
+            Some(1..) => RestoreFailure::of(text),
+            _ => RestoreFailure::Machine(format!("the restored node was stopped ({status})")),
+        })
+    }
+}
+
+impl Drop for RestoredNode {
+    fn drop(&mut self) {
+        // Both calls fail only if the process is gone already.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_damaged_backup_is_the_fault_of_the_system_and_a_missing_one_is_not() {
+        let place = tempfile::tempdir().unwrap();
+        let path = place.path().join("trial");
+        let folder = TrialFolder::create(&path).unwrap();
+        fs::write(folder.backup(), [7; 200]).unwrap();
+        let damaged = restore_and_read(Arc::new(folder), None).await;
+        assert!(matches!(damaged, Err(RestoreFailure::Refused(_))), "{damaged:?}");
+        let folder = TrialFolder::create(&path).expect("the first folder was removed");
+        let missing = restore_and_read(Arc::new(folder), None).await;
+        assert!(matches!(missing, Err(RestoreFailure::Machine(_))), "{missing:?}");
+    }
+}

@@ -1,0 +1,177 @@
+//! Compares one restored state after the other with the history, across all keys.
+//!
+//! Two rules join the keys. One instant of the backup's interval must lie in a window of every key. And a transaction
+//! that one key shows must not be missing from another.
+
+use super::accesses::{Access, Accesses, shown};
+use super::windows::{KeyEvidence, of_list, of_register};
+use super::{Interval, Objection};
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The latest restored state. Only the keys that change are examined again.
+pub(super) struct Comparison<'a> {
+    accesses: &'a Accesses<'a>,
+    /// The restored text of each key that exists.
+    texts: BTreeMap<String, String>,
+    keys: BTreeMap<&'a str, KeyEvidence<'a>>,
+    /// The keys whose current value has not passed the rules for values and transactions.
+    pending: BTreeSet<&'a str>,
+}
+
+impl<'a> Comparison<'a> {
+    pub(super) fn new(accesses: &'a Accesses<'a>) -> Self {
+        let pending = accesses.by_key.keys().map(String::as_str).collect();
+        Self { accesses, texts: BTreeMap::new(), keys: BTreeMap::new(), pending }
+    }
+
+    /// Judges the state that results from these changes. Keys that no operation names are ignored, because the user's
+    /// own programs may write to the store too.
+    pub(super) fn next(
+        &mut self,
+        changes: &BTreeMap<String, Option<String>>,
+        interval: Interval,
+    ) -> Result<(), Objection> {
+        let accesses = self.accesses;
+        for (key, text) in changes {
+            self.pending.extend(accesses.by_key.get_key_value(key).map(|(key, _)| key.as_str()));
+            match text {
+                Some(text) => self.texts.insert(key.clone(), text.clone()),
+                None => self.texts.remove(key),
+            };
+        }
+        for &key in &self.pending {
+            let examine = if accesses.has_lists { of_list } else { of_register };
+            let value = parse(self.texts.get(key), accesses.has_lists);
+            self.keys.insert(key, examine(key, value, &accesses.by_key[key])?);
+        }
+        let instant = self.check_instant(interval);
+        let transactions = self.pending.iter().try_for_each(|key| self.check_transactions(key));
+        if transactions.is_ok() {
+            self.pending.clear();
+        }
+        instant.and(transactions)
+    }
+
+    /// Moves an instant forward from the start of the interval, until it lies in a window of every key.
+    fn check_instant(&self, interval: Interval) -> Result<(), Objection> {
+        let (mut instant, mut newest) = (interval.from, None);
+        loop {
+            let mut next = (instant, newest);
+            for (&key, evidence) in &self.keys {
+                let windows = &evidence.windows;
+                match windows.iter().find(|window| window.until() >= instant) {
+                    Some(window) if window.from() > interval.until => {
+                        // An earlier window shows that the value is rather too old than too new.
+                        let closed = windows.iter().filter(|one| one.until() < instant);
+                        return Err(match closed.max_by_key(|one| one.until()) {
+                            Some(closed) => self.too_old(key, closed.closer, newest, interval),
+                            None => self.too_new(key, window.opener),
+                        });
+                    }
+                    Some(window) if window.from() > next.0 => {
+                        next = (window.from(), window.opener.map(|opener| (key, opener)));
+                    }
+                    Some(_) => {}
+                    None => {
+                        let last = windows.iter().max_by_key(|window| window.until());
+                        let closer = last.and_then(|window| window.closer);
+                        return Err(self.too_old(key, closer, newest, interval));
+                    }
+                }
+            }
+            if next.0 == instant {
+                return Ok(());
+            }
+            (instant, newest) = next;
+        }
+    }
+
+    /// Checks the transactions of one key against their other keys, in both directions.
+    fn check_transactions(&self, key: &str) -> Result<(), Objection> {
+        let of_key = self.accesses.by_key[key].iter().map(|access| access.operation.index);
+        for index in of_key {
+            let Some(keys) = self.accesses.transactions.get(&index) else { continue };
+            let evidence = || keys.iter().map(|key| (key, &self.keys[key.as_str()]));
+            let Some((without, lacking)) =
+                evidence().find(|(_, one)| one.excluded.contains(&index))
+            else {
+                continue;
+            };
+            let included = evidence().find_map(|(key, one)| {
+                Some((key, one.included.iter().find(|one| one.operation.index == index)?))
+            });
+            if let (Some((with, present)), Some(missing)) =
+                (included, self.accesses.find(without, index))
+            {
+                let value = shown(&lacking.value);
+                return Err(Objection {
+                    key: Some(without.clone()),
+                    claim: format!(
+                        "holds a transaction's write to key {with}, but key {without} from before it"
+                    ),
+                    reasons: vec![
+                        format!("Key {with} shows the {}.", present.describe()),
+                        format!(
+                            "The same transaction has a {} on key {without}, but the backup holds the older {value}.",
+                            missing.name()
+                        ),
+                    ],
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Describes a value that was gone before the backup began, or before the `newest` value of another key came.
+    fn too_old(
+        &self,
+        key: &str,
+        closer: Option<&Access<'_>>,
+        newest: Option<(&str, &Access<'_>)>,
+        interval: Interval,
+    ) -> Objection {
+        let value = shown(&self.keys[key].value);
+        let (name, closer_text) =
+            closer.map(|closer| (closer.name(), closer.describe())).unwrap_or_default();
+        let gone = format!("Key {key} no longer held {value} after the {closer_text}.");
+        let is_lost = closer.and_then(Access::acknowledged).is_some_and(|at| at < interval.from);
+        let (claim, reasons) = match newest.filter(|(other, _)| !is_lost && *other != key) {
+            Some((other, opener)) => {
+                let new = shown(&self.keys[other].value);
+                let came =
+                    format!("Key {other} did not hold {new} before the {}.", opener.describe());
+                let claim = format!(
+                    "holds {value} for key {key} and {new} for key {other}, which did not stand together"
+                );
+                (claim, vec![gone, came])
+            }
+            None => (
+                format!("holds {value} for key {key}, although the {name} had been acknowledged"),
+                vec![gone, format!("That was earlier, but the restored cluster holds {value}.")],
+            ),
+        };
+        Objection { key: Some(key.to_owned()), claim, reasons }
+    }
+
+    fn too_new(&self, key: &str, opener: Option<&Access<'_>>) -> Objection {
+        let value = shown(&self.keys[key].value);
+        let opener = opener.map(Access::describe).unwrap_or_default();
+        Objection {
+            key: Some(key.to_owned()),
+            claim: format!("holds {value} for key {key}, which came only later"),
+            reasons: vec![format!("Key {key} did not hold {value} before the {opener}.")],
+        }
+    }
+}
+
+/// Converts the text of a key to a value of the history. A list is stored with a comma before each element. Text that
+/// no client can have written stays text.
+fn parse(text: Option<&String>, is_list: bool) -> Value {
+    let Some(text) = text else {
+        return if is_list { Value::Array(Vec::new()) } else { Value::Null };
+    };
+    let json = if is_list { text.replacen(',', "[", 1) + "]" } else { text.clone() };
+    let value = serde_json::from_str(&json).ok().filter(|value: &Value| !value.is_null());
+    value.unwrap_or_else(|| Value::String(text.clone()))
+}

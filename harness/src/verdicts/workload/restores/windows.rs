@@ -1,0 +1,160 @@
+//! Finds the times at which one key can have had its restored value.
+//!
+//! A value cannot stand before its write was invoked. It cannot stand after an operation was acknowledged that
+//! certainly came later and left or saw another value. Between the two lies a *window*. A value that was written
+//! several times has a window for each write.
+
+use super::Objection;
+use super::accesses::{Access, shown};
+use history::Nanos;
+use serde_json::Value;
+use std::collections::{HashMap, HashSet};
+
+/// An interval, with both ends, in which a key can have had a value.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Window<'a> {
+    /// The value cannot have stood before this operation was invoked. `None` for the initial value.
+    pub(super) opener: Option<&'a Access<'a>>,
+    /// The value was gone when this operation was acknowledged. `None` if it may have stayed.
+    pub(super) closer: Option<&'a Access<'a>>,
+}
+
+impl Window<'_> {
+    pub(super) fn from(&self) -> Nanos {
+        self.opener.map_or(Nanos(0), |one| one.operation.invoked)
+    }
+
+    pub(super) fn until(&self) -> Nanos {
+        self.closer.and_then(Access::acknowledged).unwrap_or(Nanos(u64::MAX))
+    }
+}
+
+/// What the history says about the restored value of one key.
+#[derive(Debug)]
+pub(super) struct KeyEvidence<'a> {
+    pub(super) value: Value,
+    /// The windows, sorted by their start. Never empty.
+    pub(super) windows: Vec<Window<'a>>,
+    /// The operations whose writes the value shows, so that they certainly took effect before the backup's instant.
+    pub(super) included: Vec<&'a Access<'a>>,
+    /// The operations that certainly did not take effect before the backup's instant, by index.
+    pub(super) excluded: HashSet<u64>,
+}
+
+/// Examines a register.
+pub(super) fn of_register<'a>(
+    key: &str,
+    value: Value,
+    accesses: &'a [Access<'a>],
+) -> Result<KeyEvidence<'a>, Objection> {
+    let writes = accesses.iter().filter(|one| one.written == Some(&value)).map(Some);
+    let origins: Vec<Option<&Access<'_>>> =
+        value.is_null().then_some(None).into_iter().chain(writes).collect();
+    let is_unique = origins.len() == 1;
+    let saw_it = |one: &Access<'_>| is_unique && one.found == Some(&value);
+    let first_seen =
+        accesses.iter().filter(|one| saw_it(one)).filter_map(Access::acknowledged).min();
+    let later_than = |origin: Option<&Access<'_>>| -> Vec<&'a Access<'a>> {
+        let in_effect = origin.and_then(Access::acknowledged).into_iter().chain(first_seen).min();
+        let is_later = |one: &Access<'_>| {
+            origin.is_none()
+                || saw_it(one)
+                || in_effect.is_some_and(|at| at < one.operation.invoked)
+        };
+        let differs =
+            |one: &Access<'_>| one.written.or(one.found).is_some_and(|left| *left != value);
+        accesses.iter().filter(|one| differs(one) && is_later(one)).collect()
+    };
+    let window = |&opener| Window { opener, closer: first_acknowledged(later_than(opener)) };
+    let windows = origins.iter().map(window).collect();
+    let (included, excluded) = match origins[..] {
+        [] => return Err(unwritten(key, &value)),
+        [only] => (Vec::from_iter(only), indexes(&later_than(only))),
+        _ => Default::default(),
+    };
+    Ok(KeyEvidence { value, windows, included, excluded })
+}
+
+/// Examines a list whose elements are each appended once.
+pub(super) fn of_list<'a>(
+    key: &str,
+    value: Value,
+    accesses: &'a [Access<'a>],
+) -> Result<KeyEvidence<'a>, Objection> {
+    let Some(list) = value.as_array() else { return Err(unwritten(key, &value)) };
+    let included = appends_of(key, list, accesses)?;
+    let present: HashSet<&Value> = list.iter().collect();
+    let (mut earlier, mut later) = (included.clone(), Vec::new());
+    for access in accesses {
+        let found = access.found.and_then(Value::as_array).map(Vec::as_slice);
+        if found.is_some_and(|found| !found.starts_with(list) && !list.starts_with(found)) {
+            let reasons = vec![format!("Neither list continues the other: {}.", access.describe())];
+            let claim = format!("holds {} for key {key}, which contradicts a read", shown(&value));
+            return Err(Objection { key: Some(key.to_owned()), claim, reasons });
+        }
+        if access.appended.iter().any(|element| !present.contains(element))
+            || found.is_some_and(|found| found.len() > list.len())
+        {
+            later.push(access);
+        } else if found.is_some_and(|found| found.len() < list.len()) {
+            earlier.push(access);
+        }
+    }
+    let opener = earlier.into_iter().max_by_key(|one| one.operation.invoked);
+    let excluded = indexes(&later);
+    let windows = vec![Window { opener, closer: first_acknowledged(later) }];
+    Ok(KeyEvidence { value, windows, included, excluded })
+}
+
+/// Returns the append of each element. Their order must agree with real time.
+fn appends_of<'a>(
+    key: &str,
+    list: &[Value],
+    accesses: &'a [Access<'a>],
+) -> Result<Vec<&'a Access<'a>>, Objection> {
+    let elements = |one: &'a Access<'a>| one.appended.iter().map(move |element| (*element, one));
+    let mut unused: HashMap<&Value, &Access<'_>> = accesses.iter().flat_map(elements).collect();
+    let (mut appends, mut latest) = (Vec::new(), None::<&Access<'_>>);
+    for (place, element) in list.iter().enumerate() {
+        let Some(append) = unused.remove(element) else {
+            if !list[..place].contains(element) {
+                return Err(unwritten(key, element));
+            }
+            let claim = format!("holds the element {} of key {key} twice", shown(element));
+            return Err(Objection { key: Some(key.to_owned()), claim, reasons: Vec::new() });
+        };
+        let is_later =
+            |one: &&Access<'_>| append.acknowledged().is_some_and(|at| at < one.operation.invoked);
+        if let Some(before) = latest.filter(is_later) {
+            let claim = format!("holds the elements of key {key} in a wrong order");
+            let (before, after) = (before.describe(), append.describe());
+            let reasons = vec![format!("The {before} stands before the {after}.")];
+            return Err(Objection { key: Some(key.to_owned()), claim, reasons });
+        }
+        latest = latest.into_iter().chain([append]).max_by_key(|one| one.operation.invoked);
+        appends.push(append);
+    }
+    Ok(appends)
+}
+
+fn first_acknowledged<'a>(accesses: Vec<&'a Access<'a>>) -> Option<&'a Access<'a>> {
+    accesses
+        .into_iter()
+        .filter(|one| one.acknowledged().is_some())
+        .min_by_key(|one| one.acknowledged())
+}
+
+fn indexes(accesses: &[&Access<'_>]) -> HashSet<u64> {
+    accesses.iter().map(|one| one.operation.index).collect()
+}
+
+fn unwritten(key: &str, value: &Value) -> Objection {
+    let value = shown(value);
+    Objection {
+        key: Some(key.to_owned()),
+        claim: format!("holds {value} for key {key}, which no operation left there"),
+        reasons: vec![format!(
+            "No client wrote {value} to this key, or the write failed, or its own transaction overwrote it."
+        )],
+    }
+}
