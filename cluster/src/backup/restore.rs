@@ -15,6 +15,7 @@ use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -139,6 +140,10 @@ pub(super) fn first_revision(summary: &Summary, now_us: u64) -> Result<Index, Ba
 
 fn refuse_used(data: &Path) -> Result<(), BackupError> {
     match fs::read_dir(data).map(|mut entries| entries.next()) {
+        Ok(None) if !is_replaceable(data) => Err(BackupError::Refused(format!(
+            "{0} is a mount point or a link, which a restore cannot replace: choose {0}/restored",
+            data.display()
+        ))),
         Ok(None) => Ok(()),
         Ok(Some(_)) => Err(BackupError::Refused(format!(
             "{} is not empty, and a restore replaces nothing: choose a new directory",
@@ -147,6 +152,13 @@ fn refuse_used(data: &Path) -> Result<(), BackupError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(BackupError::io("restore into", data)(error)),
     }
+}
+
+/// Checks whether another directory can be renamed onto this existing one.
+fn is_replaceable(directory: &Path) -> bool {
+    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
+    !directory.components().as_path().is_symlink()
+        && device(directory) == device(&directory.join(".."))
 }
 
 /// Removes the directories that a killed restore has left. Fails if there is anything else.

@@ -64,7 +64,7 @@ impl Source {
 /// Writes a backup that holds everything that was acknowledged before this call.
 ///
 /// With [`Source::follow`], committed entries are then archived until `stop` completes. The archive
-/// holds everything that was acknowledged before `stop`, if the cluster answers within the timeout.
+/// holds everything that was acknowledged before `stop`, or the error is [`BackupError::Behind`].
 ///
 /// # Errors
 /// Returns an error if the file exists or cannot be written, or if no node delivers its state before
@@ -86,7 +86,11 @@ pub async fn take(
             result = &mut running => result,
             () = stop => tokio::select! {
                 result = &mut running => result,
-                _ = timeout(source.timeout, catch_up(source, &writer)) => Ok(()),
+                result = timeout(source.timeout, catch_up(source, &writer)) => {
+                    let reason = "no node confirmed in time that it has every acknowledged write";
+                    let revision = writer.lock().contents.last.index;
+                    result.map_err(|_| BackupError::Behind { revision, reason: reason.to_owned() })
+                }
             }
         }
     };

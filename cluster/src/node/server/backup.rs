@@ -112,8 +112,10 @@ impl BackupService {
                 sent = Instant::now();
             }
             if sent.elapsed() >= SILENCE_MAX {
-                // A node that is cut off gets no entries either. Its client must ask another node.
-                self.current_revision(super::deadline(deadline_ms)).await?;
+                // A node that is cut off, or cannot write, gets no entries either. Its client must
+                // ask another node.
+                let deadline = super::deadline(deadline_ms);
+                self.state(self.current_revision(deadline).await?, None, deadline).await?;
                 send(responses, Part::Entries(BackupEntries::default())).await?;
                 sent = Instant::now();
             }

@@ -93,6 +93,27 @@ async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
 }
 
 #[tokio::test]
+async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
+    let (mut nodes, folder) = (Nodes::start(3, Bugs::NONE), tempfile::tempdir().unwrap());
+    let file = folder.path().join("archive");
+    put(&nodes, "k", "1").await;
+    let mut source = source(&nodes, &[1]);
+    source.timeout = Duration::from_secs(6);
+    let Archive { stop, task } = follow(source, &file).await;
+    nodes.stop(1);
+    put(&nodes, "k", "2").await;
+    drop(stop);
+    let error = task.await.unwrap().unwrap_err();
+    assert!(matches!(error, BackupError::Behind { .. }), "{error}");
+    assert_eq!(backup::load(&file, None).unwrap().read(b"k"), Some("1".into()));
+
+    let (empty, link) = (folder.path().join("empty"), folder.path().join("link"));
+    std::fs::create_dir(&empty).and_then(|()| std::os::unix::fs::symlink(&empty, &link)).unwrap();
+    let error = backup::restore(&file, &Target::new(link), |_| {}).unwrap_err();
+    assert!(error.to_string().contains("a mount point or a link"), "{error}");
+}
+
+#[tokio::test]
 async fn a_node_that_lacks_acknowledged_writes_serves_a_backup_only_with_the_bug() {
     for bugs in [Bugs::NONE, Bugs::NONE.with_layer(LayerBug::BackupFromAnyNode)] {
         let (mut nodes, folder) = (Nodes::start(3, bugs), tempfile::tempdir().unwrap());
