@@ -135,6 +135,12 @@ pub trait Fault: Send + Sync {
         false
     }
 
+    /// Returns whether the fault only examines the system while other faults act on it. In a schedule of few classes,
+    /// such faults recur as often as those of a core class, although they disable no node.
+    fn is_examination(&self) -> bool {
+        false
+    }
+
     /// Returns whether the fault needs the nodes to create new files regularly in order to have an effect. If so, the
     /// nodes are configured to keep their files small.
     fn wants_new_files(&self) -> bool {

@@ -25,7 +25,7 @@ use crate::fault::{Draft, Load};
 use crate::random::Random;
 use crate::schedule::Schedule;
 use crate::schedule::combine::Combiner;
-use crate::schedule::lane::{Lane, lanes, lead};
+use crate::schedule::lane::{Lane, MANY_CLASSES, lanes, lead};
 use crate::schedule::place::{POSTPONE_STEP, Placement, SHORTEST_FAULT, whole_milliseconds};
 use crate::schedule::settings::{ScheduleError, Settings};
 use crate::schedule::timeline::UNCOUNTED_END;
@@ -39,7 +39,6 @@ const COMBINATION_TIME: Duration = Duration::from_secs(7);
 /// Replaces `COMBINATION_TIME` in schedules with at least [`MANY_CLASSES`] classes. With many classes, many different
 /// combinations are possible, and combinations find most bugs.
 const SHORT_COMBINATION_TIME: Duration = Duration::from_millis(3500);
-const MANY_CLASSES: usize = 6;
 /// Limits for the duration of a fault in the first round, in milliseconds. The first limit that leaves room for all
 /// classes is used.
 const FIRST_ROUND_LIMITS: [u64; 6] = [4000, 2500, 1500, 800, 400, 200];
@@ -130,7 +129,8 @@ impl<'a> ScheduleBuilder<'a> {
         let draw = |lane: usize| {
             let draft = self.lanes[lane].draft(self.settings);
             let shares_time = matches!(draft.load, Load::Nodes(1..));
-            let spread = if shares_time { FIRST_ROUND_SPREAD.min(work / 10) } else { work / 2 };
+            let is_early = shares_time || self.lanes[lane].is_frequent;
+            let spread = if is_early { FIRST_ROUND_SPREAD.min(work / 10) } else { work / 2 };
             FirstFault { lane, draft, from: lead + random.between(Duration::ZERO, spread) }
         };
         order.into_iter().map(draw).collect()

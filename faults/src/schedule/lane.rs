@@ -19,6 +19,9 @@ const RARE_GAPS: u32 = 4;
 /// The gap multiplier for classes whose faults mostly accompany other faults. Their lanes add only the unpaired faults.
 const UNPAIRED_GAPS: u32 = 10;
 
+/// The number of classes from which a schedule counts as crowded.
+pub(super) const MANY_CLASSES: usize = 6;
+
 /// A sequence of faults of one class.
 #[derive(Clone)]
 pub(super) struct Lane {
@@ -30,6 +33,8 @@ pub(super) struct Lane {
     gap_factor: u32,
     /// Whether the schedule has other classes too.
     has_others: bool,
+    /// Whether the lane starts early and has no longer gaps; see [`Fault::is_examination`].
+    pub(super) is_frequent: bool,
 }
 
 impl Lane {
@@ -48,7 +53,7 @@ impl Lane {
     pub(super) fn wait_after(&mut self, placed: &PlacedFault) {
         // Without longer gaps, faults that disable no node, such as snapshots, would fill the whole
         // schedule.
-        let is_light = self.has_others && placed.draft.load == Load::Nodes(0);
+        let is_light = self.has_others && !self.is_frequent && placed.draft.load == Load::Nodes(0);
         let factor = if is_light { self.gap_factor.max(RARE_GAPS) } else { self.gap_factor };
         let gap = whole_milliseconds(self.intensity.gap(&mut self.random)) * factor;
         let overlaps = self.fault.several_at_once() && self.random.chance(OVERLAP_PERCENT);
@@ -75,6 +80,7 @@ pub(super) fn lanes(settings: &Settings) -> Result<Vec<Lane>, ScheduleError> {
     let all: Vec<(u64, &'static dyn Fault)> =
         (LANE_STREAM..).zip(registry::all().iter().copied()).filter(|(_, f)| wanted(*f)).collect();
     let has_core = all.iter().any(|(_, fault)| fault.is_core());
+    let is_frequent = |fault: &dyn Fault| fault.is_examination() && all.len() < MANY_CLASSES;
     let lane = |&(stream, fault): &(u64, &'static dyn Fault)| Lane {
         fault,
         random: Random::new(settings.seed, stream),
@@ -82,12 +88,13 @@ pub(super) fn lanes(settings: &Settings) -> Result<Vec<Lane>, ScheduleError> {
         intensity: settings.intensities.get(fault.name()).copied().unwrap_or_default(),
         gap_factor: if fault.pairs_with_isolation() && all.len() > 1 {
             UNPAIRED_GAPS
-        } else if has_core && !fault.is_core() {
+        } else if has_core && !fault.is_core() && !is_frequent(fault) {
             RARE_GAPS
         } else {
             1
         },
         has_others: all.len() > 1,
+        is_frequent: is_frequent(fault),
     };
     Ok(all.iter().map(lane).collect())
 }

@@ -1,7 +1,7 @@
 //! The fault `restore` takes backups while clients work, and restores each as a new cluster beside the run.
 //!
-//! The fault disables nothing. Its purpose is to overlap other faults, so it lasts several seconds and takes one
-//! backup after the other. The receipt records what each new cluster held. Whether that was right is decided later,
+//! The fault disables nothing. Its purpose is to overlap other faults, so it recurs often and takes one backup
+//! after the other while it lasts. The receipt records what each new cluster held. Whether that was right is decided later,
 //! from the history.
 
 use crate::entry::Entry;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 const BACKUP_STREAM: u64 = 2;
 const MODES: [(u64, BackupMode); 3] =
     [(50, BackupMode::Copy), (20, BackupMode::Follow), (30, BackupMode::AtRevision)];
-const DEFAULT_PAUSE_MS: u64 = 400;
+const DEFAULT_PAUSE_MS: u64 = 200;
 const LONGEST_PAUSE_MS: u64 = 60_000;
 
 /// The fault class `restore`.
@@ -58,8 +58,12 @@ impl Fault for Restore {
         true
     }
 
+    fn is_examination(&self) -> bool {
+        true
+    }
+
     fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
-        draft(random.between(Duration::from_secs(3), Duration::from_secs(6)))
+        draft(random.between(Duration::from_millis(400), Duration::from_millis(900)))
     }
 
     /// A round is short, so it has time for one backup.
