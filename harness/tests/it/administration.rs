@@ -87,10 +87,8 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
         "run --quiet --json --workload append --schedule my.toml --nodes 3 --time 3s --clients 6 --rate 200",
     );
     // On a starved machine, every backup may run out of time.
-    let is_late = ["too long", "longer than", "no answer", "in time"]
-        .iter()
-        .any(|words| check["message"].as_str().unwrap().contains(words));
-    assert!(check["verdict"] == "valid" || is_late, "{check}");
+    let expected = if check["compared"] == 0 { "unknown" } else { "valid" };
+    assert_eq!(check["verdict"], expected, "{check}");
     assert_eq!(restores("check --json results/latest"), check);
     let files = std::fs::read_dir(place.directory.path().join("results/latest")).unwrap().flatten();
     assert!(

@@ -76,7 +76,7 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
     source.nodes.sort_by_key(|node| Some(*node) != first);
     source.timeout = SOURCE_LIMIT;
     source.follow = trial.mode != BackupMode::Copy;
-    let (mut chosen, following) = (None, Notify::new());
+    let (mut from, mut chosen, following) = ((trial.now)(), None, Notify::new());
     let progress = |progress: Progress| {
         if matches!(progress, Progress::Following { .. }) {
             following.notify_one();
@@ -89,13 +89,15 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
             chosen = read_revision(trial).await;
         }
         sleep(FOLLOW_TIME).await;
+        // A complete archive holds everything that was acknowledged before it was stopped.
+        from = (trial.now)();
     };
-    let began = (trial.now)();
     let summary = backup::take(&source, file, stop, progress).await?;
-    let held = summary.first_revision..=summary.last_revision;
-    let (from, until, revision) = match chosen.filter(|(.., revision)| held.contains(revision)) {
+    // A revision after the end of the archive is asked for too: the archive must hold it, so a refusal is a violation.
+    let chosen = chosen.filter(|(.., revision)| *revision >= summary.first_revision);
+    let (from, until, revision) = match chosen {
         Some((from, until, revision)) => (from, until, Some(revision)),
-        None => (began, (trial.now)(), None),
+        None => (from, (trial.now)(), None),
     };
     Ok(RestoredState { from, until, revision, keys: BTreeMap::new() })
 }
@@ -148,9 +150,29 @@ enum RestoreFailure {
 }
 
 impl RestoreFailure {
-    /// Classifies an error by its text, which is all that a process leaves. Errors of the system calls name their number.
-    fn of(text: String) -> Self {
-        if text.contains("(os error ") { Self::Machine(text) } else { Self::Refused(text) }
+    /// Classifies the error of a restore. Only what is wrong with the file itself counts against the system.
+    fn of_restore(error: &BackupError, file: &Path, revision: Option<u64>) -> Self {
+        let is_in_file = match error {
+            BackupError::Damaged { .. } => true,
+            // A restore also refuses a clock that was set back. Loading refuses only a missing revision.
+            BackupError::Refused(_) => {
+                matches!(backup::load(file, revision), Err(BackupError::Refused(_)))
+            }
+            _ => false,
+        };
+        if is_in_file { Self::Refused(error.to_string()) } else { Self::Machine(error.to_string()) }
+    }
+
+    /// Classifies the exit of a restored node. It counts against the system only if the node failed by itself and said
+    /// why, and no system call had failed. Exit code 0 follows a SIGTERM, and a full disk may leave the log empty or cut.
+    fn of_exit(code: Option<i32>, log: &str) -> Self {
+        let last = log.lines().last().unwrap_or("no reason was logged");
+        let text = format!("the restored node ended: {last}");
+        let has_os_error = ["(os error ", "Os { code: "].iter().any(|mark| log.contains(mark));
+        match code {
+            Some(1..) if log.ends_with('\n') && !has_os_error => Self::Refused(text),
+            _ => Self::Machine(text),
+        }
     }
 }
 
@@ -169,10 +191,11 @@ async fn restore_and_read(
     let restoring = tokio::task::spawn_blocking(move || {
         let mut target = Target::new(shared.0.join("data"));
         target.revision = revision;
-        backup::restore(&shared.backup(), &target, |_| ())
+        let file = shared.backup();
+        backup::restore(&file, &target, |_| ())
+            .map_err(|error| RestoreFailure::of_restore(&error, &file, revision))
     });
-    let restored = restoring.await.map_err(io::Error::other)?;
-    let restored = restored.map_err(|error| RestoreFailure::of(error.to_string()))?;
+    let restored = restoring.await.map_err(io::Error::other)??;
     let Some((id, data)) = restored.directories.first_key_value() else {
         return Err(RestoreFailure::Refused("the restore made no data directory".to_owned()));
     };
@@ -254,13 +277,7 @@ impl RestoredNode {
 
     fn check_running(&mut self) -> Result<(), RestoreFailure> {
         let Some(status) = self.process.try_wait()? else { return Ok(()) };
-        let log = fs::read_to_string(&self.log)?;
-        let text = format!("the restored node ended: {}", log.lines().last().unwrap_or_default());
-        // A signal, including SIGTERM with its exit code 0, came from outside.
-        Err(match status.code() {
-            Some(1..) => RestoreFailure::of(text),
-            _ => RestoreFailure::Machine(format!("the restored node was stopped ({status})")),
-        })
+        Err(RestoreFailure::of_exit(status.code(), &fs::read_to_string(&self.log)?))
     }
 }
 
@@ -275,6 +292,23 @@ impl Drop for RestoredNode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_node_is_accused_only_if_it_gave_a_reason_of_its_own() {
+        for (code, log, is_accused) in [
+            (Some(255), "starting\nerror: the snapshot is damaged\n", true),
+            (Some(101), "panicked at kv/mod.rs\n", true),
+            (Some(255), "", false),
+            (Some(255), "starting\nerror: the log", false),
+            (Some(255), "no space (os error 28)\nhint: check the disk\n", false),
+            (Some(101), "failed to spawn thread: Os { code: 11 }\nnote: backtrace\n", false),
+            (Some(0), "stopping on SIGTERM\n", false),
+            (None, "starting\n", false),
+        ] {
+            let failure = RestoreFailure::of_exit(code, log);
+            assert_eq!(matches!(failure, RestoreFailure::Refused(_)), is_accused, "{log}");
+        }
+    }
 
     #[tokio::test]
     async fn a_damaged_backup_is_the_fault_of_the_system_and_a_missing_one_is_not() {

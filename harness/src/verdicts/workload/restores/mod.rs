@@ -138,6 +138,12 @@ impl RestoreSummary {
             let (count, why) = (self.undecided.len(), label(why, 200));
             check.warnings.push(format!("{count} of the complete backups went unchecked: {why}"));
         }
+        // An outage explains some failed backups. Many may mean that the nodes send something unusable.
+        let is_mostly_failing = self.compared > 0 && self.not_taken.len() > self.compared;
+        if let Some(why) = self.not_taken.last().filter(|_| is_mostly_failing) {
+            let (count, why) = (self.not_taken.len(), label(why, 200));
+            check.warnings.push(format!("{count} backups failed, more than were checked: {why}"));
+        }
         for (interval, objection) in self.objections.iter().take(EXPLAINED) {
             let violation = violation(&check, *interval, objection, facts);
             check.add_violation_at(interval.until, violation);

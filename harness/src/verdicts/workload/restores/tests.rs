@@ -242,6 +242,7 @@ fn only_a_compared_backup_passes_and_only_an_unusable_one_fails() {
         (vec![], Verdict::Unknown, "none was begun", 0),
         (vec![down.clone()], Verdict::Unknown, "no leader", 0),
         (vec![after_gap], Verdict::Unknown, "an earlier backup is missing", 0),
+        (vec![down.clone(), down.clone(), good.clone()], Verdict::Valid, "the cluster had", 1),
         (vec![down, good.clone()], Verdict::Valid, "that the cluster had", 0),
         (vec![slow, good.clone()], Verdict::Valid, "that the cluster had", 1),
         (vec![cut, good.clone()], Verdict::Invalid, "cannot be restored: it is cut", 0),
