@@ -134,7 +134,10 @@ impl<'a> Comparison<'a> {
         let value = shown(&self.keys[key].value);
         let (name, closer_text) =
             closer.map(|closer| (closer.name(), closer.describe())).unwrap_or_default();
-        let gone = format!("Key {key} no longer held {value} after the {closer_text}.");
+        let gone = match self.keys[key].value {
+            Value::Null => format!("Key {key} existed after the {closer_text}."),
+            _ => format!("Key {key} no longer held {value} after the {closer_text}."),
+        };
         let is_lost = closer.and_then(Access::acknowledged).is_some_and(|at| at < interval.from);
         let (claim, reasons) = match newest.filter(|(other, _)| !is_lost && *other != key) {
             Some((other, opener)) => {
