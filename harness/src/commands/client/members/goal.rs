@@ -52,6 +52,10 @@ pub(super) struct LeaderView<'a> {
     pub(super) view: &'a NodeView,
     /// How long the command has run. A member that was silent for longer may have died just before it.
     pub(super) elapsed: Duration,
+    /// The leader's last index a moment ago. A member whose disk hangs answers heartbeats, but does not get this far.
+    pub(super) required: u64,
+    /// The members that reported a full disk.
+    pub(super) full_disks: &'a [u64],
 }
 
 impl Goal {
@@ -89,14 +93,25 @@ pub(super) fn nodes(ids: &[u64]) -> String {
 }
 
 /// The methods that return a `Result` return an obstacle as the error, so that `?` ends the decision.
-impl LeaderView<'_> {
+impl<'a> LeaderView<'a> {
+    /// Creates a view that accepts any recent answer, for display.
+    pub(super) fn new(view: &'a NodeView) -> Self {
+        Self { view, elapsed: Duration::MAX, required: 0, full_disks: &[] }
+    }
+
     pub(super) fn answers(&self, member: &MemberView) -> bool {
         member.silent.is_some_and(|silent| silent <= self.elapsed.min(self.view.election * 2))
     }
 
+    pub(super) fn follows(&self, member: &MemberView) -> bool {
+        self.answers(member) && member.is_caught_up
+    }
+
     /// Returns whether a member can help to commit the next entry.
     pub(super) fn is_ready(&self, member: &MemberView) -> bool {
-        self.answers(member) && member.is_caught_up
+        self.follows(member)
+            && member.stored >= self.required
+            && !self.full_disks.contains(&member.id)
     }
 
     pub(super) fn voters(&self) -> impl Iterator<Item = &MemberView> {
@@ -127,7 +142,7 @@ impl LeaderView<'_> {
         let member = self.member(id)?;
         if member.kind == MemberKind::Voter {
             return Ok(Step::Done);
-        } else if !self.is_ready(member) {
+        } else if !self.follows(member) {
             return Ok(Step::CatchUp(id));
         }
         self.keeps_quorum(self.voters().chain([member]))?;
@@ -171,7 +186,7 @@ impl LeaderView<'_> {
             return Ok(Step::Prepare(LeaderRequest::AddLearner(new, address)));
         };
         address.map_or(Ok(()), |address| same_address(learner, address))?;
-        if !self.is_ready(learner) {
+        if !self.follows(learner) {
             return Ok(Step::CatchUp(new));
         }
         let voters = || self.voters().filter(|voter| voter.id != old).chain([learner]);
@@ -187,7 +202,10 @@ impl LeaderView<'_> {
             let hint = format!("run `harness client members promote {id}` first");
             Step::Refuse(refusal(format!("node {id} is a learner, and cannot lead"), hint))
         } else if !self.is_ready(member) {
-            Step::Blocked(refusal(format!("node {id} does not answer, or lags"), SEE_LIST))
+            Step::Blocked(refusal(
+                format!("node {id} does not answer, lags, or has a full disk"),
+                SEE_LIST,
+            ))
         } else {
             Step::Finish(LeaderRequest::Transfer(id))
         })
@@ -217,10 +235,10 @@ impl LeaderView<'_> {
             "the cluster would lose its quorum: it would need {needed} of {all} voters, and has {ready}"
         );
         let hint = format!(
-            "first start node {first} again, or run `harness client members replace {first} NEW_ID` or \
+            "first repair node {first}, or run `harness client members replace {first} NEW_ID` or \
              `harness client members remove {first}`"
         );
-        let detail = format!("silent or far behind: {}", nodes(&missing));
+        let detail = format!("silent, behind, or out of disk space: {}", nodes(&missing));
         Err(Step::Blocked(refusal(message, hint).details([detail])))
     }
 

@@ -13,7 +13,6 @@ use crate::values::exit::{Exit, Failure};
 use serde::Serialize;
 use serde_json::json;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 const HEADINGS: [&str; 8] =
     ["ID", "KIND", "STATE", "PEER ADDRESS", "CLIENT ADDRESS", "LAST ENTRY", "LAG", "VERSION"];
@@ -47,7 +46,7 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
         }
     };
     let rows: Vec<MemberRow> = view.members.iter().map(|one| row(one, view, &survey)).collect();
-    let leader = LeaderView { view, elapsed: Duration::MAX };
+    let leader = LeaderView { full_disks: &survey.full_disks(view), ..LeaderView::new(view) };
     let (voters, needed) = (leader.voters().count(), leader.voters().count() / 2 + 1);
     let spare = view.is_leader().then(|| {
         leader.voters().filter(|voter| leader.is_ready(voter)).count().saturating_sub(needed)
@@ -81,10 +80,10 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
 fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
     let own = views.find(|own| own.id == member.id && view.knows(own));
-    let leader = LeaderView { view, elapsed: Duration::MAX };
+    let leader = LeaderView::new(view);
     let state = match view.is_leader() {
         true if member.id == view.id => "leader",
-        true if leader.is_ready(member) => "following",
+        true if leader.follows(member) => "following",
         true if leader.answers(member) => "lagging",
         false if own.is_some() => "running",
         _ => "silent",

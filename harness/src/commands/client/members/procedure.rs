@@ -10,6 +10,7 @@ use crate::output::terminal::progress::{Progress, busy};
 use crate::systems::reference::members::{self, CallError, LeaderRequest, NodeView};
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -23,6 +24,8 @@ pub(super) struct Procedure<'a> {
     endpoints: &'a Endpoints,
     /// The client address of the leader, until it fails to answer as the leader.
     leader: Option<SocketAddr>,
+    /// The members that reported a full disk when the leader was searched.
+    full_disks: Vec<u64>,
     started: Instant,
     /// When the current obstacle first appeared.
     blocked_since: Option<Instant>,
@@ -45,6 +48,7 @@ impl<'a> Procedure<'a> {
         Self {
             endpoints,
             leader: None,
+            full_disks: Vec::new(),
             started: Instant::now(),
             blocked_since: None,
             in_doubt: None,
@@ -61,10 +65,14 @@ impl<'a> Procedure<'a> {
             {
                 return Ok((address, view));
             }
-            let found = Survey::take(self.endpoints).await.leader(self.endpoints).cloned();
+            let survey = Survey::take(self.endpoints).await;
+            let found = survey.leader(self.endpoints).cloned();
             self.leader = found.as_ref().ok().map(|(address, _)| *address);
             match found {
-                Ok(leader) => return Ok(leader),
+                Ok((address, view)) => {
+                    self.full_disks = survey.full_disks(&view);
+                    return Ok((address, view));
+                }
                 Err(failure) => self.pause(failure).await?,
             }
         }
@@ -72,10 +80,15 @@ impl<'a> Procedure<'a> {
 
     /// Takes steps until the goal is reached or waits for a learner.
     pub(super) async fn advance(&mut self, goal: Goal) -> Result<Milestone, Failure> {
+        // The leader's last index when this call first saw it, for each term.
+        let mut first_seen = BTreeMap::new();
         loop {
             let elapsed = self.started.elapsed();
             let (address, view) = self.leader().await?;
-            let (request, is_last) = match goal.next_step(LeaderView { view: &view, elapsed }) {
+            let required = *first_seen.entry(view.term).or_insert(view.last);
+            let leader =
+                LeaderView { view: &view, elapsed, required, full_disks: &self.full_disks };
+            let (request, is_last) = match goal.next_step(leader) {
                 Step::Done => return Ok(Milestone::Done(view, None)),
                 Step::CatchUp(id) => {
                     self.in_doubt
@@ -127,7 +140,7 @@ impl<'a> Procedure<'a> {
                 Milestone::Done(view, request) => return Ok((view, request)),
                 Milestone::CatchUp(view, id) => (view, id),
             };
-            let state = learner_state(LeaderView { view: &view, elapsed: Duration::MAX }, id);
+            let state = learner_state(LeaderView::new(&view), id);
             if Instant::now() >= deadline {
                 let wait = duration::text(wait);
                 let message = format!("node {id} is still a learner after {wait}: {state}");
@@ -150,10 +163,18 @@ impl<'a> Procedure<'a> {
 
     /// Returns the error of the command, which is definite only if no request is in doubt.
     fn give_up(&self, obstacle: Failure) -> Failure {
-        let Some((_, why)) = &self.in_doubt else { return obstacle };
-        let failure = Failure::environment(format!("the change may or may not happen: {why}"));
-        let hint = "`harness client members` shows the members and the leader";
-        Failure { exit: Exit::Unknown, ..failure }.hint(hint).hint(REPEAT)
+        match &self.in_doubt {
+            Some((_, why)) => {
+                let failure =
+                    Failure::environment(format!("the change may or may not happen: {why}"));
+                let hint = "`harness client members` shows the members and the leader";
+                Failure { exit: Exit::Unknown, ..failure }.hint(hint).hint(REPEAT)
+            }
+            // Only a replacement goes on after a change. The other exit codes promise that nothing was changed.
+            None if self.has_changed => Failure { exit: Exit::Invalid, ..obstacle }
+                .details(["the new node was added, and stays a learner".to_owned()]),
+            None => obstacle,
+        }
     }
 }
 

@@ -49,6 +49,12 @@ impl Survey {
         survey
     }
 
+    /// Returns the members of `view` that report a full disk.
+    pub(super) fn full_disks(&self, view: &NodeView) -> Vec<u64> {
+        let views = self.views.iter().map(|(_, own)| own);
+        views.filter(|own| own.is_disk_full && view.knows(own)).map(|own| own.id).collect()
+    }
+
     /// Returns the leader of the highest term.
     ///
     /// # Errors

@@ -35,7 +35,7 @@ fn view(letters: &str) -> NodeView {
 }
 
 fn step(goal: Goal, view: &NodeView) -> Step {
-    goal.next_step(LeaderView { view, elapsed: Duration::from_secs(60) })
+    goal.next_step(LeaderView::new(view))
 }
 
 const REPLACE: Goal = Goal::Replace { old: 3, new: 4, address: None };
@@ -106,9 +106,24 @@ fn no_change_leaves_the_voters_without_a_live_majority() {
 fn a_member_counts_only_if_it_answered_after_the_command_began() {
     let mut view = view("vvv");
     view.members[2].silent = Some(Duration::from_millis(300));
-    let after = |elapsed| Goal::Remove(2).next_step(LeaderView { view: &view, elapsed });
+    let after =
+        |elapsed| Goal::Remove(2).next_step(LeaderView { elapsed, ..LeaderView::new(&view) });
     assert!(matches!(after(Duration::from_millis(200)), Step::Blocked(_)));
     assert_eq!(after(Duration::from_millis(400)), Step::Finish(LeaderRequest::Remove(2)));
+}
+
+#[test]
+fn a_voter_that_answers_but_cannot_write_does_not_count() {
+    let mut view = view("vvv");
+    (view.members[0].stored, view.members[1].stored, view.members[2].stored) = (8, 8, 7);
+    for (required, full_disks, is_allowed) in
+        [(7, &[][..], true), (8, &[], false), (7, &[3], false)]
+    {
+        let leader = LeaderView { required, full_disks, ..LeaderView::new(&view) };
+        for goal in [Goal::Remove(2), Goal::Lead(3)] {
+            assert_eq!(matches!(goal.next_step(leader), Step::Finish(_)), is_allowed, "{goal:?}");
+        }
+    }
 }
 
 #[test]
