@@ -3,6 +3,7 @@
 use crate::commands::node::backup_files::{Progress, Restored, Summary, Target};
 use crate::output::terminal::progress::{self as screen, busy};
 use crate::output::terminal::status::count;
+use crate::values::text::shell_path;
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -28,12 +29,12 @@ pub(super) fn progress() -> impl FnMut(Progress) {
 pub(super) fn summary(file: &Path, summary: &Summary) -> String {
     let Summary { cluster, node, first_revision: first, last_revision: last, last_term, .. } =
         summary;
-    let revisions = match first == last {
-        true => format!("revision {first}"),
-        false => format!("revisions {first} to {last}"),
-    };
     let (file, keys, bytes) = (file.display(), count(summary.keys, "key"), size(summary.bytes));
-    let mut text = format!("{file}: cluster {cluster}, {revisions}, {keys}, {bytes}\n");
+    let content = match first == last {
+        true => format!("revision {first}, {keys}"),
+        false => format!("revisions {first} to {last}, {keys} at the first"),
+    };
+    let mut text = format!("{file}: cluster {cluster}, {content}, {bytes}\n");
     let (started, ended) = (time(summary.started_us), time(summary.ended_us));
     let _ = writeln!(text, "  taken    {started} to {ended}, from node {node}");
     let _ = writeln!(text, "  term     {last_term}");
@@ -64,7 +65,11 @@ pub(super) fn restored(target: &Target, restored: &Restored) -> String {
     }
     text.push_str("stop the old nodes, and start these, each with a `--listen-client`:\n");
     for (id, data) in &restored.directories {
-        let _ = write!(text, "  harness node --id {id} --data {}", quoted(data));
+        let _ = write!(
+            text,
+            "  harness node --id {id} --data {}",
+            shell_path(&data.display().to_string())
+        );
         for (other, address) in &target.founders {
             let _ = match address {
                 Some(address) if other == id => write!(text, " --listen-peer {address}"),
@@ -77,13 +82,6 @@ pub(super) fn restored(target: &Target, restored: &Restored) -> String {
         text.push('\n');
     }
     text
-}
-
-/// Quotes a path for a shell, if that is needed.
-fn quoted(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 fn size(bytes: u64) -> String {
