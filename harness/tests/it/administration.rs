@@ -70,12 +70,12 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
 #[test]
 fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
     let place = Place::new();
-    let entry = |mode| {
+    let entry = |(at, mode)| {
         format!(
-            "[[entry]]\nat = '500ms'\nfault = 'restore'\ntarget = 'all'\nfor = '1s'\nhow.mode = '{mode}'\n"
+            "[[entry]]\nat = '{at}'\nfault = 'restore'\ntarget = 'all'\nfor = '1s'\nhow.mode = '{mode}'\n"
         )
     };
-    place.file("my.toml", ["copy", "at-revision"].map(entry).concat());
+    place.file("my.toml", [("300ms", "copy"), ("1800ms", "at-revision")].map(entry).concat());
     let restores = |words: &str| {
         let left = place.harness(words);
         assert!([0, 2].contains(&left.code), "{left:?}");
@@ -84,7 +84,7 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
         checks.find(|check| check["name"] == "restores").unwrap().clone()
     };
     let check = restores(
-        "run --quiet --json --workload append --schedule my.toml --nodes 3 --time 3s --clients 6 --rate 200",
+        "run --quiet --json --workload append --schedule my.toml --nodes 3 --time 4s --clients 6 --rate 200",
     );
     // On a starved machine, every backup may run out of time.
     let expected = if check["compared"] == 0 { "unknown" } else { "valid" };

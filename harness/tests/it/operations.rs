@@ -84,7 +84,7 @@ fn assert_prints(job: &Background, shown: &[&str]) {
 /// Compares a command's output with the page, apart from what depends on elections. A page may omit all output.
 fn is_as_shown(left: &Left, shown: &[&str]) -> bool {
     let varying = Regex::new(
-        r"(term|revision|index) \d+|\d+ in |leader  |following|(silent).*|\d\.\d+\.\d+$| ",
+        r"(term|revision|index) [0-9]+|[0-9]+ in |leader  |following|(silent).*|[0-9](\.[0-9]+){2}$| ",
     );
     let varying = varying.unwrap();
     let constant = |line: &str| varying.replace_all(line, "$1").into_owned();
