@@ -159,7 +159,7 @@ async fn a_wiped_node_is_refused() {
     let error = nodes.ended(wiped).await;
     let message = error.to_string();
     assert!(matches!(error, NodeError::Stranger { .. }) && error.exit_code() == 65, "{message}");
-    assert!(message.contains(&format!("Remove node {wiped} from the cluster")), "{message}");
+    assert!(message.contains(&format!("members replace {wiped} NEW_ID")), "{message}");
 
     // The other nodes continue, and the id can be used again after it was removed.
     assert_eq!(client.execute(write("k", "2")).await, Answer::Done);
