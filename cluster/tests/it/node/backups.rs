@@ -85,7 +85,9 @@ async fn an_archive_whose_entries_are_discarded_says_so_and_stays_usable() {
         let mut admin = AdminClient::connect(address).await.unwrap();
         admin.take_snapshot(TakeSnapshotRequest {}).await.unwrap();
     }
-    nodes.start_again(1);
+    // The leader's queue for node 1 still holds the entries, and a restart empties it.
+    [2, 3].into_iter().for_each(|id| nodes.stop(id));
+    [1, 2, 3].into_iter().for_each(|id| nodes.start_again(id));
     let error = timeout(TIMEOUT, archive.task).await.unwrap().unwrap().unwrap_err();
     assert!(matches!(error, BackupError::Behind { .. }), "{error}");
     assert!(error.to_string().contains("the log begins at entry"), "{error}");
