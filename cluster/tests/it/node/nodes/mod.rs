@@ -6,15 +6,16 @@ mod child;
 pub(crate) mod processes;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::bug::Bugs;
-use cluster::node::{Config, Listeners, NodeError, serve};
+use cluster::node::{Config, Listeners, Listening, NodeError, Options, serve_with};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::kv_client::KvClient;
 use cluster::proto::{
@@ -34,17 +35,26 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// A cluster whose nodes run on threads of this process. Dropping it stops all nodes.
 pub(crate) struct Nodes {
     directory: tempfile::TempDir,
+    ip: Ipv4Addr,
     addresses: BTreeMap<NodeId, (SocketAddr, SocketAddr)>,
     running: BTreeMap<NodeId, RunningNode>,
     /// The initial members. All other nodes join later.
     founders: BTreeSet<NodeId>,
     bugs: Bugs,
+    options: Options,
     adjust: fn(&mut Config),
 }
 
 struct RunningNode {
     stop: oneshot::Sender<()>,
     thread: JoinHandle<Result<(), NodeError>>,
+}
+
+/// Returns a loopback address that no other test uses, so that the ports of a stopped node stay free.
+fn own_ip() -> Ipv4Addr {
+    static CLUSTERS: AtomicU8 = AtomicU8::new(0);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    Ipv4Addr::new(127, 1 + CLUSTERS.fetch_add(1, Ordering::Relaxed) % 254, high, low)
 }
 
 impl Nodes {
@@ -54,8 +64,19 @@ impl Nodes {
 
     /// Starts a cluster with adjusted settings for each node.
     pub(crate) fn start_with(count: NodeId, bugs: Bugs, adjust: fn(&mut Config)) -> Nodes {
+        Nodes::start_with_options(count, bugs, Options::default(), adjust)
+    }
+
+    /// Like [`Nodes::start_with`], and gives every node these options, also one that joins later.
+    pub(crate) fn start_with_options(
+        count: NodeId,
+        bugs: Bugs,
+        options: Options,
+        adjust: fn(&mut Config),
+    ) -> Nodes {
         cluster::log::silence();
-        let port = || TcpListener::bind("127.0.0.1:0").unwrap();
+        let ip = own_ip();
+        let port = || TcpListener::bind((ip, 0)).unwrap();
         let listeners: Vec<_> = (1..=count).map(|id| (id, port(), port())).collect();
         let address = |listener: &TcpListener| listener.local_addr().unwrap();
         let addresses = listeners.iter().map(|(id, p, c)| (*id, (address(p), address(c))));
@@ -64,7 +85,9 @@ impl Nodes {
             directory: tempfile::tempdir().unwrap(),
             running: BTreeMap::new(),
             founders: (1..=count).collect(),
+            ip,
             bugs,
+            options,
             adjust,
         };
         for (id, peer, client) in listeners {
@@ -75,7 +98,7 @@ impl Nodes {
 
     /// Starts a new node that waits until a leader contacts it.
     pub(crate) fn join(&mut self, id: NodeId) {
-        let port = || TcpListener::bind("127.0.0.1:0").unwrap();
+        let port = || TcpListener::bind((self.ip, 0)).unwrap();
         let (peer, client) = (port(), port());
         self.addresses.insert(id, (peer.local_addr().unwrap(), client.local_addr().unwrap()));
         self.run(id, peer, client);
@@ -196,6 +219,7 @@ impl Nodes {
         (self.adjust)(&mut config);
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, is_ready) = mpsc::channel();
+        let options = self.options.clone();
         let thread = std::thread::spawn(move || {
             let disk = Arc::new(Directory::open(&config.data)?);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -204,9 +228,9 @@ impl Nodes {
                 client.set_nonblocking(true)?;
                 let peer = tokio::net::TcpListener::from_std(peer)?;
                 let client = tokio::net::TcpListener::from_std(client)?;
-                let announce = move || ready.send(()).map_err(std::io::Error::other);
+                let announce = move |_: &Listening| ready.send(()).map_err(std::io::Error::other);
                 let stop = async { drop(stopped.await) };
-                serve(config, disk, Listeners { peer, client }, announce, stop).await
+                serve_with(config, options, disk, Listeners { peer, client }, announce, stop).await
             })
         });
         is_ready.recv_timeout(TIMEOUT).unwrap();
