@@ -39,6 +39,7 @@ pub mod node;
 pub mod proto;
 pub mod raft;
 mod released;
+pub mod shard;
 pub mod simulator;
 pub mod snapshot;
 pub mod wal;

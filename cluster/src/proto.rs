@@ -22,6 +22,8 @@ mod tests {
             include_str!("../proto/admin.proto"),
             include_str!("../proto/backup.proto"),
             include_str!("../proto/members.proto"),
+            include_str!("../proto/shards.proto"),
+            include_str!("../proto/layers.proto"),
         );
         let checksum = crc32c::crc32c(sources.as_bytes());
         let expected = format!("// Checksum of the .proto files: {checksum:08x}\n");

@@ -1,8 +1,7 @@
-//! Deliberate bugs in the layers above the Raft core, such as backups.
+//! Deliberate bugs in the layers above the Raft core, such as backups, relays and shards.
 //!
 //! [`Bug`](super::Bug) is exhaustive, so a new variant would break its callers. New bugs are listed
-//! here. To add one, add an entry at the end of the list below. The simulator does not run these
-//! layers, so only real processes can show their bugs.
+//! here. To add one, add an entry at the end of the list below.
 
 use std::fmt;
 
@@ -44,6 +43,37 @@ layer_bugs! {
     /// A backup copies the keys at different moments (in the node's backup service).
     BackupTorn = "backup-torn",
         "a backup copies the keys while writes change them: it holds values that never stood together";
+    /// A relay acknowledges entries in the name of its group (in `relay/`).
+    RelayAcksForOthers = "relay-acks-for-others",
+        "a relay acknowledges entries for the followers that it passes them on to, without their answers: what was \
+         committed is lost when the leader and the relays fail";
+    /// A shard keeps only the locks of writes after it has prepared (in `shard/machine.rs`).
+    LockReleasedEarly = "lock-released-early",
+        "a shard releases the locks of what a transaction has read as soon as it has prepared, before the decision: \
+         another transaction changes those keys in between, and no order of the two explains what they read";
+    /// Reads ignore locks (in `shard/machine.rs`).
+    ReadPassesPrepare = "read-passes-prepare",
+        "a read does not wait for a prepared write: it misses a transaction that is committed in another shard";
+    /// A leader answers a prepare before it is committed (in `shard/replica.rs`).
+    PrepareNotDurable = "prepare-not-durable",
+        "the leader of a shard votes for a transaction before the prepare is replicated: its successor knows \
+         nothing of it, and only the other shards commit";
+    /// A participant aborts without asking for the decision (in `shard/duties.rs`).
+    ShardAbortsAlone = "shard-aborts-alone",
+        "a shard that waits too long for a decision aborts the transaction by itself: the other shards commit it";
+    /// A group answers reads of keys that it has handed over (in `shard/machine.rs`).
+    MovedRangeServes = "moved-range-serves",
+        "a group continues to answer reads of keys that it has handed over: a node with an old map returns stale \
+         values";
+    /// A handover leaves the session table behind (in `shard/pieces.rs`).
+    SplitDropsSessions = "split-drops-sessions",
+        "a split or a move hands over the keys but not the session table: a retried command takes effect twice";
+    /// A handover does not wait for prepared transactions (in `shard/handover.rs`).
+    HandoverSkipsLocks = "handover-skips-locks",
+        "a split or a move does not wait for prepared transactions: their writes never reach the new group";
+    /// A handover does not send the keys that changed during the copy (in `shard/pieces.rs`).
+    HandoverMissesChanges = "handover-misses-changes",
+        "a split or a move forgets the keys that changed while it copied them: acknowledged writes are lost";
 }
 
 const _: () = assert!(

@@ -86,6 +86,9 @@ pub struct Config {
 pub struct Options {
     /// The address on which to serve `/metrics` and `/ready` over HTTP. Port 0 chooses a free port.
     pub listen_metrics: Option<SocketAddr>,
+    /// The number of shards with which a new cluster starts, or 0 for a single group. All nodes of
+    /// a cluster with shards need a number here, but only the first leader's counts.
+    pub shards: u32,
 }
 
 impl Config {

@@ -7,6 +7,7 @@
 use super::message::{Entry, Index, Message, NodeId, Position, Term};
 use super::quorum::{Change, Configuration};
 use crate::config::{Bug, Mark};
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The three timers of a node. The driver runs them. A timer that is set again before it fires
@@ -45,7 +46,7 @@ pub struct Proposal {
 }
 
 /// The metadata of a snapshot (§7). Its content stays with the driver.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Snapshot {
     /// The position of the last entry that the snapshot covers.
     pub last: Position,
@@ -116,7 +117,9 @@ pub enum Event {
 }
 
 /// The persistent state of a node apart from its log (§5, Figure 2: `currentTerm` and `votedFor`).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct HardState {
     /// The latest term this node has seen.
     pub term: Term,
@@ -129,7 +132,7 @@ pub struct HardState {
 /// Batches become durable in ticket order. Within a batch, the order is: hard state, reset,
 /// truncation, entries, compaction. After a crash, a prefix of these changes is on the disk. The
 /// prefix may end inside a batch whose ticket was not reported yet.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Batch {
     /// The sequence number of this batch: 1, 2, 3 … since the node started. The driver returns it
     /// in [`Event::Durable`]. The newest ticket covers all earlier ones.

@@ -6,6 +6,7 @@
 
 use super::quorum::Configuration;
 pub use super::quorum::NodeId;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::sync::Arc;
 
@@ -16,7 +17,9 @@ pub type Index = u64;
 
 /// The index and term of a log entry. By the Log Matching property (§5.3), a position identifies
 /// the whole log up to that entry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Position {
     /// The term of the entry at `index`. It is the first field, so that positions are ordered by
     /// the up-to-date rule of §5.4.1.
@@ -32,7 +35,7 @@ impl fmt::Display for Position {
 }
 
 /// The content of a log entry.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Payload {
     /// A no-op. A new leader appends one, because it can commit entries of earlier terms only
     /// together with an entry of its own term (§5.4.2, §8).
@@ -56,7 +59,7 @@ impl Payload {
 }
 
 /// One entry of the log.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Entry {
     /// The term of the leader that appended this entry.
     pub term: Term,
@@ -74,7 +77,7 @@ impl Entry {
 }
 
 /// A message from one node to another.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Message {
     /// The sender.
     pub from: NodeId,
@@ -87,7 +90,7 @@ pub struct Message {
 }
 
 /// The kinds of message.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Body {
     /// Asks whether the receiver would vote for the sender in `term`. The receiver's state does not
     /// change (thesis §9.6).
@@ -157,7 +160,7 @@ pub enum Body {
 
 /// Tells the leader where a follower's log conflicts, so that the leader can skip a whole term at
 /// once instead of one index at a time (§5.3, last paragraphs).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Hint {
     /// The term of the follower's entry at the rejected index; `None` if its log is too short.
     pub term: Option<Term>,

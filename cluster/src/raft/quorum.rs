@@ -6,6 +6,7 @@
 //! and every decision needs a majority of each. The old and the new voters can therefore never
 //! decide independently. Learners receive the log but never count towards a majority.
 
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use std::sync::Arc;
 pub type NodeId = u64;
 
 /// The members of a cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Configuration {
     /// The nodes whose votes and acknowledgements count.
     pub voters: BTreeSet<NodeId>,

@@ -10,6 +10,7 @@ use crate::values::exit::{Exit, Failure};
 pub(crate) use cluster::backup as backup_files;
 pub(crate) use cluster::bug::{Bug, Bugs};
 use cluster::node::{Config, NodeError, Options};
+use cluster::shard::SHARDS_MAX;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -36,6 +37,9 @@ pub struct Args {
     /// ID of the cluster; needed only to join a restored cluster [default: that of the data directory, or 1]
     #[arg(long, value_name = "ID")]
     pub cluster: Option<u64>,
+    /// Divide the keys of a new cluster into this many shards; every node needs the flag; `harness help scaling`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(SHARDS_MAX)))]
+    pub shards: Option<u32>,
     /// Address to listen on for other nodes; port 0 chooses a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub listen_peer: SocketAddr,
@@ -99,6 +103,7 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
 fn options(args: &Args) -> Options {
     let mut options = Options::default();
     options.listen_metrics = args.listen_metrics;
+    options.shards = args.shards.unwrap_or(0);
     options
 }
 
