@@ -84,6 +84,7 @@ use driver::{Driver, Shutdown, StatusCounters};
 use metrics::requests::RequestMetrics;
 use server::DriverHandle;
 use server::forward::Forwarder;
+use server::layers::FrameQueues;
 use transport::Transport;
 use transport::addresses::AddressBook;
 
@@ -240,7 +241,8 @@ pub async fn serve_with(
     };
     let forwarder = Forwarder::new(&config, addresses, admission);
     let _monitoring = server::monitoring::serve(&config, &driver_handle, &forwarder, monitoring);
-    let mut peers = server::serve_peers(driver_handle.clone(), listeners.peer);
+    let queues = FrameQueues::default();
+    let mut peers = server::serve_peers(driver_handle.clone(), queues, listeners.peer);
     let mut clients = server::serve_clients(driver_handle, forwarder, listeners.client);
     ready(&listening)?;
     let ended = |result| NodeError::Server(format!("{result:?}"));

@@ -12,6 +12,7 @@ mod backup;
 mod buffered;
 mod client;
 pub(super) mod forward;
+pub(super) mod layers;
 mod members;
 pub(super) mod monitoring;
 mod peer;
@@ -55,6 +56,7 @@ use crate::node::transport::addresses::AddressBook;
 use crate::proto::admin_server::AdminServer;
 use crate::proto::backup_server::BackupServer;
 use crate::proto::kv_server::KvServer;
+use crate::proto::layers_server::LayersServer;
 use crate::proto::members_server::MembersServer;
 use crate::proto::peer_server::PeerServer;
 use crate::proto::{Error, ListMembersResponse, Reason, Request, StatusResponse};
@@ -282,12 +284,15 @@ pub(super) fn serve_clients(
 /// Runs the service for the other nodes.
 pub(super) fn serve_peers(
     driver: DriverHandle,
+    queues: layers::FrameQueues,
     listener: TcpListener,
 ) -> JoinHandle<Result<(), tonic::transport::Error>> {
+    let layers = LayersServer::new(layers::LayersService { driver: driver.clone(), queues })
+        .max_decoding_message_size(PEER_MESSAGE_MAX);
     let service = PeerServer::new(peer::PeerService::new(driver))
         .max_decoding_message_size(PEER_MESSAGE_MAX)
         .max_encoding_message_size(PEER_MESSAGE_MAX);
-    spawn(Routes::Peers(service), listener)
+    spawn(Routes::Peers(service, layers), listener)
 }
 
 fn spawn(routes: Routes, listener: TcpListener) -> JoinHandle<Result<(), tonic::transport::Error>> {

@@ -12,11 +12,13 @@ use tonic::codegen::{BoxFuture, Service};
 
 use super::backup::BackupService;
 use super::client::ClientService;
+use super::layers::LayersService;
 use super::members::MembersService;
 use super::peer::PeerService;
 use crate::proto::admin_server::{self, AdminServer};
 use crate::proto::backup_server::{self, BackupServer};
 use crate::proto::kv_server::KvServer;
+use crate::proto::layers_server::{self, LayersServer};
 use crate::proto::members_server::{self, MembersServer};
 use crate::proto::peer_server::PeerServer;
 
@@ -31,8 +33,8 @@ pub(super) enum Routes {
         MembersServer<MembersService>,
         BackupServer<BackupService>,
     ),
-    /// The service for the other nodes.
-    Peers(PeerServer<PeerService>),
+    /// The services for the other nodes.
+    Peers(PeerServer<PeerService>, LayersServer<LayersService>),
 }
 
 /// Checks whether a path (`/package.Service/Method`) belongs to a service.
@@ -65,7 +67,8 @@ impl Service<Request<Body>> for Routes {
                 backup.call(request)
             }
             Routes::Clients(kv, ..) => kv.call(request),
-            Routes::Peers(peer) => peer.call(request),
+            Routes::Peers(_, layers) if is_for(layers_server::SERVICE_NAME, path) => layers.call(request),
+            Routes::Peers(peer, _) => peer.call(request),
         }
     }
 }

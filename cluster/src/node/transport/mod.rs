@@ -8,9 +8,11 @@
 //! that no longer responds. Without them, messages could be delayed by many seconds after a long
 //! partition, because TCP waits longer before each retransmission.
 //!
-//! `addresses` says where the other nodes are, and `wire` converts the messages.
+//! `addresses` says where the other nodes are, and `wire` converts the messages. `frames` carries
+//! the messages of relays and shards in the same way.
 
 pub(super) mod addresses;
+mod frames;
 pub(crate) mod wire;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -23,8 +25,8 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::Stream;
-use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Request as Call, Status};
 
 use crate::log::{info, warning};
 use crate::node::Addresses;
@@ -85,8 +87,37 @@ fn innermost(error: &dyn std::error::Error) -> String {
     error.to_string()
 }
 
+/// The type of the messages on a stream between two nodes.
+pub(crate) trait Streamed: Clone + Send + Unpin + 'static {
+    /// Returns the first message of every stream.
+    fn hello(cluster: u64, from: NodeId, to: NodeId, identity: u64) -> Self;
+
+    /// Shows the message to the [`tap`].
+    fn tap(&self, step: Step);
+
+    /// Sends the messages until the stream ends.
+    fn stream(
+        channel: Channel,
+        call: Call<QueueStream<Self>>,
+    ) -> impl Future<Output = Result<(), Status>> + Send;
+}
+
+impl Streamed for Envelope {
+    fn hello(cluster: u64, from: NodeId, to: NodeId, identity: u64) -> Envelope {
+        Envelope { identity, ..wire::encode_notice(cluster, from, to, NoticeKind::Hello) }
+    }
+
+    fn tap(&self, step: Step) {
+        tap::envelope(step, self);
+    }
+
+    async fn stream(channel: Channel, call: Call<QueueStream<Envelope>>) -> Result<(), Status> {
+        PeerClient::new(channel).raft(call).await.map(drop)
+    }
+}
+
 /// The queues and connections to the other nodes.
-pub(crate) struct Transport {
+pub(crate) struct Transport<M = Envelope> {
     id: NodeId,
     cluster: u64,
     admission: Admission,
@@ -95,32 +126,63 @@ pub(crate) struct Transport {
     addresses: AddressBook,
     /// The shortest election timeout.
     election: Duration,
-    links: BTreeMap<NodeId, Link>,
+    links: BTreeMap<NodeId, Link<M>>,
     // Dropping the set aborts its tasks.
     tasks: JoinSet<()>,
 }
 
-struct Link {
+struct Link<M> {
     address: SocketAddr,
-    queue: Queue,
+    queue: Queue<M>,
     task: AbortHandle,
     /// When to disconnect if no further message is sent. `None` for members.
     until: Option<Instant>,
 }
 
-impl Transport {
+impl<M: Streamed> Transport<M> {
     /// Creates the transport without connections.
     pub(crate) fn new(
         config: &Config,
         admission: Admission,
         own: Addresses,
         addresses: AddressBook,
-    ) -> Transport {
+    ) -> Transport<M> {
         let Config { id, cluster, election, .. } = *config;
         let (links, tasks) = (BTreeMap::new(), JoinSet::new());
         Transport { id, cluster, admission, own, addresses, election, links, tasks }
     }
 
+    /// Disconnects from non-members after [`LINGER`] without a message to them.
+    pub(crate) fn disconnect_idle(&mut self, now: Instant) {
+        self.links.retain(|_, link| {
+            let keep = link.until.is_none_or(|until| now < until);
+            if !keep {
+                link.task.abort();
+            }
+            keep
+        });
+    }
+
+    /// Returns the link to `to` at this address. Connects if necessary.
+    fn link(&mut self, to: NodeId, address: SocketAddr) -> &mut Link<M> {
+        if let Some(old) = self.links.get(&to)
+            && old.address != address
+        {
+            old.task.abort();
+            self.links.remove(&to);
+        }
+        self.links.entry(to).or_insert_with(|| {
+            let queue = Queue::new();
+            let hello = (to, M::hello(self.cluster, self.id, to, self.admission.identities().own()));
+            let (own, admission) = (self.own, self.admission.clone());
+            let work = keep_connected(address, own, admission, hello, queue.clone(), self.election);
+            let task = self.tasks.spawn(work);
+            Link { address, queue, task, until: None }
+        })
+    }
+}
+
+impl Transport {
     /// Connects to the members of a new configuration. Connections to non-members are closed after
     /// [`LINGER`].
     pub(crate) fn set_configuration(&mut self, configuration: &Configuration) {
@@ -138,36 +200,6 @@ impl Transport {
                 self.send_notice(member, NoticeKind::Hello);
             }
         }
-    }
-
-    /// Disconnects from non-members after [`LINGER`] without a message to them.
-    pub(crate) fn disconnect_idle(&mut self, now: Instant) {
-        self.links.retain(|_, link| {
-            let keep = link.until.is_none_or(|until| now < until);
-            if !keep {
-                link.task.abort();
-            }
-            keep
-        });
-    }
-
-    /// Returns the link to `to` at this address. Connects if necessary.
-    fn link(&mut self, to: NodeId, address: SocketAddr) -> &mut Link {
-        if let Some(old) = self.links.get(&to)
-            && old.address != address
-        {
-            old.task.abort();
-            self.links.remove(&to);
-        }
-        self.links.entry(to).or_insert_with(|| {
-            let queue = Queue::default();
-            let hello = wire::encode_notice(self.cluster, self.id, to, NoticeKind::Hello);
-            let hello = Envelope { identity: self.admission.identities().own(), ..hello };
-            let (own, admission) = (self.own, self.admission.clone());
-            let work = keep_connected(address, own, admission, hello, queue.clone(), self.election);
-            let task = self.tasks.spawn(work);
-            Link { address, queue, task, until: None }
-        })
     }
 
     /// Sends a message, or drops it if the queue is full. A non-member gets messages too if its
@@ -207,15 +239,14 @@ fn weight(message: &Message) -> usize {
     }
 }
 
-async fn keep_connected(
+async fn keep_connected<M: Streamed>(
     address: SocketAddr,
     own: Addresses,
     admission: Admission,
-    hello: Envelope,
-    queue: Queue,
+    (peer, hello): (NodeId, M),
+    queue: Queue<M>,
     election: Duration,
 ) {
-    let peer = hello.to;
     let dialable = (!own.peer.ip().is_unspecified()).then_some((PEER_ADDRESS, own.peer));
     let mut pause = RECONNECT_PAUSE.0;
     // A restarted node should hear from the leader before its election timeout ends.
@@ -226,7 +257,6 @@ async fn keep_connected(
         let connected = timeout(election * 2, connect(address)).await;
         let ended = match connected.unwrap_or_else(|_| Err(TOO_SLOW.to_owned())) {
             Ok(channel) => {
-                let mut client = PeerClient::new(channel);
                 if !was_refused {
                     info!("connected to node {peer}");
                 }
@@ -236,10 +266,10 @@ async fn keep_connected(
                         call.metadata_mut().insert(key, address);
                     }
                 }
-                let answer = client.raft(call).await;
+                let answer = M::stream(channel, call).await;
                 was_refused = answer.as_ref().is_err_and(|s| s.code() == Code::FailedPrecondition);
                 match answer {
-                    Ok(_) => "it ended the stream".to_owned(),
+                    Ok(()) => "it ended the stream".to_owned(),
                     Err(status) if was_refused => status.message().to_owned(),
                     Err(status) => innermost(&status),
                 }
@@ -257,33 +287,37 @@ async fn keep_connected(
 }
 
 /// A peer's send queue.
-#[derive(Clone, Default)]
-struct Queue {
-    inner: Arc<Mutex<QueueState>>,
+#[derive(Clone)]
+struct Queue<M> {
+    inner: Arc<Mutex<QueueState<M>>>,
 }
 
-#[derive(Default)]
-struct QueueState {
-    messages: VecDeque<(usize, Envelope)>,
+struct QueueState<M> {
+    messages: VecDeque<(usize, M)>,
     bytes: usize,
     /// The ID of the newest stream. Only this stream takes messages from the queue.
     stream: u64,
     waker: Option<Waker>,
 }
 
-impl Queue {
-    fn waiting(&self) -> MutexGuard<'_, QueueState> {
+impl<M: Streamed> Queue<M> {
+    fn new() -> Queue<M> {
+        let state = QueueState { messages: VecDeque::new(), bytes: 0, stream: 0, waker: None };
+        Queue { inner: Arc::new(Mutex::new(state)) }
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, QueueState<M>> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn push(&self, weight: usize, envelope: Envelope) {
-        tap::envelope(Step::Sent, &envelope);
+    fn push(&self, weight: usize, message: M) {
+        message.tap(Step::Sent);
         let mut waiting = self.waiting();
-        waiting.messages.push_back((weight, envelope));
+        waiting.messages.push_back((weight, message));
         waiting.bytes += weight;
         while waiting.messages.len() > QUEUE_MESSAGES || waiting.bytes > QUEUE_BYTES {
             let Some((weight, oldest)) = waiting.messages.pop_front() else { break };
-            tap::envelope(Step::Dropped, &oldest);
+            oldest.tap(Step::Dropped);
             waiting.bytes -= weight;
         }
         if let Some(waker) = waiting.waker.take() {
@@ -292,7 +326,7 @@ impl Queue {
     }
 
     /// Starts a new stream that sends `hello` first, and ends the previous one.
-    fn stream(&self, hello: Envelope) -> QueueStream {
+    fn stream(&self, hello: M) -> QueueStream<M> {
         let mut waiting = self.waiting();
         waiting.stream += 1;
         if let Some(waker) = waiting.waker.take() {
@@ -302,16 +336,17 @@ impl Queue {
     }
 }
 
-struct QueueStream {
-    queue: Queue,
-    hello: Option<Envelope>,
+/// The messages of one connection.
+pub(crate) struct QueueStream<M> {
+    queue: Queue<M>,
+    hello: Option<M>,
     number: u64,
 }
 
-impl Stream for QueueStream {
-    type Item = Envelope;
+impl<M: Streamed> Stream for QueueStream<M> {
+    type Item = M;
 
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Envelope>> {
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<M>> {
         if let Some(hello) = self.hello.take() {
             return Poll::Ready(Some(hello));
         }
@@ -319,9 +354,9 @@ impl Stream for QueueStream {
         if waiting.stream != self.number {
             return Poll::Ready(None);
         }
-        if let Some((weight, envelope)) = waiting.messages.pop_front() {
+        if let Some((weight, message)) = waiting.messages.pop_front() {
             waiting.bytes -= weight;
-            return Poll::Ready(Some(envelope));
+            return Poll::Ready(Some(message));
         }
         waiting.waker = Some(context.waker().clone());
         Poll::Pending
@@ -340,7 +375,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_queue_drops_the_oldest_and_a_new_stream_ends_the_old_one() {
-        let queue = Queue::default();
+        let queue = Queue::new();
         let mut old = queue.stream(envelope(1111));
         for term in 0..QUEUE_MESSAGES as u64 + 5 {
             queue.push(1, envelope(term));
