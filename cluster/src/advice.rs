@@ -14,6 +14,10 @@ pub(crate) const REPLACE_THIS: &str = "replace this node with \
 pub(crate) const SAVE_WRITES: &str = "copy out what clients wrote to it with \
     `harness client --nodes ADDRESS list`, and start it with an empty data directory";
 
+/// For a node that has run without `--shards` in a cluster with shards.
+pub(crate) const REJOIN_WITH_SHARDS: &str = "replace this node with \
+    `harness client members replace ID NEW_ID`, and start the new one with `--shards`";
+
 /// For a full disk.
 pub(crate) const MAKE_SPACE: &str = "Free some space, but delete nothing in the data directory. If \
     this node leads, `harness client transfer` lets another one accept writes";

@@ -22,8 +22,14 @@ use crate::wal::{Directory, is_segment};
 /// Returns an error if the directory is in use, damaged or not that of node `id`, or if the file exists
 /// or cannot be written.
 pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupError> {
-    let mut names = std::fs::read_dir(data).map_err(BackupError::io("read", data))?.flatten();
-    if !names.any(|entry| is_segment(&entry.file_name().to_string_lossy())) {
+    let entries = std::fs::read_dir(data).map_err(BackupError::io("read", data))?.flatten();
+    let names: Vec<String> =
+        entries.map(|entry| entry.file_name().to_string_lossy().into()).collect();
+    if names.iter().any(|name| crate::node::is_shard_file(name)) {
+        let message = format!("{} holds shards, and a backup cannot hold them", data.display());
+        return Err(BackupError::Refused(message));
+    }
+    if !names.iter().any(|name| is_segment(name)) {
         let message = format!("{} is not the data directory of a node", data.display());
         return Err(BackupError::Refused(message));
     }

@@ -65,13 +65,13 @@ layer_bugs! {
     MovedRangeServes = "moved-range-serves",
         "a group continues to answer reads of keys that it has handed over: a node with an old map returns stale \
          values";
-    /// A handover leaves the session table behind (in `shard/pieces.rs`).
+    /// A handover leaves the session table behind (in `shard/handover.rs`).
     SplitDropsSessions = "split-drops-sessions",
         "a split or a move hands over the keys but not the session table: a retried command takes effect twice";
     /// A handover does not wait for prepared transactions (in `shard/handover.rs`).
     HandoverSkipsLocks = "handover-skips-locks",
         "a split or a move does not wait for prepared transactions: their writes never reach the new group";
-    /// A handover does not send the keys that changed during the copy (in `shard/pieces.rs`).
+    /// A handover does not send the keys that changed during the copy (in `shard/handover.rs`).
     HandoverMissesChanges = "handover-misses-changes",
         "a split or a move forgets the keys that changed while it copied them: acknowledged writes are lost";
 }

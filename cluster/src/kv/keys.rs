@@ -8,6 +8,7 @@
 
 use bytes::Bytes;
 use imbl::OrdMap;
+use serde::{Deserialize, Serialize};
 
 use super::leases::Leases;
 use super::recent::RecentChanges;
@@ -15,7 +16,7 @@ use crate::encoding::{put_field, put_numbers, take_field, take_number};
 use crate::raft::Index;
 
 /// The value of a key, with its revisions and its lease.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct StoredValue {
     /// The value.
     pub value: Bytes,

@@ -21,6 +21,7 @@
 //! | `sessions` | the answers to earlier commands, for retries |
 //! | `export`, `digest` | snapshots and digests of the state |
 //! | `backup` | the state after a restore from a backup |
+//! | `values` | transactions on a bare map, for shards |
 
 mod backup;
 mod command;
@@ -37,6 +38,7 @@ pub mod sessions;
 #[cfg(test)]
 mod tests;
 mod transaction;
+pub(crate) mod values;
 
 use std::sync::Arc;
 

@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::keys::{Keys, StoredValue};
 use crate::encoding::{put_field, put_length, take_field, take_length};
@@ -10,10 +11,10 @@ use crate::encoding::{put_field, put_length, take_field, take_length};
 /// The maximum number of keys in the result of a range.
 pub const RANGE_KEYS_MAX: usize = 4096;
 /// The soft size limit of a result, in bytes. No keys are added once it is reached.
-const RANGE_BYTES: usize = 1 << 20;
+pub(super) const RANGE_BYTES: usize = 1 << 20;
 
 /// The keys from `start` up to, but not including, `end`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct KeyRange {
     /// The first key.
     pub start: Bytes,
@@ -36,7 +37,7 @@ impl KeyRange {
 }
 
 /// A request for the keys and values in a range.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RangeRead {
     /// The range to read.
     pub range: KeyRange,
@@ -45,7 +46,7 @@ pub struct RangeRead {
 }
 
 /// The keys and values in a range.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RangeResult {
     /// The keys and values, in key order.
     pub entries: Vec<(Bytes, StoredValue)>,

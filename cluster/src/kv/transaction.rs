@@ -9,6 +9,7 @@
 //! ```
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::keys::StoredValue;
 use super::range::{RangeRead, RangeResult};
@@ -18,7 +19,7 @@ use crate::encoding::{
 use crate::raft::Index;
 
 /// Operations on several keys that take effect atomically.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transaction {
     /// The conditions.
     pub conditions: Vec<Condition>,
@@ -29,7 +30,7 @@ pub struct Transaction {
 }
 
 /// A condition on one key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Condition {
     /// The key.
     pub key: Bytes,
@@ -38,7 +39,7 @@ pub struct Condition {
 }
 
 /// The predicate that a condition applies to its key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Test {
     /// The key has this value.
     Value(Bytes),
@@ -51,7 +52,7 @@ pub enum Test {
 }
 
 /// An operation of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Operation {
     /// Reads a key.
     Read(Bytes),
@@ -78,7 +79,7 @@ pub enum Operation {
 }
 
 /// The result of a transaction.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct TransactionResult {
     /// The index of the transaction's log entry. For a transaction without a log entry, the index
     /// of the last applied entry.
@@ -90,7 +91,7 @@ pub struct TransactionResult {
 }
 
 /// The result of one operation of a transaction.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum OperationResult {
     /// The value of a key, if it exists.
     Value(Option<StoredValue>),
@@ -102,7 +103,7 @@ pub enum OperationResult {
 
 impl OperationResult {
     /// Returns an upper bound for the encoded size in bytes.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         let size = |key: &[u8], stored: &StoredValue| 64 + key.len() + stored.value.len();
         match self {
             OperationResult::Value(stored) => {
@@ -118,7 +119,7 @@ impl OperationResult {
 
 impl TransactionResult {
     /// Returns an upper bound for the encoded size in bytes.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.results.iter().map(OperationResult::size).sum()
     }
 }

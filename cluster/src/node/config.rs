@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::NodeError;
 use crate::bug::Bugs;
 use crate::raft::{Lease, NodeId};
+use crate::shard::SHARDS_MAX;
 use crate::wal::SEGMENT_MIN;
 
 /// The maximum size of a request in bytes. Larger requests are rejected by the transport, without a
@@ -89,6 +90,16 @@ pub struct Options {
     /// The number of shards with which a new cluster starts, or 0 for a single group. All nodes of
     /// a cluster with shards need a number here, but only the first leader's counts.
     pub shards: u32,
+}
+
+impl Options {
+    /// Rejects invalid settings.
+    pub(super) fn validate(&self) -> Result<(), NodeError> {
+        if self.shards > SHARDS_MAX {
+            return Err(NodeError::Config(format!("a cluster has at most {SHARDS_MAX} shards")));
+        }
+        Ok(())
+    }
 }
 
 impl Config {

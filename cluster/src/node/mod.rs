@@ -21,6 +21,7 @@
 //! 6. `config`, `process`, `data_directory` and [`serve_with`]: how a node starts.
 //! 7. `metrics`: what a node reports to Prometheus.
 //! 8. `restored`: the data directories that a restore from a backup writes.
+//! 9. `shards`: a second driver for the shards, on a node that has them.
 //!
 //! Invariants:
 //!
@@ -41,6 +42,7 @@ mod reply;
 mod restored;
 mod results;
 mod server;
+mod shards;
 pub mod tap;
 #[cfg(test)]
 mod tests;
@@ -54,6 +56,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tokio::net::TcpListener;
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub use config::{Config, DEADLINE_MAX, Options, REQUEST_MAX};
@@ -62,6 +65,7 @@ pub use process::{Addresses, run, run_with};
 use crate::advice::{self, REPLACE_THIS};
 pub(crate) use admission::founders::RESTORED_CLUSTERS;
 pub(crate) use restored::{Remains, found};
+pub(crate) use shards::storage::is_shard_file;
 pub(crate) use transport::{connect, wire};
 
 use crate::bug_counters::BugCounters;
@@ -85,6 +89,7 @@ use metrics::requests::RequestMetrics;
 use server::DriverHandle;
 use server::forward::Forwarder;
 use server::layers::FrameQueues;
+use shards::Shards;
 use transport::Transport;
 use transport::addresses::AddressBook;
 
@@ -196,17 +201,19 @@ pub async fn serve_with(
     ready: impl FnOnce(&Listening) -> io::Result<()>,
     stop: impl Future<Output = ()>,
 ) -> Result<(), NodeError> {
+    options.validate()?;
     let config = data_directory::settle_settings(config, &*disk)?;
     let (listening, monitoring, metrics) = listeners.complete(&options).await?;
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, config.bugs);
     let DataDirectory { identities, founders, wal, recovered, store } =
         DataDirectory::open(&config, &disk, &files)?;
+    let (map_link, shards) = Shards::open(&config, &options, &recovered, &disk)?.unzip();
     let admission = Admission::new(&config, disk, identities, &founders);
     let bug_counters = config.marks.as_deref().map(BugCounters::open).transpose()?;
     let own = Addresses { peer: listening.peer, client: listening.client };
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());
-    let (driver_handle, inputs, term) =
+    let (mut driver_handle, inputs, term) =
         DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone(), metrics);
     let first = first_configuration(&config, &founders, own.peer);
     let raft = Raft::new(raft_settings(&config, first), recovered);
@@ -238,23 +245,38 @@ pub async fn serve_with(
         counters: StatusCounters::default(),
         watches: Watches::default(),
         leases: LeaseClock::new(),
+        shards: map_link,
     };
+    let mut queues = FrameQueues::default();
+    let mut tasks = JoinSet::new();
+    if let Some(shards) = shards {
+        queues.shards = Some(shards.handle.frames.clone());
+        driver_handle.shards = Some(shards.handle.clone());
+        let transport = Transport::new(&config, admission.clone(), own, addresses.clone());
+        tasks.spawn(shards.run(config.clone(), transport, driver_handle.requests.clone()));
+    }
     let forwarder = Forwarder::new(&config, addresses, admission);
     let _monitoring = server::monitoring::serve(&config, &driver_handle, &forwarder, monitoring);
-    let queues = FrameQueues::default();
-    let mut peers = server::serve_peers(driver_handle.clone(), queues, listeners.peer);
-    let mut clients = server::serve_clients(driver_handle, forwarder, listeners.client);
+    tasks.spawn(server::serve_peers(driver_handle.clone(), queues, listeners.peer));
+    tasks.spawn(server::serve_clients(driver_handle, forwarder, listeners.client));
     ready(&listening)?;
-    let ended = |result| NodeError::Server(format!("{result:?}"));
+    run_beside(driver.run(inputs, stop), tasks).await
+}
+
+/// Runs the driver until it stops, or until one of the other tasks of the node fails.
+async fn run_beside(
+    driver: impl Future<Output = Result<(), NodeError>>,
+    mut tasks: JoinSet<NodeError>,
+) -> Result<(), NodeError> {
     let result = tokio::select! {
-        result = driver.run(inputs, stop) => result,
-        result = &mut peers => Err(ended(result)),
-        result = &mut clients => Err(ended(result)),
+        result = driver => result,
+        Some(ended) = tasks.join_next() => {
+            Err(ended.unwrap_or_else(|panic| NodeError::Server(panic.to_string())))
+        }
     };
     // The driver has answered all requests and closed the log. Leave time to send the answers.
     tokio::time::sleep(CLOSE_DELAY).await;
-    peers.abort();
-    clients.abort();
+    tasks.shutdown().await;
     result
 }
 

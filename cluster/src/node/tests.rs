@@ -274,7 +274,7 @@ async fn a_write_beyond_the_bound_is_refused_at_once_and_definitely() {
     let mut client = node.client().await;
     retry_until_leader(&mut client, write("k")).await;
     disk.stall(true);
-    let mut calls = tokio::task::JoinSet::new();
+    let mut calls = JoinSet::new();
     let clients = [node.client().await, node.client().await, node.client().await, client];
     for number in 0..PENDING_MAX + 2000 {
         let mut client = clients[number % clients.len()].clone();

@@ -77,6 +77,11 @@ impl Raft {
         self.log.between(index, self.applied)
     }
 
+    /// Returns the entries that are not applied yet, committed or not.
+    pub(crate) fn unapplied(&self) -> &[super::Entry] {
+        self.log.between(self.applied, self.log.last().index)
+    }
+
     /// Returns the configuration in effect: the latest one in the log, committed or not.
     pub fn configuration(&self) -> &Configuration {
         self.membership.newest().1

@@ -23,6 +23,7 @@
 //! | `steps` | the lines of the log about elections, truncations and members |
 //! | `status`, `hard_states`, `state` | the answers to `Status` and `ReadState` |
 //! | `members` | the answer to `Members.List` |
+//! | `shards` | the map of the shards, on a node that has them |
 
 pub(super) mod backups;
 mod clock;
@@ -32,6 +33,7 @@ pub(super) mod members;
 mod notices;
 pub(super) mod pending;
 pub(super) mod responder;
+pub(super) mod shards;
 pub(super) mod snapshots;
 pub(super) mod state;
 mod status;
@@ -143,6 +145,7 @@ pub(crate) struct Driver {
     pub(crate) counters: StatusCounters,
     pub(crate) watches: Watches,
     pub(crate) leases: LeaseClock,
+    pub(crate) shards: Option<shards::MapLink>,
 }
 
 impl Driver {
@@ -268,7 +271,7 @@ impl Driver {
         self.update_watches(now);
         self.update_backups();
         self.take_snapshot_if_due();
-        Ok(())
+        self.publish_map()
     }
 
     /// Logs when the disk becomes full, and when space is available again.
@@ -304,7 +307,8 @@ impl Driver {
         let (mut reads, mut by_lease, mut proposals) = (Vec::new(), Vec::new(), Vec::new());
         for mut request in requests.drain(..) {
             let term = self.raft.term();
-            if let Some(error) = self.refusal(&request.kind) {
+            let refusal = self.refusal(&request.kind);
+            if let Some(error) = refusal.or_else(|| self.refusal_for_shards(&request.kind)) {
                 request.reply.send(Reply::error(term, error));
                 continue;
             }

@@ -21,6 +21,7 @@ use crate::bug::LayerBug;
 use crate::kv::Store;
 use crate::node::driver::backups::{BackupInput, CopyRequest, Feed, StateCopy, other_cluster};
 use crate::node::reply::{STOPPING, not_applied};
+use crate::node::shards::requests::unsupported;
 use crate::node::transport::wire;
 use crate::proto::backup_response::Part;
 use crate::proto::backup_server::Backup;
@@ -89,6 +90,9 @@ impl BackupService {
 
     /// Sends all responses of a call, except for an error.
     async fn serve(&self, request: BackupRequest, responses: &Responses) -> Result<(), Error> {
+        if self.driver.shards.is_some() {
+            return Err(unsupported("backups"));
+        }
         let BackupRequest { deadline_ms, follow, resume } = request;
         let (deadline, feed) = (super::deadline(deadline_ms), Feed::default());
         if let Some(resume) = resume {

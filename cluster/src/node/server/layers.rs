@@ -32,7 +32,8 @@ impl Layers for LayersService {
     async fn frames(&self, call: Call<Streaming<Frame>>) -> Result<Answer<Closed>, Status> {
         let (metadata, _, mut stream) = call.into_parts();
         let greeting = self.driver.admit(&metadata).await?;
-        let greeting = greeting.ok_or_else(|| Status::invalid_argument("the call has no greeting"))?;
+        let greeting =
+            greeting.ok_or_else(|| Status::invalid_argument("the call has no greeting"))?;
         let admission = &self.driver.admission;
         while let Some(Frame { cluster, from, to, identity, content }) = stream.message().await? {
             if (cluster, from, to) != (self.driver.cluster, greeting.from, self.driver.id) {

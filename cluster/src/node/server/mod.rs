@@ -19,6 +19,7 @@ mod peer;
 mod readiness;
 mod routes;
 pub(super) mod session;
+mod shards;
 mod snapshot;
 mod validate;
 mod watch;
@@ -29,7 +30,6 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 use tokio::sync::{Mutex, Semaphore, mpsc, oneshot};
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_stream::StreamExt;
 use tonic::Status;
@@ -38,6 +38,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use crate::bug::Bugs;
+use crate::node::NodeError;
 use crate::node::admission::Admission;
 use crate::node::admission::greeting::Greeting;
 use crate::node::config::{Config, DEADLINE_MAX, REQUEST_MAX};
@@ -52,6 +53,8 @@ use crate::node::notices::Notice;
 use crate::node::reply::{
     PendingRequest, Reply, ReplyTo, RequestKind, STOPPING, not_applied, unknown_outcome,
 };
+use crate::node::shards::ShardsHandle;
+use crate::node::shards::requests::is_for_shards;
 use crate::node::transport::addresses::AddressBook;
 use crate::proto::admin_server::AdminServer;
 use crate::proto::backup_server::BackupServer;
@@ -59,6 +62,7 @@ use crate::proto::kv_server::KvServer;
 use crate::proto::layers_server::LayersServer;
 use crate::proto::members_server::MembersServer;
 use crate::proto::peer_server::PeerServer;
+use crate::proto::shards_server::ShardsServer;
 use crate::proto::{Error, ListMembersResponse, Reason, Request, StatusResponse};
 use crate::raft::{Message, NodeId};
 use crate::snapshot::SnapshotFiles;
@@ -105,7 +109,7 @@ pub(super) struct DriverHandle {
     addresses: AddressBook,
     term: Arc<AtomicU64>,
     messages: mpsc::Sender<Message>,
-    requests: mpsc::Sender<PendingRequest>,
+    pub(super) requests: mpsc::Sender<PendingRequest>,
     status: mpsc::Sender<oneshot::Sender<StatusResponse>>,
     members: mpsc::Sender<oneshot::Sender<ListMembersResponse>>,
     samples: mpsc::Sender<oneshot::Sender<Sample>>,
@@ -129,6 +133,7 @@ pub(super) struct DriverHandle {
     watch_permits: Arc<Semaphore>,
     backups: mpsc::Sender<BackupInput>,
     bugs: Bugs,
+    pub(super) shards: Option<ShardsHandle>,
 }
 
 impl DriverHandle {
@@ -177,6 +182,7 @@ impl DriverHandle {
             watch_permits: Arc::new(Semaphore::new(watch::WATCHES_MAX)),
             backups: backup_sender,
             bugs: config.bugs,
+            shards: None,
         };
         (
             driver,
@@ -215,10 +221,25 @@ impl DriverHandle {
         self.submit(RequestKind::open_session(), deadline).await
     }
 
-    async fn submit(&self, kind: RequestKind, deadline: Instant) -> Reply {
+    /// Returns the queue that takes a client's request: the driver's, or that of the shards.
+    fn queue_for(&self, kind: &RequestKind) -> &mpsc::Sender<PendingRequest> {
+        let shards = self.shards.as_ref().filter(|_| is_for_shards(kind));
+        shards.map_or(&self.requests, |shards| &shards.requests)
+    }
+
+    fn submit(&self, kind: RequestKind, deadline: Instant) -> impl Future<Output = Reply> {
+        self.submit_to(self.queue_for(&kind), kind, deadline)
+    }
+
+    async fn submit_to(
+        &self,
+        queue: &mpsc::Sender<PendingRequest>,
+        kind: RequestKind,
+        deadline: Instant,
+    ) -> Reply {
         let (reply, answer) = oneshot::channel();
         let request = PendingRequest { kind, deadline, reply: ReplyTo::Call(reply) };
-        match self.requests.try_send(request) {
+        match queue.try_send(request) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => {
                 let message = "too many requests are waiting";
@@ -273,12 +294,13 @@ pub(super) fn serve_clients(
     driver: DriverHandle,
     forwarder: Forwarder,
     listener: TcpListener,
-) -> JoinHandle<Result<(), tonic::transport::Error>> {
+) -> impl Future<Output = NodeError> {
     let members = MembersServer::new(members::MembersService { driver: driver.clone() });
     let backup = BackupServer::new(backup::BackupService::new(driver.clone(), forwarder.clone()));
+    let shards = ShardsServer::new(shards::ShardsService { driver: driver.clone() });
     let service = client::ClientService::new(driver, forwarder);
     let kv = KvServer::new(service.clone()).max_decoding_message_size(REQUEST_MAX);
-    spawn(Routes::Clients(kv, AdminServer::new(service), members, backup), listener)
+    serve(Routes::Clients(kv, AdminServer::new(service), members, backup, shards), listener)
 }
 
 /// Runs the service for the other nodes.
@@ -286,16 +308,17 @@ pub(super) fn serve_peers(
     driver: DriverHandle,
     queues: layers::FrameQueues,
     listener: TcpListener,
-) -> JoinHandle<Result<(), tonic::transport::Error>> {
+) -> impl Future<Output = NodeError> {
     let layers = LayersServer::new(layers::LayersService { driver: driver.clone(), queues })
         .max_decoding_message_size(PEER_MESSAGE_MAX);
     let service = PeerServer::new(peer::PeerService::new(driver))
         .max_decoding_message_size(PEER_MESSAGE_MAX)
         .max_encoding_message_size(PEER_MESSAGE_MAX);
-    spawn(Routes::Peers(service, layers), listener)
+    serve(Routes::Peers(service, layers), listener)
 }
 
-fn spawn(routes: Routes, listener: TcpListener) -> JoinHandle<Result<(), tonic::transport::Error>> {
+/// Serves a port. Returns only if the server fails.
+async fn serve(routes: Routes, listener: TcpListener) -> NodeError {
     let incoming = TcpIncoming::from(listener)
         .with_nodelay(Some(true))
         .map(|accepted| accepted.map(BufferedConnection::new));
@@ -307,5 +330,5 @@ fn spawn(routes: Routes, listener: TcpListener) -> JoinHandle<Result<(), tonic::
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .http2_max_pending_accept_reset_streams(Some(RESETS_MAX))
         .http2_max_local_error_reset_streams(Some(RESETS_MAX));
-    tokio::spawn(server.serve_with_incoming(routes, incoming))
+    NodeError::Server(format!("{:?}", server.serve_with_incoming(routes, incoming).await))
 }

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::DriverHandle;
 use super::forward::Forwarder;
 use crate::node::reply::STOPPING;
+use crate::node::shards::requests::READ_INDEX_KEY;
 use crate::proto::{Range, Request, StatusResponse, request, response};
 use crate::raft::Index;
 
@@ -62,8 +63,8 @@ async fn read_index(
     forwarder: &Forwarder,
     deadline: Instant,
 ) -> Result<Index, String> {
-    // The answer for a range names its index. This range can hold only the key of one zero byte.
-    let (start, end) = (Bytes::from_static(&[0]), Bytes::from_static(&[0, 0]));
+    // The answer for a range names its index. This range is empty.
+    let [start, end] = [READ_INDEX_KEY; 2].map(Bytes::from_static);
     let operation = request::Operation::Range(Range { start, end, ..Range::default() });
     let request = Request { operation: Some(operation), ..Request::default() };
     let reply = driver.execute(request.clone(), deadline).await;

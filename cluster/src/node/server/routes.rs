@@ -15,12 +15,14 @@ use super::client::ClientService;
 use super::layers::LayersService;
 use super::members::MembersService;
 use super::peer::PeerService;
+use super::shards::ShardsService;
 use crate::proto::admin_server::{self, AdminServer};
 use crate::proto::backup_server::{self, BackupServer};
 use crate::proto::kv_server::KvServer;
 use crate::proto::layers_server::{self, LayersServer};
 use crate::proto::members_server::{self, MembersServer};
 use crate::proto::peer_server::PeerServer;
+use crate::proto::shards_server::{self, ShardsServer};
 
 /// The services of a port. Both ports use this one type, because the whole HTTP server is compiled
 /// again for each type of service.
@@ -32,6 +34,7 @@ pub(super) enum Routes {
         AdminServer<ClientService>,
         MembersServer<MembersService>,
         BackupServer<BackupService>,
+        ShardsServer<ShardsService>,
     ),
     /// The services for the other nodes.
     Peers(PeerServer<PeerService>, LayersServer<LayersService>),
@@ -60,14 +63,19 @@ impl Service<Request<Body>> for Routes {
             Routes::Clients(_, admin, ..) if is_for(admin_server::SERVICE_NAME, path) => {
                 admin.call(request)
             }
-            Routes::Clients(_, _, members, _) if is_for(members_server::SERVICE_NAME, path) => {
+            Routes::Clients(_, _, members, ..) if is_for(members_server::SERVICE_NAME, path) => {
                 members.call(request)
             }
-            Routes::Clients(.., backup) if is_for(backup_server::SERVICE_NAME, path) => {
+            Routes::Clients(.., backup, _) if is_for(backup_server::SERVICE_NAME, path) => {
                 backup.call(request)
             }
+            Routes::Clients(.., shards) if is_for(shards_server::SERVICE_NAME, path) => {
+                shards.call(request)
+            }
             Routes::Clients(kv, ..) => kv.call(request),
-            Routes::Peers(_, layers) if is_for(layers_server::SERVICE_NAME, path) => layers.call(request),
+            Routes::Peers(_, layers) if is_for(layers_server::SERVICE_NAME, path) => {
+                layers.call(request)
+            }
             Routes::Peers(peer, _) => peer.call(request),
         }
     }

@@ -219,8 +219,9 @@ async fn start_call(
     };
     match checked {
         Ok(kind) => {
+            let queue = outbox.driver.queue_for(&kind);
             let request = PendingRequest { kind, deadline, reply: ReplyTo::Stream(call) };
-            if let Err(refused) = outbox.driver.requests.send(request).await {
+            if let Err(refused) = queue.send(request).await {
                 refused.0.reply.send(outbox.driver.refuse(not_applied(Reason::Stopping, STOPPING)));
             }
         }

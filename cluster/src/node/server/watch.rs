@@ -18,6 +18,7 @@ use crate::kv::{ChangeBatch, KeyRange, TooOld};
 use crate::node::driver::watches::{NextChanges, PROGRESS_MAX};
 use crate::node::reply::{STOPPING, not_applied};
 use crate::node::results;
+use crate::node::shards::requests::unsupported;
 use crate::proto::{Error, Reason, WatchRequest, WatchResponse};
 
 /// The maximum number of watches on a node.
@@ -63,6 +64,7 @@ async fn run(
         oldest,
     };
     let range = match end {
+        _ if driver.shards.is_some() => Err(unsupported("watches")),
         None => key_range(start, bytes::Bytes::new()).map(|range| KeyRange::of_key(&range.start)),
         Some(end) => key_range(start, end),
     };

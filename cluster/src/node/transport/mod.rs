@@ -173,7 +173,8 @@ impl<M: Streamed> Transport<M> {
         }
         self.links.entry(to).or_insert_with(|| {
             let queue = Queue::new();
-            let hello = (to, M::hello(self.cluster, self.id, to, self.admission.identities().own()));
+            let hello =
+                (to, M::hello(self.cluster, self.id, to, self.admission.identities().own()));
             let (own, admission) = (self.own, self.admission.clone());
             let work = keep_connected(address, own, admission, hello, queue.clone(), self.election);
             let task = self.tasks.spawn(work);

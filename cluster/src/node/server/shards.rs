@@ -1,0 +1,141 @@
+//! The service that lists, splits and moves the shards.
+
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+use tonic::{Request as Call, Response as Answer, Status};
+
+use super::DriverHandle;
+use super::validate::key_range;
+use crate::kv::Answer as Applied;
+use crate::node::reply::{Outcome, STOPPING, not_applied, not_leader};
+use crate::node::shards::ShardsHandle;
+use crate::proto::shards_server::Shards;
+use crate::proto::{
+    Error, HandoverResponse, HandoverStatus, ListShardsRequest, ListShardsResponse, MoveRequest,
+    Reason, ReplicaStatus, ShardPhase, ShardPlacement, SplitRequest,
+};
+use crate::shard::{GroupId, Machine, Phase, Refused, Shard, ShardMap, Voters};
+
+pub(super) struct ShardsService {
+    pub(super) driver: DriverHandle,
+}
+
+impl ShardsService {
+    fn shards(&self) -> Result<&ShardsHandle, Status> {
+        let none = || Status::failed_precondition("this node was started without `--shards`");
+        self.driver.shards.as_ref().ok_or_else(none)
+    }
+
+    /// Records the handover that `plan` adds to the map.
+    async fn hand_over(
+        &self,
+        deadline_ms: u32,
+        plan: impl FnOnce(&ShardMap, &Voters) -> Result<ShardMap, Refused>,
+    ) -> Result<GroupId, Error> {
+        let pending = |message| not_applied(Reason::ChangePending, message);
+        let view = self.driver.shards.as_ref().map(|shards| shards.view.borrow().clone());
+        let Some((view, map)) =
+            view.as_ref().and_then(|v| Some((v, v.map.as_ref()?))).filter(|v| v.0.directs)
+        else {
+            let status = self.driver.sample().await.map(|sample| sample.status);
+            return Err(match status.map_or(0, |status| status.leader) {
+                leader if leader == self.driver.id => {
+                    pending("the members or the leader are changing")
+                }
+                leader => not_leader((leader != 0).then_some(leader)),
+            });
+        };
+        let next = plan(map, &view.voters).map_err(|refused| match refused {
+            Refused::Pending => pending("another handover is in progress"),
+            Refused::Invalid(message) => not_applied(Reason::InvalidChange, message),
+        })?;
+        let (queue, deadline) = (&self.driver.requests, super::deadline(deadline_ms));
+        match self.driver.submit_to(queue, view.replace(&next), deadline).await.outcome {
+            Outcome::Answer(Applied::Swapped) => Ok(next.handover.map_or(0, |h| h.target.group)),
+            Outcome::Error(error) => Err(error),
+            _ => Err(pending("the map has just changed")),
+        }
+    }
+
+    fn response(&self, result: Result<GroupId, Error>) -> Answer<HandoverResponse> {
+        let group = result.as_ref().copied().unwrap_or(0);
+        Answer::new(HandoverResponse { node: self.driver.id, group, error: result.err() })
+    }
+}
+
+#[tonic::async_trait]
+impl Shards for ShardsService {
+    async fn list(
+        &self,
+        call: Call<ListShardsRequest>,
+    ) -> Result<Answer<ListShardsResponse>, Status> {
+        let busy = || Status::resource_exhausted("too many status requests are waiting");
+        let (reply, listing) = oneshot::channel();
+        self.shards()?.listings.try_send(reply).map_err(|_| busy())?;
+        let (map, replicas) = listing.await.map_err(|_| Status::unavailable(STOPPING))?;
+        let digests = call.into_inner().digests;
+        let complete =
+            move || replicas.into_iter().map(|replica| status(replica, digests)).collect();
+        let replicas = if digests {
+            let permit =
+                Arc::clone(&self.driver.state_readers).try_acquire_owned().map_err(|_| busy())?;
+            let digesting = tokio::task::spawn_blocking(move || (complete(), permit).0);
+            digesting.await.map_err(|error| Status::internal(error.to_string()))?
+        } else {
+            complete()
+        };
+        let handover = map.as_ref().and_then(|map| map.handover.as_ref());
+        Ok(Answer::new(ListShardsResponse {
+            node: self.driver.id,
+            version: map.as_ref().map_or(0, |map| map.version),
+            shards: map.iter().flat_map(|map| &map.shards).map(placement).collect(),
+            handover: handover.map(|handover| HandoverStatus {
+                source: handover.source.group,
+                target: Some(placement(&handover.target)),
+                switched: handover.is_switched,
+            }),
+            replicas,
+        }))
+    }
+
+    async fn split(&self, call: Call<SplitRequest>) -> Result<Answer<HandoverResponse>, Status> {
+        self.shards()?;
+        let SplitRequest { at, nodes, deadline_ms } = call.into_inner();
+        Ok(self.response(match key_range(at, Default::default()) {
+            Ok(from) => {
+                self.hand_over(deadline_ms, |map, voters| map.split(from.start, nodes, voters))
+                    .await
+            }
+            Err(error) => Err(error),
+        }))
+    }
+
+    async fn r#move(&self, call: Call<MoveRequest>) -> Result<Answer<HandoverResponse>, Status> {
+        self.shards()?;
+        let MoveRequest { key, nodes, deadline_ms } = call.into_inner();
+        let result =
+            self.hand_over(deadline_ms, |map, voters| map.relocate(&key, nodes, voters)).await;
+        Ok(self.response(result))
+    }
+}
+
+fn placement(Shard { group, range, nodes }: &Shard) -> ShardPlacement {
+    let (start, end) = (range.start.clone(), range.end.clone());
+    ShardPlacement { group: *group, start, end, nodes: nodes.clone() }
+}
+
+/// Completes the status of a replica from its machine.
+fn status((status, machine): (ReplicaStatus, Machine), with_digest: bool) -> ReplicaStatus {
+    let [keys, prepared, undelivered] = machine.counts().map(|count| count as u64);
+    let phase = match machine.phase() {
+        Phase::Serving => ShardPhase::Serving,
+        Phase::Receiving => ShardPhase::Receiving,
+        Phase::Copying => ShardPhase::Copying,
+        Phase::Draining => ShardPhase::Draining,
+        Phase::Frozen => ShardPhase::Frozen,
+    };
+    let digest =
+        with_digest.then(|| crc32c::crc32c(&postcard::to_stdvec(&machine).unwrap_or_default()));
+    ReplicaStatus { phase: phase.into(), keys, prepared, undelivered, digest, ..status }
+}

@@ -1,0 +1,299 @@
+//! Runs the shards of a node: the event loop around [`Host`].
+//!
+//! This loop is a second task beside the node's own driver, which continues to run the ordinary Raft
+//! group. That driver publishes the map as a [`MapView`], and takes new maps as compare-and-sets.
+//!
+//! `requests` converts the requests of clients, `storage` keeps the journal and the checkpoint, and
+//! `view` is the map as the ordinary group stores it.
+
+pub(super) mod requests;
+pub(super) mod storage;
+pub(super) mod view;
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
+
+use super::NodeError;
+use super::config::{Config, Options};
+use super::driver::shards::MapLink;
+use super::reply::{PendingRequest, Reply, ReplyTo};
+use super::server::layers::FRAME_QUEUE;
+use super::transport::Transport;
+use crate::bug_counters::BugCounters;
+use crate::log::{info, warning};
+use crate::proto::frame::Content;
+use crate::proto::{Frame, ReplicaStatus};
+use crate::raft::{NodeId, Recovered, Role};
+use crate::shard::{Checkpoint, Host, Letter, Machine, Output, Settings, ShardMap, Time};
+use crate::wal::Disk;
+use requests::Shape;
+use storage::Storage;
+use view::MapView;
+
+/// The capacity of the queue of requests, and how many of them are taken at once.
+const REQUEST_QUEUE: usize = 1024;
+/// The capacity of the queue of status requests.
+const STATUS_QUEUE: usize = 16;
+/// A frame gets no more letters once it has this size in bytes.
+const FRAME_BYTES: usize = 1 << 20;
+
+/// The map that a node uses, and its replicas. Each status still lacks what its machine says.
+pub(super) type Listing = (Option<ShardMap>, Vec<(ReplicaStatus, Machine)>);
+
+/// The handle through which the services reach the shards.
+#[derive(Clone)]
+pub(super) struct ShardsHandle {
+    pub(super) requests: mpsc::Sender<PendingRequest>,
+    pub(super) frames: mpsc::Sender<(NodeId, Bytes)>,
+    pub(super) listings: mpsc::Sender<oneshot::Sender<Listing>>,
+    pub(super) view: watch::Receiver<MapView>,
+}
+
+/// The shards of a node before they run.
+pub(super) struct Shards {
+    pub(super) handle: ShardsHandle,
+    founding: u32,
+    storage: Storage,
+    recovered: Checkpoint,
+    requests: mpsc::Receiver<PendingRequest>,
+    frames: mpsc::Receiver<(NodeId, Bytes)>,
+    listings: mpsc::Receiver<oneshot::Sender<Listing>>,
+}
+
+impl Shards {
+    /// Reads the files of the shards, if the node has shards. `ordinary` is what the ordinary group
+    /// has stored. Returns also the end of the connection that its driver gets.
+    pub(super) fn open(
+        config: &Config,
+        options: &Options,
+        ordinary: &Recovered,
+        disk: &Arc<dyn Disk>,
+    ) -> Result<Option<(MapLink, Shards)>, NodeError> {
+        let (founding, has_run) = (options.shards, ordinary.hard_state.term > 0);
+        let Some((storage, recovered)) = Storage::open(config, founding > 0, has_run, disk)? else {
+            return Ok(None);
+        };
+        let (link, view) = MapLink::new();
+        let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE);
+        let (frame_sender, frames) = mpsc::channel(FRAME_QUEUE);
+        let (listing_sender, listings) = mpsc::channel(STATUS_QUEUE);
+        let handle = ShardsHandle {
+            requests: request_sender,
+            frames: frame_sender,
+            listings: listing_sender,
+            view,
+        };
+        Ok(Some((
+            link,
+            Shards { handle, founding, storage, recovered, requests, frames, listings },
+        )))
+    }
+
+    /// Runs until the journal fails. `ordinary` takes the requests for the ordinary group.
+    pub(super) async fn run(
+        self,
+        config: Config,
+        transport: Transport<Frame>,
+        ordinary: mpsc::Sender<PendingRequest>,
+    ) -> NodeError {
+        let Err(error) = self.drive(&config, transport, ordinary).await;
+        error
+    }
+
+    async fn drive(
+        mut self,
+        config: &Config,
+        transport: Transport<Frame>,
+        ordinary: mpsc::Sender<PendingRequest>,
+    ) -> Result<Infallible, NodeError> {
+        let settings = settings(config);
+        let tick = settings.tick();
+        let mut progress = self.storage.progress();
+        let mut driver = ShardDriver {
+            host: Host::new(settings, self.recovered, 0),
+            started: Instant::now(),
+            founding: self.founding,
+            election: config.election,
+            storage: self.storage,
+            transport,
+            ordinary,
+            waiting: BTreeMap::new(),
+            last_tag: 0,
+            proposed: None,
+            bug_counters: config.marks.as_deref().map(BugCounters::open).transpose()?,
+        };
+        let (mut view, mut next_tick) = (self.handle.view, 0);
+        let (mut requests, mut frames) = (Vec::new(), Vec::new());
+        loop {
+            let (mut stored, mut is_new_view) = (None, false);
+            tokio::select! {
+                () = sleep_until(driver.started + Duration::from_micros(next_tick)) => {}
+                Ok(()) = view.changed() => is_new_view = true,
+                Ok(()) = progress.changed() => {}
+                1.. = self.requests.recv_many(&mut requests, REQUEST_QUEUE) => {}
+                1.. = self.frames.recv_many(&mut frames, FRAME_QUEUE) => {}
+                Some(reply) = self.listings.recv() => drop(reply.send(driver.listing())),
+                checkpoint = driver.storage.stored() => stored = checkpoint,
+                () = tokio::task::yield_now(), if driver.host.is_busy() => {}
+            }
+            let now = driver.time(Instant::now());
+            driver.host.set_time(now, driver.storage.is_backlogged());
+            if let Some(position) = driver.storage.newly_durable()? {
+                driver.host.confirm(position);
+            }
+            stored.inspect(|checkpoint| driver.host.checkpoint_stored(checkpoint));
+            frames.extend(std::iter::from_fn(|| self.frames.try_recv().ok()).take(FRAME_QUEUE));
+            frames.drain(..).for_each(|(from, frame)| driver.receive(from, &frame));
+            requests.drain(..).for_each(|request| driver.submit(request));
+            let is_tick = now >= next_tick;
+            if is_tick {
+                next_tick = (now / tick + 1) * tick;
+                driver.host.tick();
+                driver.transport.disconnect_idle(Instant::now());
+            }
+            let is_moving = driver.host.map().is_some_and(|map| map.handover.is_some());
+            if is_tick || is_new_view || is_moving {
+                driver.follow(&view.borrow_and_update());
+            }
+            driver.flush()?;
+        }
+    }
+}
+
+fn settings(config: &Config) -> Settings {
+    let microseconds = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX).max(1);
+    Settings {
+        id: config.id,
+        heartbeat: microseconds(config.heartbeat),
+        election: microseconds(config.election),
+        limits: super::limits(config),
+        bugs: config.bugs,
+        seed: RandomState::new().hash_one(config.id),
+        reports_commits: false,
+    }
+}
+
+struct ShardDriver {
+    host: Host,
+    /// The time 0 of the host.
+    started: Instant,
+    founding: u32,
+    election: Duration,
+    storage: Storage,
+    transport: Transport<Frame>,
+    ordinary: mpsc::Sender<PendingRequest>,
+    /// The requests that the host has got, by tag.
+    waiting: BTreeMap<u64, (Shape, ReplyTo)>,
+    last_tag: u64,
+    /// The version of the map that this node has last proposed, and when it may propose it again.
+    proposed: Option<(u64, Instant)>,
+    bug_counters: Option<BugCounters>,
+}
+
+impl ShardDriver {
+    fn time(&self, instant: Instant) -> Time {
+        u64::try_from(instant.duration_since(self.started).as_micros()).unwrap_or(u64::MAX)
+    }
+
+    fn receive(&mut self, from: NodeId, mut frame: &[u8]) {
+        while !frame.is_empty() {
+            let Ok((letter, rest)) = postcard::take_from_bytes::<Letter>(frame) else {
+                return warning!("dropped: node {from} sends shard messages of another version");
+            };
+            self.host.receive(from, letter);
+            frame = rest;
+        }
+    }
+
+    fn submit(&mut self, PendingRequest { kind, deadline, reply }: PendingRequest) {
+        match requests::transaction(kind) {
+            Ok((shape, session, transaction)) => {
+                self.last_tag += 1;
+                self.waiting.insert(self.last_tag, (shape, reply));
+                self.host.submit(self.last_tag, session, transaction, self.time(deadline));
+            }
+            Err(error) => reply.send(Reply::error(0, error)),
+        }
+    }
+
+    /// Takes over the map. The leader of the ordinary group also founds the shards and moves them.
+    fn follow(&mut self, view: &MapView) {
+        let known = self.host.map().map(|map| map.version);
+        if let Some(map) = view.map.as_ref().filter(|map| Some(map.version) > known) {
+            info!("shards: {}", view::describe(map));
+            self.host.learn(map);
+        }
+        let version = view.map.as_ref().map(|map| map.version);
+        if !view.directs || version < known {
+            return;
+        }
+        let next = match version {
+            None => Some(ShardMap::founding(self.founding, &view.voters)),
+            Some(_) => self.host.direct(&view.voters),
+        };
+        let now = Instant::now();
+        let is_due =
+            |next: &ShardMap| self.proposed.is_none_or(|p| p.0 != next.version || now >= p.1);
+        if let Some(next) = next.filter(is_due) {
+            // Nothing waits for the answer: the next view shows whether the map has changed.
+            let (deadline, reply) = (now + self.election, ReplyTo::Call(oneshot::channel().0));
+            self.proposed = Some((next.version, deadline));
+            self.ordinary
+                .try_send(PendingRequest { kind: view.replace(&next), deadline, reply })
+                .ok();
+        }
+    }
+
+    fn flush(&mut self) -> Result<(), NodeError> {
+        let (Output { letters, records, outcomes, elected, marks, .. }, position) =
+            self.host.flush();
+        self.storage.append(position, &records)?;
+        for (to, letters) in letters {
+            let (mut frame, count) = (Vec::new(), letters.len());
+            for (number, letter) in (1..).zip(letters) {
+                frame = postcard::to_extend(&letter, frame).unwrap_or_default();
+                if frame.len() >= FRAME_BYTES || number == count {
+                    self.transport
+                        .send_frame(to, Content::Shards(std::mem::take(&mut frame).into()));
+                }
+            }
+        }
+        for (tag, outcome) in outcomes {
+            if let Some((shape, reply)) = self.waiting.remove(&tag) {
+                reply.send(requests::reply(shape, outcome));
+            }
+        }
+        for (group, term) in elected {
+            info!("shards: leading group {group} in term {term}");
+        }
+        if let Some(counters) = &mut self.bug_counters {
+            marks.into_iter().for_each(|(bug, mark)| counters.count_layer(bug, mark));
+        }
+        self.storage.checkpoint_if_due(&self.host);
+        Ok(())
+    }
+
+    fn listing(&self) -> Listing {
+        let replicas = self.host.replicas().iter().map(|(&group, replica)| {
+            let raft = &replica.raft;
+            let status = ReplicaStatus {
+                group,
+                leads: raft.role() == Role::Leader,
+                term: raft.term(),
+                leader: raft.leader().unwrap_or(0),
+                commit: raft.commit(),
+                applied: raft.applied(),
+                ..ReplicaStatus::default()
+            };
+            (status, replica.machine.clone())
+        });
+        (self.host.map().cloned(), replicas.collect())
+    }
+}

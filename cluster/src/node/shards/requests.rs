@@ -1,0 +1,143 @@
+//! Converts the requests of clients into transactions, and their outcomes into replies.
+//!
+//! With shards, every read is linearizable, whatever the client has asked for. Replies have term 0,
+//! because a transaction may pass through several groups.
+
+use std::sync::Arc;
+
+use crate::kv::{
+    Action, Answer, Command, Condition, KeyRange, Operation, OperationResult, Test, Transaction,
+    TransactionResult,
+};
+use crate::node::reply::{Outcome, Query, Reply, RequestKind, not_applied, unknown_outcome};
+use crate::proto::{Error, ReadKind, Reason};
+use crate::shard::{self, Hindrance, SessionTag};
+
+/// The start and the end of the empty range with which a node asks the ordinary group for its read index.
+pub(crate) const READ_INDEX_KEY: &[u8] = &[0];
+
+/// What a client expects as the answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Shape {
+    Key,
+    Range,
+    Query,
+    Done,
+    Cas,
+    Transaction,
+}
+
+/// Checks whether a request is about the clients' keys, which the shards hold.
+pub(crate) fn is_for_shards(kind: &RequestKind) -> bool {
+    match kind {
+        RequestKind::Read(Query::Range(read)) => {
+            let KeyRange { start, end } = &read.range;
+            start != READ_INDEX_KEY || end != READ_INDEX_KEY
+        }
+        RequestKind::Command(command) => command.action != Action::OpenSession,
+        RequestKind::Read(_) | RequestKind::LeaseRead(_) | RequestKind::StaleRead(_) => true,
+        RequestKind::Transfer(_) | RequestKind::Change(_) => false,
+    }
+}
+
+/// Returns the error for something that needs one order of all changes, such as "watches".
+pub(crate) fn unsupported(what: &str) -> Error {
+    let message = format!("a cluster with shards has no {what}; see `harness help scaling`");
+    not_applied(Reason::Malformed, message)
+}
+
+/// Converts a request for which [`is_for_shards`] holds.
+pub(super) fn transaction(kind: RequestKind) -> Result<(Shape, SessionTag, Transaction), Error> {
+    let only = |operation| Transaction { then: vec![operation], ..Transaction::default() };
+    let Command { session, sequence, acknowledged, action } = match kind {
+        RequestKind::Read(query)
+        | RequestKind::LeaseRead(query)
+        | RequestKind::StaleRead(query) => {
+            let (shape, transaction) = match query {
+                Query::Key(key) => (Shape::Key, only(Operation::Read(key))),
+                Query::Range(read) => (Shape::Range, only(Operation::Range(*read))),
+                Query::Transaction(transaction) => (Shape::Query, *transaction),
+            };
+            return Ok((shape, SessionTag::default(), transaction));
+        }
+        RequestKind::Command(command) => command,
+        RequestKind::Transfer(_) | RequestKind::Change(_) => {
+            return Err(unsupported("such request"));
+        }
+    };
+    let has_lease =
+        |operation: &Operation| matches!(operation, Operation::Write { lease: 1.., .. });
+    let (shape, transaction) = match action {
+        Action::Write { key, value } => {
+            (Shape::Done, only(Operation::Write { key, value, lease: 0 }))
+        }
+        Action::Delete { key } => (Shape::Done, only(Operation::Delete(key))),
+        Action::Cas { key, from, to, .. } => {
+            let test = from.map_or(Test::Exists(false), Test::Value);
+            let conditions = vec![Condition { key: key.clone(), test }];
+            let write = only(Operation::Write { key, value: to, lease: 0 });
+            (Shape::Cas, Transaction { conditions, ..write })
+        }
+        Action::Transaction { transaction, .. }
+            if !transaction.then.iter().chain(&transaction.otherwise).any(has_lease) =>
+        {
+            (Shape::Transaction, *transaction)
+        }
+        _ => return Err(unsupported("leases and locks")),
+    };
+    Ok((shape, SessionTag { session, sequence, acknowledged }, transaction))
+}
+
+/// Converts the outcome of a transaction.
+pub(super) fn reply(shape: Shape, outcome: shard::Outcome) -> Reply {
+    let outcome = match outcome {
+        shard::Outcome::Executed { result, replayed } => {
+            return Reply { term: 0, replayed, outcome: executed(shape, result) };
+        }
+        shard::Outcome::TooLarge => Outcome::Answer(Answer::TooLarge),
+        shard::Outcome::SessionExpired => Outcome::Answer(Answer::SessionExpired),
+        shard::Outcome::SessionStale => Outcome::Answer(Answer::SessionStale),
+        shard::Outcome::NotApplied(hindrance) => Outcome::Error(hindered(hindrance)),
+        shard::Outcome::Unknown => Outcome::Error(unknown_outcome(
+            Reason::Deadline,
+            "the deciding shard has not said in time whether the transaction has committed",
+        )),
+    };
+    Reply::new(0, outcome)
+}
+
+fn executed(shape: Shape, result: Arc<TransactionResult>) -> Outcome {
+    match (shape, result.results.first()) {
+        (Shape::Key, Some(OperationResult::Value(stored))) => {
+            Outcome::Value(stored.as_ref().map(|stored| stored.value.clone()), ReadKind::Index, 0)
+        }
+        (Shape::Range, Some(OperationResult::Range(range))) => {
+            Outcome::Range(range.clone(), ReadKind::Index, result.revision)
+        }
+        (Shape::Key | Shape::Range | Shape::Query, _) => {
+            Outcome::Transaction(Arc::unwrap_or_clone(result), ReadKind::Index)
+        }
+        (Shape::Done, _) => Outcome::Answer(Answer::Done),
+        (Shape::Cas, _) if result.succeeded => Outcome::Answer(Answer::Swapped),
+        (Shape::Cas, _) => Outcome::Answer(Answer::Mismatch),
+        (Shape::Transaction, _) => Outcome::Answer(Answer::Transaction(result)),
+    }
+}
+
+fn hindered(hindrance: Hindrance) -> Error {
+    let (reason, message) = match hindrance {
+        Hindrance::NoMap => (Reason::NoLeader, "this node has no map of the shards yet".to_owned()),
+        Hindrance::NoLeader(group) => {
+            (Reason::NoLeader, format!("no leader of group {group} has answered"))
+        }
+        Hindrance::Moved(group) => (
+            Reason::Deadline,
+            format!("group {group} has handed the keys over, and this node has no newer map"),
+        ),
+        Hindrance::Blocked(group) => {
+            (Reason::Deadline, format!("the keys stayed locked in group {group}"))
+        }
+        Hindrance::Overloaded => (Reason::Overloaded, "too many requests are waiting".to_owned()),
+    };
+    not_applied(reason, message)
+}

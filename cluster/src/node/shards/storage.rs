@@ -1,0 +1,289 @@
+//! The files of the shards: a journal for all groups, and the checkpoint.
+//!
+//! The journal is a second [`Wal`], with `shards-` before the names of its files, so it has the same
+//! group commit and the same recovery. Each write is one entry of that log.
+//!
+//! ```text
+//! entry             = version:u8 records
+//! shards-checkpoint = "SHARDS\0" version:u8 checkpoint crc32c:u32
+//! ```
+//!
+//! The version is 1, and records and checkpoints are encoded with `postcard`. A checkpoint is written
+//! on another thread, under a temporary name, and only then is the journal compacted.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::advice::{MAKE_SPACE, REJOIN_WITH_SHARDS};
+use crate::bug::Bugs;
+use crate::log::warning;
+use crate::node::NodeError;
+use crate::node::config::Config;
+use crate::raft::{Batch, Entry, Payload, Position};
+use crate::shard::{Checkpoint, Host, Record};
+use crate::wal::{Disk, DiskFile, Progress, Wal, WalError};
+
+const PREFIX: &str = "shards-";
+const CHECKPOINT: &str = "checkpoint";
+const TEMPORARY: &str = "checkpoint.tmp";
+const VERSION: u8 = 1;
+const MAGIC: &[u8] = b"SHARDS\0\x01";
+/// New entries are refused while more than this many writes wait for the disk.
+const BACKLOG_MAX: usize = 256;
+/// A checkpoint goes to the disk in chunks of this size, so that it does not hold up the journal.
+const CHUNK_BYTES: usize = 1 << 20;
+/// The pause after a checkpoint could not be written.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Checks whether a file of a data directory belongs to the shards.
+pub(crate) fn is_shard_file(name: &str) -> bool {
+    name.starts_with(PREFIX)
+}
+
+/// The journal, and the checkpoint in progress.
+pub(crate) struct Storage {
+    disk: Arc<dyn Disk>,
+    wal: Wal,
+    progress: watch::Receiver<Progress>,
+    durable: u64,
+    /// How many writes and bytes the journal has got since the last checkpoint, and the limits of both.
+    written: (u64, u64),
+    limits: (u64, u64),
+    /// The size of the last checkpoint. The journal grows at least as large before the next one.
+    checkpoint_bytes: u64,
+    /// A checkpoint that waits until the journal is durable up to its position.
+    taken: Option<Checkpoint>,
+    writing: Option<JoinHandle<io::Result<(Checkpoint, u64)>>>,
+    not_before: Instant,
+    /// The position up to which the next write compacts the journal.
+    compact: Option<Position>,
+}
+
+impl Storage {
+    /// Opens the files if the node has `--shards`. `has_run` says whether it has seen a term.
+    ///
+    /// # Errors
+    /// Returns an error if the flag contradicts the directory, the disk fails, or a file is damaged.
+    pub(crate) fn open(
+        config: &Config,
+        has_flag: bool,
+        has_run: bool,
+        disk: &Arc<dyn Disk>,
+    ) -> Result<Option<(Storage, Checkpoint)>, NodeError> {
+        let (place, disk) = (disk.place(), Arc::new(Prefixed(Arc::clone(disk))) as Arc<dyn Disk>);
+        let names = disk.names()?;
+        if !has_flag && names.is_empty() {
+            return Ok(None);
+        }
+        if !has_flag {
+            return Err(NodeError::Config(format!("{place} holds shards: add `--shards`")));
+        }
+        if has_run && names.is_empty() {
+            return Err(NodeError::Config(format!(
+                "{place} has no files of shards, although a node has run here. A cluster cannot get \
+                 shards later: start the node without `--shards`. If the cluster has shards, \
+                 {REJOIN_WITH_SHARDS}"
+            )));
+        }
+        // The name of the checkpoint may not be durable yet, and the journal is about to rely on it.
+        disk.sync()?;
+        let damaged = |name: &str, message: &str| {
+            let (file, message) = (format!("{place}/{PREFIX}{name}"), message.to_owned());
+            NodeError::from(WalError::Damaged { file, offset: 0, message })
+        };
+        let (mut recovered, mut checkpoint_bytes) = (Checkpoint::default(), 0);
+        if names.iter().any(|name| name == CHECKPOINT) {
+            let bytes = disk.read(CHECKPOINT)?;
+            checkpoint_bytes = bytes.len() as u64;
+            recovered = decode(&bytes).ok_or_else(|| damaged(CHECKPOINT, "it cannot be read"))?;
+        }
+        let (wal, log, _) =
+            Wal::open(Arc::clone(&disk), config.id, config.segment_size, Bugs::NONE)?;
+        let covered = recovered.position.checked_sub(log.base.index);
+        let rest = covered.and_then(|covered| log.entries.get(usize::try_from(covered).ok()?..));
+        let rest = rest.ok_or_else(|| damaged(CHECKPOINT, "the journal does not continue it"))?;
+        for entry in rest {
+            let unreadable = || damaged("wal-*", "an entry was written by a later version");
+            recovered.replay(records(entry).ok_or_else(unreadable)?);
+        }
+        let writes_max = Some(config.snapshot_entries).filter(|most| *most > 0).unwrap_or(u64::MAX);
+        let storage = Storage {
+            disk,
+            progress: wal.progress(),
+            wal,
+            durable: 0,
+            written: (
+                rest.len() as u64,
+                rest.iter().map(|entry| entry.payload.size() as u64).sum(),
+            ),
+            limits: (writes_max, config.snapshot_bytes),
+            checkpoint_bytes,
+            taken: None,
+            writing: None,
+            not_before: Instant::now(),
+            compact: None,
+        };
+        Ok(Some((storage, recovered)))
+    }
+
+    /// Returns a receiver that wakes up when the journal has made progress.
+    pub(super) fn progress(&self) -> watch::Receiver<Progress> {
+        self.wal.progress()
+    }
+
+    pub(super) fn is_backlogged(&self) -> bool {
+        self.wal.waiting() > BACKLOG_MAX || self.progress.borrow().full
+    }
+
+    /// Returns the position up to which the journal is durable, if it has grown since the last call.
+    pub(super) fn newly_durable(&mut self) -> Result<Option<u64>, NodeError> {
+        let Progress { durable, failed, .. } = &*self.progress.borrow();
+        if let Some(message) = failed {
+            return Err(NodeError::Storage(message.clone()));
+        }
+        Ok((*durable > std::mem::replace(&mut self.durable, *durable)).then_some(*durable))
+    }
+
+    /// Writes records, if there are any, at the next position of the journal.
+    pub(super) fn append(&mut self, position: u64, records: &[Record]) -> Result<(), NodeError> {
+        if records.is_empty() {
+            return Ok(());
+        }
+        let failed = |error: &dyn std::error::Error| NodeError::Storage(error.to_string());
+        let bytes = postcard::to_extend(records, vec![VERSION]).map_err(|error| failed(&error))?;
+        self.written = (self.written.0 + 1, self.written.1 + bytes.len() as u64);
+        let entries =
+            vec![Entry { term: 0, index: position, payload: Payload::Command(bytes.into()) }];
+        let batch =
+            Batch { ticket: position, entries, compact: self.compact.take(), ..Batch::default() };
+        self.wal.append(batch).map_err(|error| failed(&error))
+    }
+
+    /// Takes a checkpoint if the journal has grown enough or a received snapshot needs one, and
+    /// starts to write it. Must be called right after the host's records were appended.
+    pub(super) fn checkpoint_if_due(&mut self, host: &Host) {
+        let ((writes, bytes), (writes_max, bytes_max)) = (self.written, self.limits);
+        let has_grown = writes >= writes_max || bytes >= bytes_max.max(self.checkpoint_bytes);
+        if self.taken.is_none()
+            && self.writing.is_none()
+            && (has_grown || host.needs_checkpoint())
+            && Instant::now() >= self.not_before
+        {
+            self.taken = Some(host.checkpoint());
+            self.written = (0, 0);
+        }
+        if let Some(checkpoint) = self.taken.take_if(|taken| taken.position <= self.durable) {
+            let disk = Arc::clone(&self.disk);
+            self.writing = Some(tokio::task::spawn_blocking(move || {
+                let written =
+                    write(&*disk, &checkpoint).inspect_err(|_| drop(disk.remove(TEMPORARY)));
+                written.map(|bytes| (checkpoint, bytes))
+            }));
+        }
+    }
+
+    /// Waits until a checkpoint is durable, and returns it; `None` if writing it has failed.
+    pub(super) async fn stored(&mut self) -> Option<Checkpoint> {
+        let Some(writing) = &mut self.writing else { return std::future::pending().await };
+        let result = writing.await.unwrap_or_else(|error| Err(io::Error::other(error)));
+        self.writing = None;
+        match result {
+            Ok((checkpoint, bytes)) => {
+                self.compact = Some(Position { term: 0, index: checkpoint.position });
+                self.checkpoint_bytes = bytes;
+                Some(checkpoint)
+            }
+            Err(error) => {
+                warning!("the checkpoint of the shards cannot be written: {error}. {MAKE_SPACE}");
+                self.not_before = Instant::now() + RETRY_PAUSE;
+                self.written.1 = self.limits.1.max(self.checkpoint_bytes);
+                None
+            }
+        }
+    }
+}
+
+fn records(entry: &Entry) -> Option<Vec<Record>> {
+    let Payload::Command(bytes) = &entry.payload else { return None };
+    postcard::from_bytes(bytes.strip_prefix(&[VERSION])?).ok()
+}
+
+fn decode(bytes: &[u8]) -> Option<Checkpoint> {
+    let (content, checksum) = bytes.split_last_chunk()?;
+    let is_whole = crc32c::crc32c(content) == u32::from_le_bytes(*checksum);
+    postcard::from_bytes(content.strip_prefix(MAGIC).filter(|_| is_whole)?).ok()
+}
+
+/// Durably replaces the checkpoint, and returns its size.
+fn write(disk: &dyn Disk, checkpoint: &Checkpoint) -> io::Result<u64> {
+    let mut bytes = postcard::to_extend(checkpoint, MAGIC.to_vec()).map_err(io::Error::other)?;
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    let mut file = disk.create_empty(TEMPORARY)?;
+    for (offset, chunk) in (0..).step_by(CHUNK_BYTES).zip(bytes.chunks(CHUNK_BYTES)) {
+        file.write(offset, chunk)?;
+        file.hand_over(offset, chunk.len() as u64)?;
+    }
+    file.sync()?;
+    disk.rename(TEMPORARY, CHECKPOINT)?;
+    disk.sync()?;
+    Ok(bytes.len() as u64)
+}
+
+/// The files of a disk whose names begin with [`PREFIX`], as a disk of their own.
+struct Prefixed(Arc<dyn Disk>);
+
+fn full(name: &str) -> String {
+    format!("{PREFIX}{name}")
+}
+
+impl Disk for Prefixed {
+    fn place(&self) -> String {
+        format!("{} (files {PREFIX}*)", self.0.place())
+    }
+
+    fn names(&self) -> io::Result<Vec<String>> {
+        let names = self.0.names()?;
+        Ok(names.iter().filter_map(|name| name.strip_prefix(PREFIX)).map(str::to_owned).collect())
+    }
+
+    fn read(&self, name: &str) -> io::Result<Vec<u8>> {
+        self.0.read(&full(name))
+    }
+
+    fn create(&self, name: &str, size: u64) -> io::Result<Box<dyn DiskFile>> {
+        self.0.create(&full(name), size)
+    }
+
+    fn create_empty(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        self.0.create_empty(&full(name))
+    }
+
+    fn reader(&self, name: &str, from: u64) -> io::Result<Box<dyn Read + Send>> {
+        self.0.reader(&full(name), from)
+    }
+
+    fn length(&self, name: &str) -> io::Result<u64> {
+        self.0.length(&full(name))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Box<dyn DiskFile>> {
+        self.0.open(&full(name))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.0.rename(&full(from), &full(to))
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.0.remove(&full(name))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync()
+    }
+}

@@ -1,0 +1,55 @@
+//! The map of the shards as a value in the ordinary Raft group.
+
+use bytes::Bytes;
+
+use crate::kv::{Action, Command, KEY_MAX};
+use crate::node::reply::RequestKind;
+use crate::shard::{Shard, ShardMap, Voters};
+
+/// The key of the map. It is longer than any key that a client can write.
+pub(crate) static MAP_KEY: [u8; KEY_MAX + 1] = [0; KEY_MAX + 1];
+
+/// What the driver of the ordinary group tells the shards.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MapView {
+    /// The map that this node has applied, and its stored bytes.
+    pub(crate) map: Option<ShardMap>,
+    pub(crate) stored: Option<Bytes>,
+    pub(crate) voters: Voters,
+    /// Whether this node leads, has applied all earlier terms, and is not changing the members.
+    pub(crate) directs: bool,
+}
+
+impl MapView {
+    /// Returns the request that replaces this map with `next`, unless it was replaced already.
+    pub(crate) fn replace(&self, next: &ShardMap) -> RequestKind {
+        let (key, from) = (Bytes::from_static(&MAP_KEY), self.stored.clone());
+        let to = postcard::to_stdvec(next).unwrap_or_default().into();
+        let action = Action::Cas { key, from, to, decided: false };
+        RequestKind::Command(Command { session: 0, sequence: 0, acknowledged: 0, action })
+    }
+}
+
+/// Returns the map that a request proposes, if it proposes one.
+pub(crate) fn proposed_map(kind: &RequestKind) -> Option<ShardMap> {
+    match kind {
+        RequestKind::Command(Command { action: Action::Cas { key, to, .. }, .. })
+            if **key == MAP_KEY =>
+        {
+            postcard::from_bytes(to).ok()
+        }
+        _ => None,
+    }
+}
+
+/// Describes a map for the node's log.
+pub(super) fn describe(map: &ShardMap) -> String {
+    let (version, count) = (map.version, map.shards.len());
+    let Some(handover) = &map.handover else { return format!("map {version} has {count} shards") };
+    let (source, Shard { group, range, nodes }) = (handover.source.group, &handover.target);
+    let verb = if handover.is_switched { "has handed" } else { "hands" };
+    format!(
+        "in map {version}, group {source} {verb} the keys from \"{}\" on over to group {group} on nodes {nodes:?}",
+        range.start.escape_ascii()
+    )
+}

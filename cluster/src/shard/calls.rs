@@ -1,0 +1,330 @@
+//! Sends the requests of transactions and duties to the leaders of their groups, and retries them.
+//!
+//! A *task* has one request at a time. The request is sent again after a refusal or a silence,
+//! always by the newest map, until the task's deadline. A client's write has definitely failed only
+//! if every sending that could have committed it was refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::context::{Context, Time};
+use super::coordinator::Coordinator;
+use super::duties::{Duty, follow_up};
+use super::map::{GroupId, ShardMap};
+use super::protocol::{CallId, Letter, Refusal, Request, Response, SessionTag, TransactionId};
+use crate::kv::{Transaction, TransactionResult};
+use crate::raft::NodeId;
+
+/// The maximum number of tasks on a node.
+const TASKS_MAX: usize = 16 << 10;
+/// How many election timeouts a request of a duty or an abort may take. A duty is then started anew.
+const CHAIN_ELECTIONS: u64 = 16;
+
+/// How a client's transaction has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Executed {
+        result: Arc<TransactionResult>,
+        replayed: bool,
+    },
+    TooLarge,
+    SessionExpired,
+    SessionStale,
+    /// The transaction has had no effect, and never will.
+    NotApplied(Hindrance),
+    /// The transaction may have committed, or may still commit.
+    Unknown,
+}
+
+/// What kept a transaction from its goal at its last try.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hindrance {
+    NoMap,
+    NoLeader(GroupId),
+    Moved(GroupId),
+    Blocked(GroupId),
+    Overloaded,
+}
+
+enum Work {
+    Client { tag: u64, coordinator: Box<Coordinator> },
+    Chain { duty: Option<Duty>, request: Box<Request> },
+}
+
+struct Task {
+    work: Work,
+    deadline: Time,
+    /// When to send the request again.
+    due: Time,
+    /// The numbers of the first and the latest sending of the current request.
+    numbers: (u32, u32),
+    /// The receiver of the latest sending, until it has replied.
+    awaited: Option<(GroupId, NodeId)>,
+    /// The silences and the redirections since the request was new.
+    silences: u32,
+    redirections: u32,
+    /// The sendings that may have committed a write.
+    doubts: BTreeSet<u32>,
+    hindrance: Hindrance,
+}
+
+/// The tasks of a node.
+pub(super) struct Calls {
+    /// How often this node has started. Nothing is sent before this number is durable.
+    boot: u64,
+    /// Numbers the tasks and the transactions.
+    counter: u64,
+    tasks: BTreeMap<u64, Task>,
+    /// The tasks whose request is to be sent now.
+    ready: BTreeSet<u64>,
+    running: BTreeSet<Duty>,
+    /// Where to look for the leader of each group.
+    guesses: BTreeMap<GroupId, Guess>,
+    /// The latest duty of a handover that has reached its goal.
+    pub(super) completed: Option<Duty>,
+}
+
+#[derive(Clone, Copy)]
+enum Guess {
+    Is(NodeId),
+    After(NodeId),
+}
+
+impl Calls {
+    pub(super) fn new(boot: u64) -> Calls {
+        let (tasks, ready, running, guesses) = Default::default();
+        Calls { boot, counter: 0, tasks, ready, running, guesses, completed: None }
+    }
+
+    fn next_id(&mut self, node: NodeId) -> TransactionId {
+        self.counter += 1;
+        TransactionId { node, serial: (self.boot, self.counter) }
+    }
+
+    fn add(&mut self, work: Work, deadline: Time) {
+        self.counter += 1;
+        let task = Task {
+            work,
+            deadline,
+            due: 0,
+            numbers: (1, 0),
+            awaited: None,
+            silences: 0,
+            redirections: 0,
+            doubts: BTreeSet::new(),
+            hindrance: Hindrance::NoMap,
+        };
+        self.tasks.insert(self.counter, task);
+        self.ready.insert(self.counter);
+    }
+
+    /// Starts a client's transaction. Clients get only half of the tasks, so that duties can go on.
+    pub(super) fn submit(
+        &mut self,
+        (tag, deadline): (u64, Time),
+        session: SessionTag,
+        transaction: Transaction,
+        context: &mut Context,
+    ) {
+        if self.tasks.len() >= TASKS_MAX / 2 {
+            return context.output.outcomes.push((tag, Outcome::NotApplied(Hindrance::Overloaded)));
+        }
+        let id = self.next_id(context.settings.id);
+        let coordinator = Box::new(Coordinator::new(id, session, transaction));
+        self.add(Work::Client { tag, coordinator }, deadline);
+    }
+
+    /// Starts a chain of requests, unless its duty is running already.
+    pub(super) fn start(&mut self, duty: Option<Duty>, request: Request, context: &Context) {
+        if self.tasks.len() < TASKS_MAX && duty.clone().is_none_or(|duty| self.running.insert(duty))
+        {
+            self.add(
+                Work::Chain { duty, request: Box::new(request) },
+                context.after_elections(CHAIN_ELECTIONS),
+            );
+        }
+    }
+
+    /// Forgets what is known of groups that no longer exist.
+    pub(super) fn retain_groups(&mut self, map: &ShardMap) {
+        let groups: BTreeSet<GroupId> = map.groups().map(|shard| shard.group).collect();
+        self.guesses.retain(|group, _| groups.contains(group));
+    }
+
+    /// Sends the requests that are ready. `known_leader` asks this node's own replica of a group.
+    pub(super) fn dispatch(
+        &mut self,
+        map: &ShardMap,
+        known_leader: impl Fn(GroupId) -> Option<NodeId>,
+        context: &mut Context,
+    ) {
+        for id in std::mem::take(&mut self.ready) {
+            let Some(task) = self.tasks.get_mut(&id) else { continue };
+            let (request, is_committing) = match &mut task.work {
+                Work::Chain { request, .. } => (Request::clone(request), false),
+                Work::Client { coordinator, .. } => {
+                    if !task.doubts.is_empty() && coordinator.can_take_effect_twice() {
+                        continue;
+                    }
+                    let (request, is_new) = coordinator.request(map);
+                    if is_new {
+                        task.numbers.0 = task.numbers.1 + 1;
+                    }
+                    (request.clone(), coordinator.is_committing())
+                }
+            };
+            let Some(shard) = request.addressee(map) else { continue };
+            let guessed = match self.guesses.get(&shard.group) {
+                Some(Guess::Is(node)) => Some(node),
+                Some(Guess::After(node)) => shard.nodes.iter().skip_while(|n| *n != node).nth(1),
+                None => None,
+            };
+            let to = known_leader(shard.group).or(guessed.or(shard.nodes.first()).copied());
+            let Some(to) = to else { continue };
+            task.numbers.1 += 1;
+            task.doubts.extend(is_committing.then_some(task.numbers.1));
+            task.awaited = Some((shard.group, to));
+            task.due = context.after_elections(1 << task.silences.min(2));
+            if task.hindrance == Hindrance::NoMap {
+                task.hindrance = Hindrance::NoLeader(shard.group);
+            }
+            let call = CallId { boot: self.boot, task: id, number: task.numbers.1 };
+            context.send(to, Letter::Call(shard.group, call, request));
+        }
+    }
+
+    /// Ends the tasks whose deadline comes before the next tick, and retries those that are due.
+    pub(super) fn tick(&mut self, context: &mut Context) {
+        let next_tick = context.now + context.settings.tick();
+        let expired = self.tasks.iter().filter(|(_, task)| task.deadline < next_tick);
+        for id in expired.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.ready.remove(&id);
+            self.tasks.remove(&id).into_iter().for_each(|task| self.give_up(task, context));
+        }
+        for (id, task) in self.tasks.iter_mut().filter(|(_, task)| task.due <= context.now) {
+            if let Some((group, node)) = task.awaited.take() {
+                task.silences += 1;
+                task.hindrance = Hindrance::NoLeader(group);
+                self.guesses.insert(group, Guess::After(node));
+            }
+            self.ready.insert(*id);
+        }
+    }
+
+    fn give_up(&mut self, task: Task, context: &mut Context) {
+        if let Some((group, node)) = task.awaited {
+            self.guesses.insert(group, Guess::After(node));
+        }
+        match task.work {
+            Work::Chain { duty, .. } => drop(duty.map(|duty| self.running.remove(&duty))),
+            Work::Client { tag, coordinator } if task.doubts.is_empty() => {
+                coordinator.aborts().into_iter().for_each(|abort| self.start(None, abort, context));
+                context.output.outcomes.push((tag, Outcome::NotApplied(task.hindrance)));
+            }
+            Work::Client { tag, .. } => context.output.outcomes.push((tag, Outcome::Unknown)),
+        }
+    }
+
+    /// Takes the reply to a call. A response counts even if the request was sent again since.
+    pub(super) fn replied(
+        &mut self,
+        from: NodeId,
+        call: CallId,
+        reply: Result<Response, Refusal>,
+        context: &mut Context,
+    ) {
+        let Some(task) = self.tasks.get_mut(&call.task).filter(|_| call.boot == self.boot) else {
+            return;
+        };
+        let awaited = task.awaited.filter(|_| call.number == task.numbers.1);
+        match reply {
+            Ok(response) if call.number >= task.numbers.0 => {
+                self.guesses.extend(awaited.map(|(group, _)| (group, Guess::Is(from))));
+                (task.awaited, task.silences, task.redirections) = (None, 0, 0);
+                task.numbers.0 = task.numbers.1 + 1;
+                task.hindrance = Hindrance::NoMap;
+                self.ready.insert(call.task);
+                self.advance(call, response, context);
+            }
+            Ok(_) => {}
+            Err(refusal) => {
+                if refusal != Refusal::Deposed {
+                    task.doubts.remove(&call.number);
+                } else if matches!(&task.work, Work::Client { coordinator, .. } if coordinator.can_take_effect_twice())
+                {
+                    task.deadline = context.now;
+                }
+                let Some((group, _)) = awaited else { return };
+                let (guess, hindrance) = match refusal {
+                    Refusal::NotLeader(Some(leader)) => {
+                        (Guess::Is(leader), Hindrance::NoLeader(group))
+                    }
+                    Refusal::NotLeader(None) | Refusal::Deposed => {
+                        (Guess::After(from), Hindrance::NoLeader(group))
+                    }
+                    Refusal::Moved => (Guess::Is(from), Hindrance::Moved(group)),
+                    Refusal::Blocked => (Guess::Is(from), Hindrance::Blocked(group)),
+                    Refusal::Overloaded => (Guess::Is(from), Hindrance::Overloaded),
+                };
+                self.guesses.insert(group, guess);
+                (task.awaited, task.due, task.hindrance) = (None, context.now, hindrance);
+                // The first redirections are followed at once, and everything else on the next tick.
+                task.redirections += 1;
+                if matches!(refusal, Refusal::NotLeader(Some(_))) && task.redirections <= 2 {
+                    self.ready.insert(call.task);
+                }
+            }
+        }
+    }
+
+    /// Moves a task on to its next request, or ends it.
+    fn advance(&mut self, call: CallId, response: Response, context: &mut Context) {
+        let Some(mut task) = self.tasks.remove(&call.task) else { return };
+        match &mut task.work {
+            Work::Chain { duty, request } => {
+                let Some(next) = follow_up(request, response) else {
+                    if let Some(duty) = duty.take() {
+                        self.running.remove(&duty);
+                        if matches!(duty, Duty::Fill(_) | Duty::Clear(_)) {
+                            self.completed = Some(duty);
+                        }
+                    }
+                    return;
+                };
+                (**request, task.deadline) = (next, context.after_elections(CHAIN_ELECTIONS));
+            }
+            Work::Client { tag, coordinator } => {
+                if let Some((response, aborts)) = coordinator.advance(response) {
+                    aborts.into_iter().for_each(|abort| self.start(None, abort, context));
+                    task.doubts.remove(&call.number);
+                    let is_doubtful = !task.doubts.is_empty();
+                    match outcome(response, is_doubtful) {
+                        Some(outcome) => return context.output.outcomes.push((*tag, outcome)),
+                        None if is_doubtful && !coordinator.is_repeatable() => {
+                            return context.output.outcomes.push((*tag, Outcome::Unknown));
+                        }
+                        None => {
+                            **coordinator =
+                                coordinator.restarted(self.next_id(context.settings.id));
+                        }
+                    }
+                }
+            }
+        }
+        self.tasks.insert(call.task, task);
+    }
+}
+
+/// Returns what a client is told of the response that has ended an attempt, or `None` if another
+/// attempt is needed. `is_doubtful` says that another sending may have committed the transaction.
+fn outcome(response: Response, is_doubtful: bool) -> Option<Outcome> {
+    Some(match response {
+        Response::Executed(Some(result)) => Outcome::Executed { result, replayed: false },
+        Response::Replayed(Some(result)) => Outcome::Executed { result, replayed: true },
+        Response::Executed(None) | Response::Replayed(None) => Outcome::TooLarge,
+        Response::SessionExpired | Response::SessionStale if is_doubtful => Outcome::Unknown,
+        Response::SessionExpired => Outcome::SessionExpired,
+        Response::SessionStale => Outcome::SessionStale,
+        _ => return None,
+    })
+}

@@ -1,0 +1,99 @@
+//! What leaders do without being asked, so that nothing depends on a node that has died.
+//!
+//! Each duty follows from replicated state, so a new leader takes it up. A duty is a chain of
+//! requests, each of which may be repeated at any time.
+
+use super::context::SeededBugs;
+use super::handover::Cursor;
+use super::machine::Machine;
+use super::map::{End, GroupId, Handover};
+use super::protocol::{Request, Response, Step, TransactionId};
+use crate::bug::LayerBug;
+
+/// Names a chain of requests, so that a node runs it only once at a time.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Duty {
+    /// The deciding shard tells a participant of a commit.
+    Deliver(TransactionId, End),
+    /// A participant that has waited too long asks for the decision.
+    Inquire(TransactionId, End),
+    /// The leader of the ordinary group fills the target of a handover.
+    Fill(GroupId),
+    /// That leader deletes the old copy after a handover to this group.
+    Clear(GroupId),
+}
+
+impl Machine {
+    /// Returns the first request of each delivery.
+    pub(super) fn deliveries(&self) -> impl Iterator<Item = (Duty, Request)> {
+        self.decisions.iter().flat_map(|(&id, decision)| {
+            decision.participants.iter().map(move |at| {
+                let (committed, decider) = (Some(decision.committed), Some(decision.at.clone()));
+                (
+                    Duty::Deliver(id, at.clone()),
+                    Request::Resolve { id, at: at.clone(), committed, decider },
+                )
+            })
+        })
+    }
+
+    /// Returns the first request of the inquiry about a prepared transaction.
+    pub(super) fn inquiry(
+        &self,
+        id: TransactionId,
+        bugs: &mut SeededBugs,
+    ) -> Option<(Duty, Request)> {
+        let prepared = self.prepared.get(&id)?;
+        let own = prepared.part.end();
+        let request = match bugs.apply(LayerBug::ShardAbortsAlone, true) {
+            true => Request::Resolve { id, at: own.clone(), committed: None, decider: None },
+            false => Request::Settle { id, at: prepared.decider.clone(), participant: own.clone() },
+        };
+        Some((Duty::Inquire(id, own), request))
+    }
+}
+
+impl Handover {
+    /// Returns the first request of what remains to be done.
+    pub(super) fn duty(&self, piece_bytes: usize) -> (Duty, Request) {
+        let (source, target) = (self.source.group, self.target.group);
+        let (duty, step) = match self.is_switched {
+            false => (
+                Duty::Fill(target),
+                Step::Begin { start: self.target.range.start.clone(), piece_bytes },
+            ),
+            true => (Duty::Clear(target), Step::Clear),
+        };
+        (duty, Request::Handover { source, target, step })
+    }
+}
+
+/// Returns the next request of a chain, or `None` if the chain has reached its goal.
+pub(super) fn follow_up(request: &Request, response: Response) -> Option<Request> {
+    match request {
+        Request::Resolve { id, at, decider: Some(decider), .. } => {
+            Some(Request::Delivered { id: *id, at: decider.clone(), participant: at.clone() })
+        }
+        Request::Settle { id, participant, .. } => {
+            let committed = match response {
+                Response::Committed(committed) => Some(committed),
+                _ => None,
+            };
+            Some(Request::Resolve { id: *id, at: participant.clone(), committed, decider: None })
+        }
+        Request::Handover { source, target, step } => {
+            let step = match (step, response) {
+                (_, Response::Needs(Cursor::Done)) | (Step::Clear, Response::Done) => return None,
+                (_, Response::Needs(cursor)) => Step::Fetch(cursor),
+                (Step::Fetch(from), Response::Fetched(items, to)) => {
+                    Step::Load { from: from.clone(), to, items }
+                }
+                (Step::Fetch(_), Response::NotYet) => Step::Drain,
+                (Step::Clear, _) => Step::Clear,
+                _ => Step::Progress,
+            };
+            Some(Request::Handover { source: *source, target: *target, step })
+        }
+        _ => None,
+    }
+}

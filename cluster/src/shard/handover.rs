@@ -1,0 +1,224 @@
+//! Hands a range of keys over to a new group, while clients use it.
+//!
+//! ```text
+//! source   Begin ── Fetch … ── Drain ── (frozen) ── Fetch … ───────────────── Clear …
+//! target              Load …                          Load … (serves)
+//! map      handover                                              switched              no handover
+//! ```
+//!
+//! The source serves the keys while they are copied, and notes which of them change. Then it drains:
+//! it admits no new transactions across shards, and waits for the open ones. Then it freezes, and
+//! only the changed keys and the sessions remain to be sent. Clients wait for that last step alone.
+//!
+//! Any node can drive the steps, even several at once. The progress is in the logs of the two groups,
+//! and the target accepts only the piece that it needs next.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::context::SeededBugs;
+use super::finished::Finished;
+use super::machine::Machine;
+use super::map::{End, GroupId};
+use super::pieces::{Item, take_piece};
+use super::protocol::{Response, Step};
+use super::sessions::Sessions;
+use crate::bug::LayerBug;
+use crate::kv::KeyRange;
+
+/// How many keys one log entry deletes after a handover.
+const CLEARED_AT_ONCE: usize = 1024;
+
+/// A place in the sequence of everything that a handover sends.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Cursor {
+    /// The keys from this one on, copied while the source serves them.
+    Values(Bytes),
+    /// The changed keys from this one on.
+    Changed(Bytes),
+    /// The answers from this session and sequence number on, and then the [`Opening`].
+    Answers((u64, u64)),
+    Done,
+}
+
+impl Default for Cursor {
+    fn default() -> Cursor {
+        Cursor::Values(Bytes::new())
+    }
+}
+
+/// What a group does with its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Phase {
+    Serving,
+    Receiving,
+    Copying,
+    Draining,
+    Frozen,
+}
+
+/// The keys that a group is handing over.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Outgoing {
+    pub(super) range: KeyRange,
+    phase: Phase,
+    piece_bytes: usize,
+}
+
+/// The last item of a handover, with which the target begins to serve.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Opening {
+    range: KeyRange,
+    revision: u64,
+    sessions: Sessions,
+    finished: Finished,
+}
+
+impl Machine {
+    pub(crate) fn phase(&self) -> Phase {
+        match &self.outgoing {
+            Some(outgoing) => outgoing.phase,
+            None if self.incoming != Cursor::Done => Phase::Receiving,
+            None if self.range.is_none() => Phase::Frozen,
+            None => Phase::Serving,
+        }
+    }
+
+    /// Checks whether a handover waits for the keys before `end`. The keys in transit are the upper
+    /// end of the shard, so a part has some of them exactly if it ends among them.
+    pub(super) fn is_draining(&self, end: &End) -> bool {
+        self.outgoing.as_ref().is_some_and(|o| o.phase == Phase::Draining && end.is_in(&o.range))
+    }
+
+    /// Checks whether a step has to wait until the source is frozen.
+    pub(super) fn is_blocked(&self, step: &Step) -> bool {
+        matches!(step, Step::Fetch(_)) && self.phase() == Phase::Draining
+    }
+
+    /// Executes a step of the handover to `target`.
+    pub(super) fn hand_over(
+        &mut self,
+        target: GroupId,
+        step: &Step,
+        bugs: &mut SeededBugs,
+    ) -> Response {
+        let is_current = target == self.last_target;
+        match (step, self.outgoing.as_mut().filter(|_| is_current)) {
+            (Step::Progress, _) => return Response::Needs(self.incoming.clone()),
+            (Step::Load { from, to, items }, _) => {
+                if *from == self.incoming {
+                    items.iter().for_each(|item| self.insert(item.clone()));
+                    self.incoming = to.clone();
+                }
+                return Response::Needs(self.incoming.clone());
+            }
+            (&Step::Begin { ref start, piece_bytes }, _) if target > self.last_target => {
+                self.last_target = target;
+                let rest = |own: &KeyRange| KeyRange { start: start.clone(), end: own.end.clone() };
+                let range = self.range.as_ref().map(rest);
+                self.outgoing =
+                    range.map(|range| Outgoing { range, phase: Phase::Copying, piece_bytes });
+            }
+            (Step::Drain, Some(outgoing)) if outgoing.phase == Phase::Copying => {
+                outgoing.phase = Phase::Draining;
+            }
+            (Step::Fetch(cursor), Some(outgoing)) => {
+                let outgoing = outgoing.clone();
+                return self.fetch(cursor, &outgoing, bugs);
+            }
+            (Step::Clear, Some(outgoing)) if outgoing.phase == Phase::Frozen => {
+                let start = outgoing.range.start.clone();
+                return self.clear(&start, bugs);
+            }
+            // The step was executed before, or its handover is over.
+            (Step::Begin { .. } | Step::Drain | Step::Fetch(_) | Step::Clear, _) => {}
+        }
+        Response::Done
+    }
+
+    /// Stops serving the keys in transit once no lock and no decision concerns them.
+    pub(super) fn freeze_if_drained(&mut self, bugs: &mut SeededBugs) {
+        let Some(outgoing) = self.outgoing.as_mut().filter(|o| o.phase == Phase::Draining) else {
+            return;
+        };
+        let moving = &outgoing.range;
+        let locking =
+            self.prepared.iter().filter(|(_, prepared)| prepared.part.end().is_in(moving));
+        let locking: Vec<_> = locking.map(|(id, _)| *id).collect();
+        if bugs.apply(LayerBug::HandoverSkipsLocks, !locking.is_empty()) {
+            locking.iter().for_each(|id| drop(self.prepared.remove(id)));
+        } else if !locking.is_empty() {
+            return;
+        }
+        if self.decisions.values().any(|decision| decision.at.is_in(moving)) {
+            return;
+        }
+        let rest = self.range.take().filter(|own| own.start < moving.start);
+        self.range = rest.map(|own| KeyRange { end: moving.start.clone(), ..own });
+        outgoing.phase = Phase::Frozen;
+    }
+
+    /// Reads the piece that begins at `cursor`.
+    fn fetch(&self, cursor: &Cursor, outgoing: &Outgoing, bugs: &mut SeededBugs) -> Response {
+        let value = |key: &Bytes| Item::Value(key.clone(), self.values.get(key).cloned());
+        let (changed_from, answers_from) = match cursor {
+            Cursor::Values(from) => {
+                let keys = self.values.range(from.max(&outgoing.range.start).clone()..);
+                let keys = keys.map(|(key, _)| key).take_while(|key| outgoing.range.contains(key));
+                let items = keys.map(|key| (Cursor::Values(key.clone()), value(key)));
+                return outgoing.piece(items, Cursor::Changed(Bytes::new()));
+            }
+            _ if outgoing.phase != Phase::Frozen => return Response::NotYet,
+            Cursor::Changed(from) => (Some(from), (0, 0)),
+            Cursor::Answers(from) => (None, *from),
+            Cursor::Done => return Response::Done,
+        };
+        let misses = bugs.apply(LayerBug::HandoverMissesChanges, !self.changed.is_empty());
+        let changed = changed_from.filter(|_| !misses).into_iter();
+        let changed = changed.flat_map(|from| self.changed.range(from.clone()..));
+        let changed = changed.map(|key| (Cursor::Changed(key.clone()), value(key)));
+        let drops = bugs.apply(LayerBug::SplitDropsSessions, !self.sessions.answers.is_empty());
+        let sessions = if drops { &Sessions::default() } else { &self.sessions };
+        let answers = sessions.answers.range(answers_from..);
+        let answers =
+            answers.map(|(key, a)| (Cursor::Answers(*key), Item::Answer(*key, a.clone())));
+        let opening = Opening {
+            range: outgoing.range.clone(),
+            revision: self.revision,
+            sessions: sessions.without_answers(),
+            finished: self.finished.clone(),
+        };
+        let opening = (Cursor::Answers((u64::MAX, u64::MAX)), Item::Opening(Box::new(opening)));
+        outgoing.piece(changed.chain(answers).chain([opening]), Cursor::Done)
+    }
+
+    /// Begins to serve the keys that have arrived.
+    pub(super) fn open(&mut self, Opening { range, revision, sessions, finished }: Opening) {
+        (self.range, self.revision, self.finished) = (Some(range), revision, finished);
+        self.sessions.adopt(&sessions);
+    }
+
+    /// Deletes some of the keys from `start` on, and ends the handover after the last one. A group
+    /// that has moved deletes nothing, because its nodes discard it as a whole.
+    fn clear(&mut self, start: &Bytes, bugs: &mut SeededBugs) -> Response {
+        if self.range.is_some() && !bugs.has(LayerBug::MovedRangeServes) {
+            let keys = self.values.range(start.clone()..).take(CLEARED_AT_ONCE);
+            let keys: Vec<Bytes> = keys.map(|(key, _)| key.clone()).collect();
+            keys.iter().for_each(|key| drop(self.values.remove(key)));
+            if keys.len() == CLEARED_AT_ONCE {
+                return Response::NotYet;
+            }
+        }
+        self.outgoing = None;
+        self.changed.clear();
+        Response::Done
+    }
+}
+
+impl Outgoing {
+    /// Takes a piece from `items`, each of which comes with its place. `after` follows the last one.
+    fn piece(&self, mut items: impl Iterator<Item = (Cursor, Item)>, after: Cursor) -> Response {
+        let taken = take_piece(&mut items.by_ref().map(|(_, item)| item), self.piece_bytes);
+        Response::Fetched(taken, items.next().map_or(after, |(cursor, _)| cursor))
+    }
+}

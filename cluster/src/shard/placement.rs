@@ -1,0 +1,178 @@
+//! Decides where shards begin, and which nodes hold them.
+//!
+//! These functions only compute the next map. It takes effect if the ordinary Raft group commits it
+//! in place of the map that it was computed from.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+
+use super::map::{GroupId, Handover, Shard, ShardMap};
+use crate::kv::KeyRange;
+use crate::raft::NodeId;
+
+/// The maximum number of shards of a cluster.
+pub const SHARDS_MAX: u32 = 512;
+/// The number of nodes in a group, if the cluster has that many voters.
+const REPLICAS: usize = 3;
+
+/// The voters of the cluster.
+pub(crate) type Voters = BTreeSet<NodeId>;
+
+/// Why a split or a move cannot start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Refused {
+    /// Another handover is in progress.
+    Pending,
+    Invalid(String),
+}
+
+/// Returns the first key of the shard with this number, counted from 0, in a cluster that was
+/// founded with `shards` shards. The founding shards divide the pairs of letters from `aa` to `zz`
+/// evenly: four shards begin at the empty key, `gn`, `na` and `tn`.
+pub fn founding_key(number: u32, shards: u32) -> Bytes {
+    if number == 0 {
+        return Bytes::new();
+    }
+    let pair = u64::from(number) * 26 * 26 / u64::from(shards.max(1));
+    [pair / 26, pair % 26].into_iter().map(|letter| b'a'.saturating_add(letter as u8)).collect()
+}
+
+fn founding_range(number: u32, shards: u32) -> KeyRange {
+    let end = if number + 1 < shards { founding_key(number + 1, shards) } else { Bytes::new() };
+    KeyRange { start: founding_key(number, shards), end }
+}
+
+impl ShardMap {
+    /// Returns the first map of a cluster. Shard i gets three consecutive voters, from 3i on.
+    pub(crate) fn founding(shards: u32, voters: &Voters) -> ShardMap {
+        let size = REPLICAS.min(voters.len());
+        let mut ring = voters.iter().copied().cycle();
+        let mut first_leaders = BTreeMap::<NodeId, usize>::new();
+        let shard = |number| {
+            let mut nodes: Vec<NodeId> = ring.by_ref().take(size).collect();
+            nodes.sort_by_key(|node| first_leaders.get(node).copied());
+            nodes
+                .first()
+                .into_iter()
+                .for_each(|node| *first_leaders.entry(*node).or_default() += 1);
+            Shard { group: GroupId::from(number) + 1, range: founding_range(number, shards), nodes }
+        };
+        ShardMap {
+            version: 1,
+            shards: (0..shards).map(shard).collect(),
+            handover: None,
+            founded: shards,
+            next_group: GroupId::from(shards) + 1,
+            supplied: voters.clone(),
+        }
+    }
+
+    /// Returns the keys that a group serves before its first log entry.
+    pub(super) fn first_range(&self, group: GroupId) -> Option<KeyRange> {
+        let number = u32::try_from(group - 1).ok().filter(|number| *number < self.founded)?;
+        Some(founding_range(number, self.founded))
+    }
+
+    /// Starts to hand the keys from `at` to the end of their shard over to a new group.
+    pub(crate) fn split(
+        &self,
+        at: Bytes,
+        nodes: Vec<NodeId>,
+        voters: &Voters,
+    ) -> Result<ShardMap, Refused> {
+        let source = self.shard_of(&at);
+        if source.range.start == at {
+            return Err(Refused::Invalid("a shard begins at this key already".to_owned()));
+        }
+        if self.shards.len() >= SHARDS_MAX as usize {
+            return Err(Refused::Invalid(format!("a cluster has at most {SHARDS_MAX} shards")));
+        }
+        self.hand_over(source, at, nodes, voters)
+    }
+
+    /// Starts to hand the whole shard of `key` over to a new group.
+    pub(crate) fn relocate(
+        &self,
+        key: &[u8],
+        nodes: Vec<NodeId>,
+        voters: &Voters,
+    ) -> Result<ShardMap, Refused> {
+        let source = self.shard_of(key);
+        self.hand_over(source, source.range.start.clone(), nodes, voters)
+    }
+
+    fn hand_over(
+        &self,
+        source: &Shard,
+        start: Bytes,
+        mut nodes: Vec<NodeId>,
+        voters: &Voters,
+    ) -> Result<ShardMap, Refused> {
+        let size = REPLICAS.min(voters.len());
+        if nodes.is_empty() {
+            nodes = self.filled(nodes, voters);
+        }
+        if let Some(node) = nodes.iter().find(|node| !voters.contains(node)) {
+            return Err(Refused::Invalid(format!("node {node} is not a voter")));
+        }
+        if nodes.len() != size || nodes.iter().collect::<BTreeSet<_>>().len() != size {
+            return Err(Refused::Invalid(format!("a shard needs {size} different nodes")));
+        }
+        if self.handover.is_some() {
+            return Err(Refused::Pending);
+        }
+        let range = KeyRange { start, end: source.range.end.clone() };
+        let target = Shard { group: self.next_group, range, nodes };
+        let handover = Some(Handover { source: source.clone(), target, is_switched: false });
+        Ok(ShardMap { handover, next_group: self.next_group + 1, ..self.successor() })
+    }
+
+    /// Returns the number of shards on a node.
+    fn load(&self, node: NodeId) -> usize {
+        self.shards.iter().filter(|shard| shard.nodes.contains(&node)).count()
+    }
+
+    /// Adds the voters with the fewest shards to `nodes`, until they are enough for a group.
+    fn filled(&self, mut nodes: Vec<NodeId>, voters: &Voters) -> Vec<NodeId> {
+        let mut others: Vec<NodeId> =
+            voters.iter().copied().filter(|n| !nodes.contains(n)).collect();
+        others.sort_by_cached_key(|node| self.load(*node));
+        nodes.extend(others);
+        nodes.truncate(REPLICAS);
+        nodes
+    }
+
+    /// Returns the next step after a change of voters, if one is needed: first the shards of removed
+    /// nodes move, and then each new voter takes over a share. An operator's moves are not undone.
+    pub(super) fn rebalanced(&self, voters: &Voters) -> Option<ShardMap> {
+        let relocate = |shard: &Shard, nodes| self.relocate(&shard.range.start, nodes, voters).ok();
+        for shard in &self.shards {
+            let kept: Vec<_> = shard.nodes.iter().copied().filter(|n| voters.contains(n)).collect();
+            if kept.len() < shard.nodes.len().max(REPLICAS.min(voters.len())) {
+                return relocate(shard, self.filled(kept, voters));
+            }
+        }
+        if self.supplied == *voters {
+            return None;
+        }
+        let newcomer = voters.difference(&self.supplied).min_by_key(|node| self.load(**node));
+        let busiest = voters.iter().max_by_key(|node| self.load(**node));
+        if let (Some(&newcomer), Some(&busiest)) = (newcomer, busiest)
+            && self.load(busiest) >= self.load(newcomer) + 2
+        {
+            let fits =
+                |shard: &&Shard| shard.nodes.contains(&busiest) && !shard.nodes.contains(&newcomer);
+            let shard = self.shards.iter().find(fits)?;
+            let others = shard.nodes.iter().copied().filter(|node| *node != busiest);
+            return relocate(shard, [newcomer].into_iter().chain(others).collect());
+        }
+        Some(ShardMap { supplied: voters.clone(), ..self.successor() })
+    }
+
+    /// Returns a group that would have no majority if only `members` were left.
+    pub(crate) fn group_lost_with(&self, members: &BTreeSet<NodeId>) -> Option<&Shard> {
+        let left = |shard: &Shard| shard.nodes.iter().filter(|node| members.contains(node)).count();
+        self.groups().find(|shard| 2 * left(shard) <= shard.nodes.len())
+    }
+}

@@ -1,0 +1,186 @@
+//! What a group can be asked, what it answers, and the letters between nodes.
+//!
+//! A request that changes a shard is also its log entry. Entries are stored, so the order of the
+//! variants and fields in this file is part of the format of the journal.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::handover::Cursor;
+use super::map::{End, GroupId, Shard, ShardMap};
+use super::part::{Part, Vote};
+use super::pieces::{Item, Piece};
+use crate::kv::TransactionResult;
+use crate::raft::{Index, Message, NodeId};
+
+/// Identifies one attempt at a transaction across shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct TransactionId {
+    /// The coordinator.
+    pub(super) node: NodeId,
+    /// How often the coordinator has started, and a number that grows while it runs.
+    pub(super) serial: (u64, u64),
+}
+
+/// Says which of a client's operations a transaction is, so that retries take effect once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct SessionTag {
+    /// 0 without a session.
+    pub(crate) session: u64,
+    pub(crate) sequence: u64,
+    /// The client has the answers up to this sequence number.
+    pub(crate) acknowledged: u64,
+}
+
+/// How a transaction has committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Committed {
+    /// Whether the conditions held in all shards, which selects the branch.
+    pub(super) holds: bool,
+    /// The revision of the writes in all shards.
+    pub(super) revision: u64,
+}
+
+/// The last part of a transaction, or its only one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Commit {
+    /// `None` if there are no participants.
+    pub(super) id: Option<TransactionId>,
+    pub(super) session: SessionTag,
+    pub(super) part: Part,
+    /// The joined votes of the participants.
+    pub(super) votes: Vote,
+    /// Where the prepared parts end.
+    pub(super) participants: Vec<End>,
+}
+
+/// A request to the leader of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// Executes a read-only transaction whose keys are all in this shard.
+    Read(Part),
+    /// Executes the last part of a transaction, and thereby decides it.
+    Commit(Box<Commit>),
+    /// Locks the keys of a part, and asks what the part would do.
+    Prepare { id: TransactionId, part: Part, decider: End },
+    /// Ends a prepared part: it is executed if the transaction has committed, and else dropped. The
+    /// sender reports to `decider` afterwards, if that is given.
+    Resolve { id: TransactionId, at: End, committed: Option<Committed>, decider: Option<End> },
+    /// Tells the deciding shard that a participant has executed its part.
+    Delivered { id: TransactionId, at: End, participant: End },
+    /// Asks the deciding shard for its decision. An undecided transaction is aborted.
+    Settle { id: TransactionId, at: End, participant: End },
+    /// A step of the handover from one group to another.
+    Handover { source: GroupId, target: GroupId, step: Step },
+}
+
+/// A step of a handover. `Progress` and `Load` go to the target, and the others to the source.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// Starts to note the changes of the keys from `start` on, and sets the size of the pieces.
+    Begin { start: Bytes, piece_bytes: usize },
+    /// Asks what the target needs next.
+    Progress,
+    /// Reads the next piece.
+    Fetch(Cursor),
+    /// Stores a piece, if the target needs exactly this one.
+    Load { from: Cursor, to: Cursor, items: Vec<Item> },
+    /// Stops serving the keys as soon as no transaction across shards needs them.
+    Drain,
+    /// Deletes some of the keys that were handed over.
+    Clear,
+}
+
+impl Request {
+    /// Checks whether the request is answered without a log entry.
+    pub(super) fn is_read(&self) -> bool {
+        matches!(
+            self,
+            Request::Read(_) | Request::Handover { step: Step::Progress | Step::Fetch(_), .. }
+        )
+    }
+
+    /// Returns the group that is responsible according to `map`.
+    pub(super) fn addressee<'a>(&self, map: &'a ShardMap) -> Option<&'a Shard> {
+        let before = |end: &End| Some(map.shard_before(end));
+        let numbered = |group: &GroupId| map.groups().find(|shard| shard.group == *group);
+        match self {
+            Request::Read(part) | Request::Prepare { part, .. } => before(&part.end()),
+            Request::Commit(commit) => before(&commit.part.end()),
+            Request::Resolve { at, .. }
+            | Request::Delivered { at, .. }
+            | Request::Settle { at, .. } => before(at),
+            Request::Handover { target, step: Step::Progress | Step::Load { .. }, .. } => {
+                numbered(target)
+            }
+            Request::Handover { source, .. } => numbered(source),
+        }
+    }
+}
+
+/// What a transaction has returned; `None` if a value or the result was too large.
+pub(super) type Answer = Option<Arc<TransactionResult>>;
+
+/// The answer of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Response {
+    /// The transaction was executed now.
+    Executed(Answer),
+    /// An earlier attempt of the client's operation was executed. This one is aborted.
+    Replayed(Answer),
+    /// The session was evicted. This attempt is aborted.
+    SessionExpired,
+    /// The session no longer has the answer. This attempt is aborted.
+    SessionStale,
+    /// The part is prepared.
+    Voted(Vote),
+    /// The transaction has committed earlier.
+    Committed(Committed),
+    /// The transaction is aborted, or has committed and reached all participants. Either way, a part
+    /// that is still prepared may be dropped.
+    Finished,
+    /// The target of a handover needs this next.
+    Needs(Cursor),
+    /// A piece of a handover, and what follows it.
+    Fetched(Vec<Item>, Cursor),
+    /// The source has more to do: it must be drained first, or cleared again.
+    NotYet,
+    Done,
+}
+
+/// Why a group has not executed a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Refusal {
+    /// The receiver does not lead the group. It may know the leader.
+    NotLeader(Option<NodeId>),
+    /// The group does not serve these keys.
+    Moved,
+    /// Another transaction or a handover holds the keys.
+    Blocked,
+    Overloaded,
+    /// The leader was deposed. Unlike the other refusals, this one does not rule out an effect.
+    Deposed,
+}
+
+/// Identifies one sending of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CallId {
+    /// How often the caller has started.
+    pub(super) boot: u64,
+    pub(super) task: u64,
+    pub(super) number: u32,
+}
+
+/// A message of this layer. All letters for the same node travel together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Letter {
+    Raft(GroupId, Message),
+    Call(GroupId, CallId, Request),
+    Reply(CallId, Result<Response, Refusal>),
+    /// A piece of a snapshot.
+    Piece(GroupId, Box<Piece>),
+    /// Acknowledges a piece, by the last index of its snapshot and by its number.
+    PieceTaken(GroupId, Index, u64),
+}

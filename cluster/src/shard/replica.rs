@@ -1,0 +1,399 @@
+//! One replica of a shard: a Raft core, its machine, and the calls that wait for them.
+//!
+//! A leader keeps a call whose keys are locked, and tries it again after each log entry. After half
+//! an election timeout it refuses the call, so that the caller can tell a queue from a dead leader.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::context::{Context, Time};
+use super::duties::Duty;
+use super::journal::{Record, SavedReplica};
+use super::machine::Machine;
+use super::map::{GroupId, Shard, ShardMap};
+use super::pieces::{Piece, SnapshotReceiver, SnapshotSender};
+use super::protocol::{CallId, Letter, Refusal, Request, Response, TransactionId};
+use crate::bug::LayerBug;
+use crate::raft::{
+    Body, Config, Configuration, Effect, Entry, Event, Index, Message, NodeId, Payload, Proposal,
+    Raft, Recovered, Rejection, Role, Snapshot, Timer,
+};
+
+/// The maximum number of calls that wait in a replica.
+const CALLS_MAX: usize = 8192;
+/// For how many election timeouts a part stays prepared before its leader asks for the decision.
+const PREPARED_ELECTIONS: u64 = 2;
+/// How many election timeouts a follower may take to acknowledge a piece of a snapshot.
+const PIECE_ELECTIONS: u64 = 4;
+/// The order in which timers fire that are due together, as in the node's own driver.
+const TIMERS: [Timer; 3] = [Timer::Contact, Timer::Heartbeat, Timer::Election];
+
+struct Call {
+    from: NodeId,
+    id: CallId,
+    request: Request,
+    /// When the call is refused if it is still blocked.
+    until: Time,
+}
+
+impl Call {
+    fn reply(&self, reply: Result<Response, Refusal>, context: &mut Context) {
+        context.send(self.from, Letter::Reply(self.id, reply));
+    }
+}
+
+/// A node's share of one group.
+pub(crate) struct Replica {
+    group: GroupId,
+    pub(crate) raft: Raft,
+    pub(crate) machine: Machine,
+    timers: BTreeMap<Timer, Time>,
+    /// The position in the journal and the ticket of each batch that is not durable yet.
+    writes: VecDeque<(u64, u64)>,
+    /// The calls to try at the next flush, and those that wait for a lock.
+    queued: Vec<Call>,
+    blocked: Vec<Call>,
+    /// The calls that the core has got, by tag, and the proposals that it has appended, by index.
+    submitted: BTreeMap<u64, Call>,
+    appended: BTreeMap<Index, Call>,
+    next_tag: u64,
+    /// When this leader will ask for the decision about each prepared transaction.
+    patience: BTreeMap<TransactionId, Time>,
+    senders: BTreeMap<NodeId, SnapshotSender>,
+    receiver: Option<SnapshotReceiver>,
+}
+
+impl Replica {
+    pub(super) fn start(
+        shard: &Shard,
+        map: &ShardMap,
+        saved: SavedReplica,
+        context: &mut Context,
+    ) -> Replica {
+        let SavedReplica { hard_state, snapshot, base, log } = saved;
+        let (snapshot, machine) = snapshot.unzip();
+        let settings = &context.settings;
+        let config = Config {
+            limits: settings.limits,
+            election_beats: u8::try_from(settings.election / settings.heartbeat).unwrap_or(u8::MAX),
+            ..Config::new(settings.id, Configuration::of(shard.nodes.iter().copied()))
+        };
+        let mut replica = Replica {
+            group: shard.group,
+            raft: Raft::new(config, Recovered { hard_state, snapshot, base, log }),
+            machine: machine.unwrap_or_else(|| Machine::new(map.first_range(shard.group))),
+            timers: BTreeMap::new(),
+            writes: VecDeque::new(),
+            queued: Vec::new(),
+            blocked: Vec::new(),
+            submitted: BTreeMap::new(),
+            appended: BTreeMap::new(),
+            next_tag: 0,
+            patience: BTreeMap::new(),
+            senders: BTreeMap::new(),
+            receiver: None,
+        };
+        let mut effects = Vec::new();
+        replica.raft.start(&mut effects);
+        replica.carry_out(effects, context);
+        // The first node of a new group campaigns early, which spreads the leaders. By then the
+        // others have learned the map with a heartbeat.
+        if hard_state.term == 0 && shard.nodes.first() == Some(&context.settings.id) {
+            replica
+                .timers
+                .insert(Timer::Election, context.now + context.settings.heartbeat * 3 / 2);
+        }
+        replica
+    }
+
+    fn leads(&self) -> bool {
+        self.raft.role() == Role::Leader
+    }
+
+    pub(super) fn receive(&mut self, message: Message, context: &mut Context) {
+        if !(context.is_backlogged && matches!(message.body, Body::Append { .. })) {
+            self.step(Event::Receive(message), context);
+        }
+    }
+
+    pub(super) fn call(
+        &mut self,
+        from: NodeId,
+        id: CallId,
+        request: Request,
+        context: &mut Context,
+    ) {
+        let call = Call { from, id, request, until: context.now + context.settings.election / 2 };
+        let waiting =
+            self.queued.len() + self.blocked.len() + self.submitted.len() + self.appended.len();
+        if waiting >= CALLS_MAX {
+            return call.reply(Err(Refusal::Overloaded), context);
+        }
+        self.queued.push(call);
+    }
+
+    /// Reports that the journal is durable up to `position`. Returns whether that concerns this replica.
+    pub(super) fn confirm(&mut self, position: u64, context: &mut Context) -> bool {
+        let durable = self.writes.partition_point(|(at, _)| *at <= position);
+        let Some((_, ticket)) = self.writes.drain(..durable).next_back() else { return false };
+        self.step(Event::Durable { ticket }, context);
+        true
+    }
+
+    /// Fires the timers. Returns the inquiries about transactions that were prepared too long ago.
+    pub(super) fn tick(&mut self, context: &mut Context) -> Vec<(Duty, Request)> {
+        let now = context.now;
+        for timer in TIMERS {
+            if self.timers.get(&timer).is_some_and(|due| *due <= now) {
+                self.timers.remove(&timer);
+                self.step(Event::Timeout(timer), context);
+            }
+        }
+        for call in self.blocked.extract_if(.., |call| call.until <= now) {
+            call.reply(Err(Refusal::Blocked), context);
+        }
+        while let Some((&to, _)) = self.senders.iter().find(|(_, sender)| sender.until <= now) {
+            self.end_snapshot(to, false, context);
+        }
+        let prepared = self.machine.prepared.keys().filter(|_| self.leads());
+        let limit = context.after_elections(PREPARED_ELECTIONS);
+        self.patience =
+            prepared.map(|id| (*id, *self.patience.get(id).unwrap_or(&limit))).collect();
+        let overdue = self.patience.iter().filter(|(_, until)| **until <= now);
+        overdue.filter_map(|(id, _)| self.machine.inquiry(*id, &mut context.bugs)).collect()
+    }
+
+    /// Passes the queued calls to the core. Returns the commits that this leader has to deliver.
+    pub(super) fn flush(&mut self, context: &mut Context) -> Vec<(Duty, Request)> {
+        if self.raft.more_to_apply() {
+            self.step(Event::ApplyMore, context);
+        }
+        let (mut reads, mut proposals) = (Vec::new(), Vec::new());
+        for call in std::mem::take(&mut self.queued) {
+            let refusal = match self.leads() {
+                false => Some(Refusal::NotLeader(self.raft.leader())),
+                true if context.is_backlogged && !call.request.is_read() => {
+                    Some(Refusal::Overloaded)
+                }
+                // The applied state may be old, but a refusal is always safe.
+                true => self.machine.refusal(&call.request, &mut context.bugs),
+            };
+            if let Some(refusal) = refusal {
+                self.answer(call, Err(refusal), context);
+                continue;
+            }
+            self.next_tag += 1;
+            if call.request.is_read() {
+                reads.push(self.next_tag);
+            } else {
+                if proposals.is_empty() {
+                    self.vote_early(&call, context);
+                }
+                let command = postcard::to_stdvec(&call.request).unwrap_or_default().into();
+                proposals.push(Proposal { tag: self.next_tag, command });
+            }
+            self.submitted.insert(self.next_tag, call);
+        }
+        if !proposals.is_empty() {
+            self.step(Event::Propose(proposals), context);
+        }
+        if !reads.is_empty() {
+            self.step(Event::Read(reads), context);
+        }
+        self.machine.deliveries().take_while(|_| self.leads()).collect()
+    }
+
+    /// Checks whether [`Replica::flush`] has more to do.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.queued.is_empty() || self.raft.more_to_apply()
+    }
+
+    /// Implements the bug `prepare-not-durable`: the leader votes before the prepare is in any log.
+    /// It does so only if no other entry comes first, so that the vote itself is right.
+    fn vote_early(&self, call: &Call, context: &mut Context) {
+        if matches!(call.request, Request::Prepare { .. })
+            && self.raft.unapplied().is_empty()
+            && context.bugs.apply(LayerBug::PrepareNotDurable, true)
+        {
+            let reply = self.machine.clone().execute(&call.request, &mut context.bugs);
+            call.reply(reply, context);
+        }
+    }
+
+    fn answer(&mut self, call: Call, reply: Result<Response, Refusal>, context: &mut Context) {
+        match reply {
+            Err(Refusal::Blocked) => self.blocked.push(call),
+            reply => call.reply(reply, context),
+        }
+    }
+
+    fn step(&mut self, event: Event, context: &mut Context) {
+        let mut effects = Vec::new();
+        self.raft.step(event, &mut effects);
+        self.carry_out(effects, context);
+    }
+
+    fn carry_out(&mut self, effects: Vec<Effect>, context: &mut Context) {
+        let mut lagging = Vec::new();
+        for effect in effects {
+            match effect {
+                Effect::SetTimer(timer) => drop(self.timers.insert(timer, due(timer, context))),
+                Effect::StopTimer(timer) => drop(self.timers.remove(&timer)),
+                Effect::Persist(batch) => {
+                    self.writes.push_back((context.position, batch.ticket));
+                    context.output.records.push(Record::Batch(self.group, batch));
+                }
+                Effect::Send(message) => {
+                    context.send(message.to, Letter::Raft(self.group, message))
+                }
+                Effect::Appended { tag, index, .. } => {
+                    self.appended.extend(self.submitted.remove(&tag).map(|call| (index, call)));
+                }
+                Effect::Rejected { tag, reason } | Effect::ReadFailed { tag, reason } => {
+                    let refusal = match reason {
+                        Rejection::NotLeader { leader } => Refusal::NotLeader(leader),
+                        _ => Refusal::Overloaded,
+                    };
+                    self.submitted.remove(&tag).inspect(|call| call.reply(Err(refusal), context));
+                }
+                Effect::Apply(entries) => {
+                    entries.iter().for_each(|entry| self.apply(entry, context))
+                }
+                Effect::ReadReady { tag, .. } => {
+                    if let Some(call) = self.submitted.remove(&tag) {
+                        let reply = self.machine.execute(&call.request, &mut context.bugs);
+                        self.answer(call, reply, context);
+                    }
+                }
+                Effect::SendSnapshot { to, .. } => lagging.push(to),
+                Effect::Restore(_) => {
+                    self.machine = self.receiver.take().map(|r| r.machine).unwrap_or_default();
+                }
+                Effect::Role { role: Role::Leader, term, .. } => {
+                    context.output.elected.push((self.group, term));
+                }
+                Effect::Role { .. } => self.step_down(context),
+                // The members never change, and there are no leases, transfers or bugs in the core.
+                _ => {}
+            }
+        }
+        // Only now has the machine applied everything that the core counts as applied.
+        for to in lagging {
+            let (snapshot, machine) = (self.raft.snapshot_at_applied(), self.machine.clone());
+            self.senders.insert(to, SnapshotSender::new(self.raft.term(), snapshot, machine));
+            self.send_piece(to, context);
+        }
+    }
+
+    fn apply(&mut self, entry: &Entry, context: &mut Context) {
+        // The step that deposes a leader may apply another leader's entry at the index of a call.
+        if !self.leads() {
+            self.step_down(context);
+        }
+        let Payload::Command(command) = &entry.payload else { return };
+        let Ok(request) = postcard::from_bytes::<Request>(command) else { return };
+        let reply = self.machine.execute(&request, &mut context.bugs);
+        if let (Request::Commit(commit), Ok(Response::Executed(Some(_)))) = (&request, &reply)
+            && context.settings.reports_commits
+        {
+            context.output.commits.push((self.group, entry.index, commit.session));
+        }
+        if reply.is_ok() && !matches!(request, Request::Commit(_) | Request::Prepare { .. }) {
+            self.queued.splice(..0, self.blocked.drain(..));
+        }
+        if let Some(call) = self.appended.remove(&entry.index) {
+            self.answer(call, reply, context);
+        }
+    }
+
+    fn step_down(&mut self, context: &mut Context) {
+        for call in std::mem::take(&mut self.appended).into_values() {
+            call.reply(Err(Refusal::Deposed), context);
+        }
+        self.queued.append(&mut self.blocked);
+        self.senders.clear();
+    }
+}
+
+/// Snapshots. The checkpoint of the node makes them durable, both its own and a received one.
+impl Replica {
+    fn send_piece(&mut self, to: NodeId, context: &mut Context) {
+        let Some(sender) = self.senders.get_mut(&to) else { return };
+        sender.until = context.after_elections(PIECE_ELECTIONS);
+        match sender.next_piece(context.settings.piece_bytes()) {
+            Some(piece) => context.send(to, Letter::Piece(self.group, Box::new(piece))),
+            None => self.end_snapshot(to, true, context),
+        }
+    }
+
+    fn end_snapshot(&mut self, to: NodeId, arrived: bool, context: &mut Context) {
+        if let Some(sender) = self.senders.remove(&to) {
+            self.step(
+                Event::SnapshotSent { to, index: sender.snapshot.last.index, arrived },
+                context,
+            );
+        }
+    }
+
+    pub(super) fn piece_taken(&mut self, from: NodeId, piece: (Index, u64), context: &mut Context) {
+        if self.senders.get(&from).is_some_and(|s| (s.snapshot.last.index, s.sent) == piece) {
+            self.send_piece(from, context);
+        }
+    }
+
+    /// Takes a piece of a snapshot. The last one is acknowledged only after the next checkpoint.
+    pub(super) fn take_piece(&mut self, from: NodeId, piece: Piece, context: &mut Context) {
+        if SnapshotReceiver::take(&mut self.receiver, from, piece) && !self.awaits_checkpoint() {
+            self.acknowledge_piece(context);
+        }
+    }
+
+    fn acknowledge_piece(&self, context: &mut Context) {
+        if let Some(SnapshotReceiver { from, snapshot, taken, .. }) = &self.receiver {
+            context.send(*from, Letter::PieceTaken(self.group, snapshot.last.index, *taken));
+        }
+    }
+
+    pub(super) fn awaits_checkpoint(&self) -> bool {
+        self.receiver.as_ref().is_some_and(|receiver| receiver.is_complete)
+    }
+
+    /// Returns the state for a checkpoint, with a received snapshot if that is newer than its own.
+    pub(super) fn save(&self) -> SavedReplica {
+        let own = self.raft.snapshot_at_applied();
+        let base = own.last;
+        let snapshot = match &self.receiver {
+            Some(receiver) if receiver.is_complete && receiver.snapshot.last.index > base.index => {
+                Some((receiver.snapshot.clone(), receiver.machine.clone()))
+            }
+            _ => (base.index > 0).then(|| (own, self.machine.clone())),
+        };
+        let (hard_state, log) = (self.raft.hard_state(), self.raft.unapplied().to_vec());
+        SavedReplica { hard_state, snapshot, base, log }
+    }
+
+    /// Reports that a checkpoint with this snapshot is durable.
+    pub(super) fn saved(&mut self, saved: Snapshot, context: &mut Context) {
+        let is_covered = |receiver: &&SnapshotReceiver| {
+            receiver.is_complete && receiver.snapshot.last.index <= saved.last.index
+        };
+        if let Some(receiver) = self.receiver.as_ref().filter(is_covered) {
+            let (from, term, snapshot) = (receiver.from, receiver.term, receiver.snapshot.clone());
+            self.acknowledge_piece(context);
+            self.step(Event::SnapshotArrived { from, term, snapshot }, context);
+            self.receiver = None;
+        }
+        if saved.last.index <= self.raft.applied() {
+            self.step(Event::SnapshotTaken(saved), context);
+        }
+    }
+}
+
+/// Returns when a timer fires that is set now. The heartbeats of all groups fire together.
+fn due(timer: Timer, context: &mut Context) -> Time {
+    let (heartbeat, election) = (context.settings.heartbeat, context.settings.election);
+    match timer {
+        Timer::Heartbeat => (context.now / heartbeat + 1) * heartbeat,
+        Timer::Contact => context.now + election - context.settings.tick(),
+        Timer::Election => context.now + election + context.random_below(election),
+    }
+}
