@@ -67,7 +67,7 @@ pub use entry::{Entry, Trigger};
 pub use environment::{
     Administration, AppliedPlan, BackupMode, Backups, CpuShare, Environment, Handover, Member,
     Members, Network, ObservedProcess, ProcessState, ProcessUsage, Processors, Receipt,
-    RestoreOutcome, SnapshotTaken,
+    RestoreOutcome, Shard, ShardMap, Shards, SnapshotTaken,
 };
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load};

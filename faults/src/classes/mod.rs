@@ -5,14 +5,15 @@
 //! | `network` | hold, delay or disturb the traffic between nodes, and between clients and nodes |
 //! | `process` | kill, pause or starve processes, or change their clocks |
 //! | `disk` | make the disk under a data folder fail, or damage its files |
-//! | `administration` | replace members, transfer the leadership, take snapshots, or restore backups |
+//! | `administration` | replace members, transfer the leadership, take snapshots, restore backups, or split and move shards |
 //!
-//! Read `process/kill.rs` first: it is the simplest class. `traffic`, `packets`, `disks` and `damage` hold what several
-//! classes share, and [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class
+//! Read `process/kill.rs` first: it is the simplest class. `traffic`, `packets`, `disks`, `damage` and `handover` hold
+//! what several classes share, and [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class
 //! reaches the proxies, disks and clocks only through [`crate::Environment`].
 
 mod damage;
 mod disks;
+mod handover;
 mod packets;
 pub mod registry;
 mod traffic;
@@ -61,4 +62,6 @@ classes! {
     "network/packet_reorder.rs" => packet_reorder::PacketReorder,
     "disk/truncate.rs" => truncate::Truncate,
     "administration/restore.rs" => restore::Restore,
+    "administration/split.rs" => split::Split,
+    "administration/relocate.rs" => relocate::Move,
 }

@@ -6,18 +6,20 @@
 //!
 //! Every method that waits has its own time limit, and the nemesis adds a longer one.
 //!
-//! `process`, `administration` and `backups` hold the optional interfaces for processes, cluster members and backups.
-//! `receipt` holds the record that each fault leaves.
+//! `process`, `administration`, `backups` and `shards` hold the optional interfaces for processes, cluster members,
+//! backups and shards. `receipt` holds the record that each fault leaves.
 
 mod administration;
 mod backups;
 mod process;
 mod receipt;
+mod shards;
 
 pub use administration::{Administration, Handover, Member, Members, SnapshotTaken};
 pub use backups::{BackupMode, Backups, RestoreOutcome};
 pub use process::{CpuShare, ObservedProcess, ProcessState, ProcessUsage, Processors};
 pub use receipt::Receipt;
+pub use shards::{Shard, ShardMap, Shards};
 
 use crate::clock::Clocks;
 use crate::disk::Disks;
@@ -108,6 +110,11 @@ pub trait Environment: Send + Sync {
 
     /// Returns the interface for backups, or `None` if the system takes none.
     fn backups(&self) -> Option<&dyn Backups> {
+        None
+    }
+
+    /// Returns the interface for shards, or `None` if the system has none.
+    fn shards(&self) -> Option<&dyn Shards> {
         None
     }
 

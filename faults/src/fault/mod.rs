@@ -12,6 +12,7 @@ pub use context::Context;
 pub use plans::ActivePlans;
 
 use crate::entry::Entry;
+use crate::environment::Environment;
 use crate::error::TryFuture;
 use crate::network::link::{Heal, Link};
 use crate::network::shape::PartitionShape;
@@ -97,6 +98,11 @@ pub trait Fault: Send + Sync {
 
     /// Returns whether the fault needs a system that can be backed up and restored.
     fn needs_backups(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the fault needs a system with shards.
+    fn needs_shards(&self) -> bool {
         false
     }
 
@@ -258,6 +264,11 @@ pub trait Fault: Send + Sync {
     /// Returns the links that the fault holds, given the affected nodes in `chosen`.
     fn cut(&self, _entry: &Entry, _nodes: &[NodeId], _chosen: &[NodeId]) -> Vec<Link> {
         Vec::new()
+    }
+
+    /// Like [`cut`](Self::cut), for a fault whose links also depend on the state of the system.
+    fn cut_in(&self, environment: &dyn Environment, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
+        self.cut(entry, &environment.nodes(), chosen)
     }
 
     /// Injects the fault. Returns the observations that [`Fault::heal`] needs.

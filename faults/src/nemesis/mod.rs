@@ -332,7 +332,7 @@ impl<'a> Player<'a> {
         hit.insert(entry.id, resolved.nodes.clone());
         let mut receipt = Receipt::begin(entry, self.environment.now());
         if !resolved.nodes.is_empty() {
-            receipt.cut = fault.cut(entry, &nodes, &resolved.nodes);
+            receipt.cut = fault.cut_in(self.environment, entry, &resolved.nodes);
         }
         receipt.nodes = resolved.nodes;
         receipt.event_seen = event_seen;

@@ -29,5 +29,6 @@ mod proof;
 mod rounds;
 mod schedule;
 mod shape;
+mod shards;
 mod shared;
 mod transparency;

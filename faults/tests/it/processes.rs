@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep};
 /// A [`FakeEnvironment`] whose nodes have their own clocks and can be starved.
 pub(crate) struct FakeProcesses {
     pub(crate) stage: FakeEnvironment,
+    pub(crate) shards: crate::shards::FakeShards,
     start: Instant,
     deeds: Mutex<Vec<String>>,
     readings: Mutex<BTreeMap<NodeId, ClockReading>>,
@@ -38,6 +39,7 @@ impl FakeProcesses {
         stage.lead(2);
         Self {
             stage,
+            shards: Default::default(),
             start: Instant::now(),
             deeds: Mutex::default(),
             readings: Mutex::default(),
@@ -106,6 +108,9 @@ impl Environment for FakeProcesses {
     }
     fn backups(&self) -> Option<&dyn Backups> {
         Some(self)
+    }
+    fn shards(&self) -> Option<&dyn faults::Shards> {
+        Some(&self.shards)
     }
     fn disks(&self) -> Option<&dyn Disks> {
         self.stage.disks()

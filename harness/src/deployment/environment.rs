@@ -9,7 +9,7 @@ use crate::systems::Administrator;
 use faults::disk::{DiskCommand, DiskReply, Disks, FlippedBit, TruncatedFile};
 use faults::{
     Administration, Backups, BoxFuture, Budget, Clocks, CpuShare, Environment, EnvironmentError,
-    Members, Messages, Network, ObservedProcess, ProcessUsage, Processors, Receipt,
+    Members, Messages, Network, ObservedProcess, ProcessUsage, Processors, Receipt, Shards,
 };
 use history::{Nanos, NodeId};
 use serde_json::Value;
@@ -30,6 +30,11 @@ pub trait RunObserver: Send + Sync {
     /// Completes when the system has served clients since this call, and `nodes` have caught up.
     fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
         Box::pin(async {})
+    }
+
+    /// Returns the shards of the system, or `None` if it has none.
+    fn shards(&self) -> Option<&dyn Shards> {
+        None
     }
 
     /// Writes an event of the nemesis to the history.
@@ -122,6 +127,10 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn backups(&self) -> Option<&dyn Backups> {
         self.deployment.under_test().profile().faults.try_backup.map(|_| self as &dyn Backups)
+    }
+
+    fn shards(&self) -> Option<&dyn Shards> {
+        self.observer.shards()
     }
 
     fn disks(&self) -> Option<&dyn Disks> {

@@ -12,7 +12,7 @@
 //! 3. All faults are healed, and the system has to recover within its limit (`settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`final_reads`), and every node is asked for digests of
-//!    its own state (`replicas`).
+//!    its own state (`replicas`, and `shards` if there are any).
 //! 5. The nodes stop (`stop`). Only then are the files judged, as `harness check` would judge them (`judge`).
 //!
 //! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`promises`).
@@ -35,6 +35,7 @@ mod opening;
 mod promises;
 mod replicas;
 mod settle;
+mod shards;
 mod signals;
 pub mod stall;
 mod start;
@@ -329,6 +330,9 @@ async fn conclude(
         read_all_keys(run, generator).await?;
     }
     programs.check(run, are_drivers_done).await;
+    if let Some(shards) = &run.nemesis_hooks.shards {
+        shards.conclude(run.plan.recovery_limit).await;
+    }
     let live = run.deployment.live();
     if live.len() > 1 {
         let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));

@@ -5,6 +5,7 @@ use super::client_notes::RunNotes;
 use super::context::RunContext;
 use super::nemesis_hooks::NemesisHooks;
 use super::opening::show_wait;
+use super::shards::ShardObserver;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
 use crate::deployment::supervisor::Supervisor;
@@ -86,7 +87,10 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let observers = ClientObservers { notes: hears, revisions: revisions.clone() };
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
-    let nemesis_hooks = NemesisHooks::new(recorder, Arc::clone(&view), receipts, Arc::clone(&sink));
+    let shards =
+        ShardObserver::start(&deployment, folder, &view, &recorder, plan.seed.derive("focus"))?;
+    let nemesis_hooks =
+        NemesisHooks::new(recorder, Arc::clone(&view), shards, receipts, Arc::clone(&sink));
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
     let run = RunContext {
         host,
@@ -255,6 +259,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
             bug: plan.bug.clone(),
             companion: None,
             token: token()?,
+            layers: plan.layers(),
         },
         slow_node: plan.slow_node,
         clock_shim: plan.has_clock_faults().then_some(shim),
@@ -274,7 +279,7 @@ fn token() -> Result<String, Failure> {
 }
 
 /// Creates a file that is appended to during the run. It must not exist yet.
-fn create(path: &Path) -> Result<File, Failure> {
+pub(super) fn create(path: &Path) -> Result<File, Failure> {
     File::options()
         .append(true)
         .create_new(true)

@@ -25,6 +25,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     warn_of_failing_probe(run);
     run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
     run.observer.stop();
+    run.nemesis_hooks.shards.iter().for_each(|shards| shards.stop());
     let stopped = run.deployment.stop(grace).await;
     super::promises::finish(run);
     run.stamper.finish();

@@ -157,7 +157,7 @@ fn spawn_workers(
 ) -> JoinSet<Result<(), RecordError>> {
     let plan = run.plan;
     let mut workers: JoinSet<_> = ready.into_iter().map(|one| one.run(stopped.clone())).collect();
-    if plan.has_fast_rounds() && run.workload.is_key_value() {
+    if plan.has_fast_rounds() && run.workload.is_key_value() && plan.shards.is_none() {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
         workers.spawn(handover::follow(context, run.view.watch(), stopped.clone()));
     }

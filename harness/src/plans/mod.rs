@@ -17,6 +17,7 @@ mod request;
 mod resolve;
 mod restores;
 mod rounds;
+mod scaling;
 mod schedule_file;
 mod schedule_text;
 mod single_node;
@@ -92,6 +93,12 @@ pub struct Plan {
     pub seed: Seed,
     /// The number of nodes.
     pub nodes: u16,
+    /// The number of shards with which the cluster is founded, if it has shards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shards: Option<u32>,
+    /// The number of followers that pass entries on to the others, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relays: Option<u32>,
     /// How many clients there are of each kind.
     pub clients: ClientCounts,
     /// Operations invoked per second, over all clients together.
@@ -206,7 +213,9 @@ impl Plan {
 
     /// Returns the system under test.
     pub(crate) fn system(&self) -> Result<&'static dyn System, Failure> {
-        subject::find_system(self.subject, &self.selection(), self.has_only_programs())
+        let system =
+            subject::find_system(self.subject, &self.selection(), self.has_only_programs())?;
+        scaling::with_layers(system, self.layers())
     }
 
     /// Returns the workload, or `None` if this version of the harness does not know it.

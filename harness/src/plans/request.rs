@@ -6,6 +6,7 @@
 use crate::systems::{Isolation, Selection};
 use crate::values::duration;
 use crate::values::seed::Seed;
+use clap::builder::ArgPredicate;
 use clap::{Args, FromArgMatches};
 use history::NodeId;
 use std::path::PathBuf;
@@ -39,15 +40,21 @@ pub struct Request {
     /// A system that is a single server is killed and paused by default.
     #[arg(long, value_name = "NAMES")]
     pub faults: Option<String>,
-    /// Number of nodes, 1 to 9 [default: the system's, or 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
+    /// Number of nodes, 1 to 9, or to 25 for the reference cluster [default: the system's, or 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
     #[arg(long, value_name = "N", value_parser = node_count)]
     pub nodes: Option<u16>,
+    /// Divide the keys among this many Raft groups; `harness help scaling`
+    #[arg(long, value_name = "N")]
+    pub shards: Option<u32>,
+    /// Let this many followers pass entries on to the others
+    #[arg(long, hide_short_help = true, value_name = "N")]
+    pub relays: Option<u32>,
     /// Number of concurrent clients, 1 to 1000
     ///
     /// With the default, each node of a usual cluster has clients of its own
     #[arg(long, value_name = "N", default_value = "20")]
     pub clients: usize,
-    /// Operations per second, of all clients together [default: 500]
+    /// Operations per second, of all clients together [default: 500; with shards 100]
     #[arg(long, value_name = "N")]
     pub rate: Option<u32>,
     /// How long clients work
@@ -60,7 +67,10 @@ pub struct Request {
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Number of keys in use at a time
+    ///
+    /// With `--shards`, the default is two keys for each shard, and at least 8.
     #[arg(long, value_name = "N", default_value = "8")]
+    #[arg(default_value_if("shards", ArgPredicate::IsPresent, "0"))]
     pub keys: usize,
     /// Timeout of one attempt of an operation [default: 500ms; in rounds less]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]

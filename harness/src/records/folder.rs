@@ -193,6 +193,11 @@ impl RunFolder {
         self.root.join("revisions.jsonl")
     }
 
+    /// Returns the path of the observed maps and replicas. The file exists only in a run with shards.
+    pub(crate) fn shards(&self) -> PathBuf {
+        self.root.join("shards.jsonl")
+    }
+
     /// Returns the path of the verdict document.
     #[must_use]
     pub fn verdict(&self) -> PathBuf {
@@ -421,6 +426,7 @@ pub fn about(path: &str) -> &'static str {
         "faults.jsonl" => "a receipt for each fault: asked, in effect, evidence, healed",
         "clients.log" => "what client processes wrote to their standard error, up to a mebibyte",
         "cluster.jsonl" => "what was observed of nodes, phases and the harness itself",
+        "shards.jsonl" => "the maps of the shards, and the leaders and digests of their groups",
         "revisions.jsonl" => "the revision of the whole store that came with each answer",
         _ => "what this node wrote to its log",
     }

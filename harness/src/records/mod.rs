@@ -20,6 +20,7 @@ pub(crate) mod network;
 mod observation;
 pub mod recorder;
 mod revision;
+pub(crate) mod shards;
 mod statement;
 
 pub use counts::{CallerStats, Counters};

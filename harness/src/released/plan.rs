@@ -61,6 +61,8 @@ predecessor! {
         base_directory: Option<PathBuf>,
     } new {
         containers: None,
+        shards: None,
+        relays: None,
         programs: plans::Programs::default(),
         pacing: plans::Pacing::default(),
         subject: plans::Subject::default(),

@@ -43,6 +43,9 @@ mod status;
 mod workplace;
 
 pub use administrator::{Administrator, AdministratorView, Change};
+pub(crate) use administrator::{
+    HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader,
+};
 pub(crate) use backups::{BackupTrial, RESTORE_WORKLOADS, RestoredState, TryBackup};
 pub(crate) use bugs::KnownBug;
 pub use bugs::{BugCount, SeededBug};
@@ -54,13 +57,13 @@ pub(crate) use clients::{Primary, SetUp, SetUpError};
 pub use companion::Companion;
 pub(crate) use described::{CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file};
 pub use isolation::Isolation;
-pub(crate) use nodes::OWN_PROGRAM;
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
 };
+pub(crate) use nodes::{Layers, OWN_PROGRAM};
 pub use profile::{Installation, Profile, Setting};
-pub(crate) use profile::{OwnCommand, OwnPrograms};
+pub(crate) use profile::{OwnCommand, OwnPrograms, Scaling};
 pub use registry::{Selection, all, select};
 pub(crate) use registry::{built_in, select_for_programs};
 pub(crate) use status::NoProbe;

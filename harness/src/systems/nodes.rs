@@ -33,6 +33,8 @@ pub struct NodeProfile {
     pub addressing: Addressing,
     /// The default of `--nodes`, if the system has its own.
     pub default_count: Option<u16>,
+    /// The upper limit of `--nodes`.
+    pub(crate) max_count: u16,
     /// Whether the nodes report a leader through their probe. If not, the harness does not wait for a leader, and
     /// faults that target the leader have no target.
     pub has_leaders: bool,
@@ -82,6 +84,7 @@ impl Default for NodeProfile {
         Self {
             addressing: Addressing::Pairs,
             default_count: None,
+            max_count: 9,
             has_leaders: false,
             is_port_unknown: false,
             is_probe_a_program: false,
@@ -157,6 +160,17 @@ pub struct NodeSettings {
     /// A secret that marks the harness's own lines in a node's log. The node cannot guess it, so it
     /// cannot forge such lines.
     pub token: String,
+    /// The shards and relays of the cluster.
+    pub(crate) layers: Layers,
+}
+
+/// The optional layers around a Raft group. `None` turns a layer off.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Layers {
+    /// The number of shards with which the cluster is founded.
+    pub(crate) shards: Option<u32>,
+    /// The number of followers that pass entries on to the others.
+    pub(crate) relays: Option<u32>,
 }
 
 impl Default for NodeSettings {
@@ -173,6 +187,7 @@ impl Default for NodeSettings {
             bug: None,
             companion: None,
             token: String::new(),
+            layers: Layers::default(),
         }
     }
 }

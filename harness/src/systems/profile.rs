@@ -2,8 +2,8 @@
 
 use super::compose::Recognizer;
 use super::{
-    Administrator, BugCount, ClientProfile, Companion, FaultProfile, KnownBug, NodeCommand,
-    NodeProfile, SeededBug, Timing,
+    Administrator, BugCount, ClientProfile, Companion, FaultProfile, KnownBug, Layers, NodeCommand,
+    NodeProfile, SeededBug, ShardCalls, System, Timing,
 };
 use std::io;
 use std::net::SocketAddrV4;
@@ -48,6 +48,23 @@ pub struct Profile {
     pub(crate) known_bugs: fn(&str) -> Vec<KnownBug>,
     /// Set if the system's client can also serve the containers of a compose file.
     pub(crate) recognizer: Option<Recognizer>,
+    /// Set if the system takes `--shards` and `--relays`.
+    pub(crate) scaling: Option<Scaling>,
+    /// Set if the nodes run with shards.
+    pub(crate) shards: Option<ShardCalls>,
+}
+
+/// What a system offers beyond one Raft group.
+#[derive(Clone, Copy)]
+pub(crate) struct Scaling {
+    /// The system as it behaves with shards.
+    pub(crate) sharded: &'static dyn System,
+    /// The upper limit of `--shards`.
+    pub(crate) max_shards: u32,
+    /// The workloads that cannot run with shards, each with the reason.
+    pub(crate) unsharded_workloads: &'static [(&'static str, &'static str)],
+    /// Returns the layers that the seeded bug of this name needs.
+    pub(crate) layers_of_bug: fn(&str) -> Layers,
 }
 
 impl Profile {
@@ -70,6 +87,8 @@ impl Profile {
             read_bug_counters: Box::new(|_| Vec::new()),
             known_bugs: |_| Vec::new(),
             recognizer: None,
+            scaling: None,
+            shards: None,
         }
     }
 }

@@ -8,7 +8,7 @@
 //! verdict wins. No check reads a clock or the counters of seeded bugs.
 //!
 //! A run with the user's own assertions or programs also has the checks of `promises`, and a run with the fault
-//! `restore` has the check `restores` (in `workload`).
+//! `restore` has the check `restores` (in `workload`). A run with shards has the check `shards` (in `replicas`).
 //!
 //! Read `document` first, which is `verdict.json`. [`judging`] loads the files and calls the checks; it is the only
 //! part that does I/O.
@@ -53,6 +53,7 @@ pub use power::{power, unsuccessful};
 pub use protocol::protocol;
 pub use recovery::recovery;
 pub use replicas::replicas;
+pub(crate) use replicas::shards::ShardComparison;
 pub use revisions::{name_known_bug, name_lease_bug, revisions};
 pub(crate) use workload::restores::restores;
 pub use workload::{isolation, workload};

@@ -33,7 +33,7 @@ fn arguments() {
         ),
         ("run --bug local-raed", "unknown bug `local-raed`", "did you mean `local-read`?"),
         ("run --system etdc", "unknown system `etdc`", "did you mean `etcd`?"),
-        ("run --nodes 0", "`--nodes 0` is out of range: 1 to 9", ""),
+        ("run --nodes 0", "`--nodes 0` is out of range: 1 to 25", ""),
         ("run --nodes 70000", "bad value for `--nodes`: `70000`", ""),
         ("run --clients 0", "`--clients 0` is out of range", ""),
         ("run --time abc", "bad value for `--time`: `abc` is not a duration", ""),

@@ -33,6 +33,7 @@ mod postgres;
 mod promises;
 mod recorded;
 mod report;
+mod shards;
 mod simulate;
 mod supervisor;
 mod testing;

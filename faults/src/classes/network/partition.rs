@@ -13,6 +13,7 @@
 
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
+use crate::environment::{Environment, Shards};
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::network::link::{Heal, Link, LinkCounters, LinkRule};
@@ -24,6 +25,9 @@ use history::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
+
+/// The random stream that chooses a peer for a partial partition.
+const PEER_STREAM: u64 = 7;
 
 /// The fault class `partition`.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +79,44 @@ struct PartitionOptions {
     /// For a split: the nodes of one side.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     side: Vec<NodeId>,
+    /// Limits the partition to the links between the target and some of the other nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    from: Option<PeerScope>,
+}
+
+/// The nodes from which a partial partition separates its target, in a system with shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum PeerScope {
+    /// The other replicas of the target's shard.
+    Replicas,
+    /// The nodes without a replica of the target's shard.
+    OtherNodes,
+    /// The leader of the group that keeps the map. If that is the target, one other node.
+    Map,
+}
+
+impl PeerScope {
+    fn peers(
+        self,
+        shards: &dyn Shards,
+        nodes: &[NodeId],
+        target: NodeId,
+        seed: u64,
+    ) -> Vec<NodeId> {
+        let replicas = shards.shard_of(target).unwrap_or_default().nodes;
+        let mut peers: Vec<NodeId> = nodes.iter().copied().filter(|node| *node != target).collect();
+        match (self, shards.map_leader()) {
+            (Self::Replicas, _) => peers.retain(|node| replicas.contains(node)),
+            (Self::OtherNodes, _) => peers.retain(|node| !replicas.contains(node)),
+            (Self::Map, Some(leader)) if leader != target => peers = vec![leader],
+            (Self::Map, _) => {
+                Random::new(seed, PEER_STREAM).shuffle(&mut peers);
+                peers.truncate(1);
+            }
+        }
+        peers
+    }
 }
 
 impl Fault for Partition {
@@ -129,7 +171,7 @@ impl Fault for Partition {
         let (deliver, mixed) = ((60, Heal::Deliver), (20, Heal::Mixed));
         let heal = random.weighted(&[deliver, mixed, (20, Heal::Cut)]);
         let accept = if random.chance(50) { AcceptPolicy::Hang } else { AcceptPolicy::Serve };
-        let how = json!(PartitionOptions { accept, side: Vec::new() });
+        let how = json!(PartitionOptions { accept, side: Vec::new(), from: None });
         let load = partition_load(shape, target.size(nodes), nodes, budget);
         Draft { target, shape: Some(shape), heal, duration, load, how }
     }
@@ -142,7 +184,11 @@ impl Fault for Partition {
     }
 
     fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
-        let PartitionOptions { accept, side } = entry.options_or_default()?;
+        let PartitionOptions { accept, side, from } = entry.options_or_default()?;
+        let is_isolated = entry.shape.is_none_or(|shape| shape == PartitionShape::Isolate);
+        if from.is_some() && !(is_isolated && entry.target.size(nodes) == 1) {
+            return Err("`from` needs the shape `isolate` and a target of one node".to_owned());
+        }
         if !matches!(accept, AcceptPolicy::Serve | AcceptPolicy::Hang) {
             return Err(
                 "over a held link a caller can only be `serve`d late or left to `hang`".to_owned()
@@ -193,6 +239,17 @@ impl Fault for Partition {
 
     fn causes_recovery(&self) -> bool {
         true
+    }
+
+    fn cut_in(&self, environment: &dyn Environment, entry: &Entry, chosen: &[NodeId]) -> Vec<Link> {
+        let nodes = environment.nodes();
+        let mut links = self.cut(entry, &nodes, chosen);
+        let PartitionOptions { from, .. } = entry.options_or_default().unwrap_or_default();
+        if let (Some(from), Some(shards), [target]) = (from, environment.shards(), chosen) {
+            let peers = from.peers(shards, &nodes, *target, entry.seed);
+            links.retain(|link| peers.contains(&link.from) || peers.contains(&link.to));
+        }
+        links
     }
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {

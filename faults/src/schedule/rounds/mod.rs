@@ -9,12 +9,13 @@
 //!
 //! Rounds are drawn in shuffled batches. A batch has a round for every recipe and every class. It also
 //! has some random fault sequences, to find bugs that no recipe targets. `builder` draws one round. `recipes` and
-//! `races` have the recipes that only rounds use.
+//! `races` have the recipes that only rounds use, and `shards` those for a system with shards.
 
 mod builder;
 mod paced;
 mod races;
 mod recipes;
+mod shards;
 
 pub(crate) use builder::scale;
 pub(crate) use paced::restarts_nodes;

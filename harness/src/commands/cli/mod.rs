@@ -153,7 +153,7 @@ impl RunArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 22] = [
+const FIXED_BY_PLAN: [&str; 24] = [
     "schedule",
     "system",
     "bin",
@@ -166,6 +166,8 @@ const FIXED_BY_PLAN: [&str; 22] = [
     "consistency",
     "faults",
     "nodes",
+    "shards",
+    "relays",
     "clients",
     "rate",
     "time",

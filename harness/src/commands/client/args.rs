@@ -2,6 +2,7 @@
 
 use super::backup::BackupArgs;
 use super::members::MembersArgs;
+use super::shards::ShardsArgs;
 use super::values::{address, period};
 use crate::values::exit::Failure;
 use clap::{Args, Subcommand, value_parser};
@@ -87,6 +88,8 @@ pub(super) enum ClientCommand {
     },
     /// List, add, promote, remove or replace the members of the cluster
     Members(MembersArgs),
+    /// List, split or move the shards of the cluster; `harness help scaling`
+    Shards(ShardsArgs),
     /// Hand the leadership to another voter
     Transfer {
         /// The number of the next leader [default: the voter with the longest log]

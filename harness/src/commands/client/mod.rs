@@ -2,8 +2,8 @@
 //!
 //! The commands use the same clients as a run. `args` has the command line, `endpoints` creates the clients, and this
 //! file has the commands that end after one answer. `streams` has `watch` and `lock`, and `bench` the load generator.
-//! `members`, `snapshot` and `backup` have the commands for operators, and `programs` the client and the probe for a system file.
-//! `printer` prints results as text or JSON. Nothing here starts a node or records a history.
+//! `members`, `shards`, `snapshot` and `backup` have the commands for operators, and `programs` the client and the probe
+//! for a system file. `printer` prints results as text or JSON. Nothing here starts a node or records a history.
 
 mod args;
 pub(super) mod backup;
@@ -12,6 +12,7 @@ mod endpoints;
 mod members;
 mod printer;
 mod programs;
+mod shards;
 mod snapshot;
 mod streams;
 #[cfg(test)]
@@ -66,6 +67,7 @@ async fn dispatch(args: ClientArgs) -> Result<Exit, Failure> {
         }
         ClientCommand::Lock { name, ttl } => streams::lock(client, printer, &name, ttl).await,
         ClientCommand::Members(args) => members::execute(&endpoints, printer, args).await,
+        ClientCommand::Shards(args) => shards::execute(&endpoints, printer, args).await,
         ClientCommand::Transfer { id } => members::transfer(&endpoints, printer, id).await,
         ClientCommand::Snapshot { wait } => snapshot::execute(&endpoints, printer, wait).await,
         ClientCommand::Backup(args) => backup::execute(&endpoints, printer, args).await,

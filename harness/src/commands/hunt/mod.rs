@@ -91,6 +91,11 @@ fn plan(args: &HuntArgs) -> Result<NightPlan, Failure> {
         if let Some(ppm) = bug.lease_drift_ppm {
             command = command.with("lease-drift", ppm);
         }
+        let scaling = systems::all().iter().find_map(|system| system.profile().scaling);
+        let layers = scaling.map(|scaling| (scaling.layers_of_bug)(bug.name)).unwrap_or_default();
+        for (flag, count) in [("shards", layers.shards), ("relays", layers.relays)] {
+            command = count.into_iter().fold(command, |command, count| command.with(flag, count));
+        }
         correct.insert(command.clone());
         buggy.push(command.with("bug", bug.name));
     }

@@ -63,6 +63,8 @@ impl Candidate {
             ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
             ("consistency", plan.consistency.clone()),
             ("bug", plan.bug.clone()),
+            ("shards", plan.shards.map(|shards| shards.to_string())),
+            ("relays", plan.relays.map(|relays| relays.to_string())),
             ("attempt", Some(duration::text(plan.attempt))),
             ("heartbeat", is_tuned.then(|| duration::text(plan.heartbeat))),
             ("election", is_tuned.then(|| duration::text(plan.election))),
@@ -201,7 +203,8 @@ impl Candidate {
     }
 
     pub(super) fn fewer_nodes(&self) -> Vec<Self> {
-        let sizes = [1, 3, 5].into_iter().filter(|nodes| *nodes < self.nodes);
+        let relays = self.fixed.value("relays").and_then(|relays| relays.parse().ok()).unwrap_or(0);
+        let sizes = [1, 3, 5].into_iter().filter(|nodes| relays < *nodes && *nodes < self.nodes);
         sizes.map(|nodes| Self { nodes, ..self.clone() }).collect()
     }
 }

@@ -5,12 +5,13 @@ mod signs;
 
 use crate::deployment::RunObserver;
 use crate::engine::observer::ClusterView;
+use crate::engine::shards::ShardObserver;
 use crate::records::event::{Event, Sink};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::systems::NodeStatus;
 use crate::verdicts::detail;
 use crate::verdicts::judging::failover::FAILOVER_EVIDENCE;
-use faults::{BoxFuture, Receipt};
+use faults::{BoxFuture, Receipt, Shards};
 use history::{Nanos, NodeId};
 use serde_json::Value;
 use signs::{HealthyCluster, Takeover, TakeoverWatch};
@@ -37,6 +38,7 @@ const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(10);
 pub(super) struct NemesisHooks {
     pub(super) recorder: Arc<Recorder>,
     pub(super) view: Arc<ClusterView>,
+    pub(super) shards: Option<Arc<ShardObserver>>,
     pub(super) receipts: Arc<JsonLines>,
     pub(super) sink: Arc<dyn Sink>,
     healed: Arc<Notify>,
@@ -68,11 +70,12 @@ impl NemesisHooks {
     pub(super) fn new(
         recorder: Arc<Recorder>,
         view: Arc<ClusterView>,
+        shards: Option<Arc<ShardObserver>>,
         receipts: JsonLines,
         sink: Arc<dyn Sink>,
     ) -> Self {
         let (receipts, healed, state) = (Arc::new(receipts), Arc::default(), Arc::default());
-        Self { recorder, view, receipts, sink, healed, state }
+        Self { recorder, view, shards, receipts, sink, healed, state }
     }
 
     /// Returns a handle that is notified after each heal. In a run with rounds, some heals are skipped.
@@ -87,7 +90,8 @@ impl NemesisHooks {
 
     /// Returns the first write error of the nemesis, if any.
     pub(super) fn failure(&self) -> Option<String> {
-        self.receipts.failure().or_else(|| self.lock().failure.clone())
+        let shards = || self.shards.as_ref()?.failure();
+        self.receipts.failure().or_else(shards).or_else(|| self.lock().failure.clone())
     }
 
     /// Returns how long the next round has been waiting for the cluster to recover; zero if no round waits.
@@ -217,6 +221,9 @@ impl RunObserver for NemesisHooks {
     }
 
     fn leader(&self) -> Option<NodeId> {
+        if let Some(leader) = self.shards.as_ref().and_then(|shards| shards.focused_leader()) {
+            return Some(leader);
+        }
         let state = self.lock();
         if state.healthy.as_ref().is_some_and(|healthy| healthy.leaders > Some(1)) {
             // The leaders of a sharded system take turns, round by round.
@@ -229,7 +236,12 @@ impl RunObserver for NemesisHooks {
     }
 
     fn leader_changes(&self) -> u64 {
-        self.view.watch_leader_changes()
+        let of_shards = self.shards.as_ref().map_or(0, |shards| shards.leader_changes());
+        self.view.watch_leader_changes() + of_shards
+    }
+
+    fn shards(&self) -> Option<&dyn Shards> {
+        Some(&**self.shards.as_ref()?)
     }
 
     fn recovered(&self, nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
@@ -238,6 +250,10 @@ impl RunObserver for NemesisHooks {
             self.lock().waiting_since = Some(Instant::now());
             tracing::debug!("waiting for the cluster to recover before the next round");
             self.await_recovery(&nodes).await;
+            if let Some(shards) = &self.shards {
+                shards.await_leaders().await;
+                shards.refocus();
+            }
             let mut state = self.lock();
             (state.waiting_since, state.rounds) = (None, state.rounds + 1);
         })
@@ -254,6 +270,11 @@ impl RunObserver for NemesisHooks {
             let _ = self.view.watch_leader_changes();
         }
         self.emit_event(fault, &value);
+        match (&self.shards, value["id"].as_u64()) {
+            (Some(shards), Some(id)) if value["phase"] == "start" => shards.note_fault(id),
+            (Some(shards), _) if !is_round && self.lock().active.is_empty() => shards.refocus(),
+            _ => {}
+        }
         if let Err(error) = self.recorder.nemesis(fault, value) {
             self.lock().failure.get_or_insert(error.to_string());
         }

@@ -1,10 +1,58 @@
-//! The last sections of the page: what was tested, the settings, and the files of the run.
+//! The last sections of the page: the shards, what was tested, the settings, and the files of the run.
 
 use super::markup::{facts, paragraphs, position, table};
 use super::page::Page;
 use crate::output::terminal::status::thousands;
+use crate::records::RunFolder;
+use crate::records::shards::{self, GroupHistory};
 use crate::values::text::printable;
 use maud::{Markup, html};
+
+/// The maximum number of groups in the table, and of leaders in a row.
+const SHARD_ROWS_LIMIT: usize = 300;
+
+/// Returns the table of all groups with their handovers and leaders, or nothing in a run without shards.
+pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
+    let records = folder.and_then(|folder| shards::read(folder).ok()).unwrap_or_default();
+    let groups = shards::groups(&records);
+    let rows =
+        html! { @for group in groups.values().take(SHARD_ROWS_LIMIT) { (group_row(group)) } };
+    html! {
+        @if !groups.is_empty() {
+            section id="shards" {
+                h2 { "Shards" }
+                p class="note" {
+                    "The roles in the timeline are those of the group that keeps the map. These groups hold the keys. "
+                    "The client puts two letters before each key, which decide its shard."
+                    @if groups.len() > SHARD_ROWS_LIMIT { " Only the first groups are listed." }
+                }
+                (table(&["group", "first range", "nodes", "handover", "leaders"], rows))
+            }
+        }
+    }
+}
+
+fn group_row(GroupHistory { shard, handover, leaders }: &GroupHistory) -> Markup {
+    let seconds = |time: &history::Nanos| format!("{:.2} s", time.as_seconds());
+    let handover = handover.map_or("founded".to_owned(), |one| {
+        let end = one.end.as_ref().map_or("no end seen".to_owned(), seconds);
+        format!("{} from group {}, {} to {end}", one.verb(), one.source, seconds(&one.start))
+    });
+    let leader =
+        |(time, node, term): &(_, _, u64)| format!("{node} (term {term}, {})", seconds(time));
+    let more = (leaders.len() > SHARD_ROWS_LIMIT).then(|| "…".to_owned());
+    let leaders: Vec<String> =
+        leaders.iter().take(SHARD_ROWS_LIMIT).map(leader).chain(more).collect();
+    html! {
+        tr {
+            td { (shard.group) }
+            td { (printable(&shard.keys())) }
+            td { @for node in &shard.nodes { (node) " " } }
+            td { (handover) }
+            td { (leaders.join(", ")) }
+        }
+    }
+}
 
 pub(super) fn sections(page: &Page) -> Markup {
     html! {

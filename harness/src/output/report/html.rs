@@ -58,6 +58,7 @@ pub(super) fn body(page: &Page, logs: &Excerpt, folder: Option<&RunFolder>) -> M
                 (messages::links(folder))
                 (logs.panel())
             }
+            (details::shards(folder))
             (details::sections(page))
             (PreEscaped(include_str!("assets/legend.html")))
         }

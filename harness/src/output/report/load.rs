@@ -208,6 +208,7 @@ fn files(folder: &RunFolder, nodes: u16) -> Vec<String> {
         folder.deployment_json(),
         folder.faults(),
         folder.cluster(),
+        folder.shards(),
         folder.revisions(),
         folder.messages(),
         folder.network_json(),

@@ -13,7 +13,9 @@ const TWO_ELECTIONS: Duration = Duration::from_millis(1200);
 /// Returns the classes that the reference cluster can be given.
 fn all() -> Vec<String> {
     let classes = faults::registry::all().iter();
-    let classes = classes.filter(|fault| !fault.needs_packets() && fault.name() != "truncate");
+    let classes = classes.filter(|fault| {
+        !fault.needs_packets() && !fault.needs_shards() && fault.name() != "truncate"
+    });
     classes.map(|fault| fault.name().to_owned()).collect()
 }
 

@@ -1,5 +1,9 @@
 //! Turns a request into a plan, in which every default and every random choice is decided.
 
+mod ranges;
+
+pub(crate) use ranges::check_range;
+
 use super::Request;
 use super::programs::Programs;
 use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
@@ -7,8 +11,8 @@ use super::schedule_file::WrittenSchedule;
 use super::subject::find_system;
 use super::workload::{find_consistency, find_operations, find_workload};
 use super::{
-    ClientCounts, Omitted, Plan, Subject, budget, choice, machine, restores, rounds, schedule_file,
-    single_node,
+    ClientCounts, Omitted, Plan, Subject, budget, choice, machine, restores, rounds, scaling,
+    schedule_file, single_node,
 };
 use crate::systems::{Installation, PROGRAMS, SeededBug, Setting, System, Timing};
 use crate::values::exit::Failure;
@@ -21,17 +25,7 @@ use workloads::Workload;
 
 /// The number of nodes, unless the seed chooses it.
 const USUAL_NODES: u16 = 5;
-const NODES: std::ops::RangeInclusive<u64> = 1..=9;
-const CLIENTS: std::ops::RangeInclusive<u64> = 1..=1_000;
-const RATE: std::ops::RangeInclusive<u64> = 1..=100_000;
-const KEYS: std::ops::RangeInclusive<u64> = 1..=10_000;
-/// The allowed clock drift for leases, in parts per million. With more drift, a lease would expire before the next
-/// heartbeat.
-const LEASE_DRIFT: std::ops::RangeInclusive<u64> = 0..=400_000;
-const TIME: std::ops::RangeInclusive<Duration> =
-    Duration::from_secs(1)..=Duration::from_secs(24 * 3600);
 const DEADLINE: Duration = Duration::from_secs(2);
-const SHORTEST_ATTEMPT: Duration = Duration::from_millis(1);
 /// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
 const SHORTEST_TIMING: Duration = Duration::from_millis(5);
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -57,14 +51,23 @@ impl Plan {
         seed: Seed,
         subject: Subject,
     ) -> Result<Self, Failure> {
-        let selection = request.selection();
-        let name = Programs::workload_name(request);
-        let system = find_system(subject, &selection, name == Some(PROGRAMS))?;
-        let profile = system.profile();
-        let name = name.unwrap_or(profile.clients.default_workload);
+        let has_only_programs = Programs::workload_name(request) == Some(PROGRAMS);
+        let system = find_system(subject, &request.selection(), has_only_programs)?;
+        let request = &scaling::complete(request, system)?;
+        Self::resolve_on(scaling::with_layers(system, request.layers())?, request, seed, subject)
+    }
+
+    fn resolve_on(
+        system: &dyn System,
+        request: &Request,
+        seed: Seed,
+        subject: Subject,
+    ) -> Result<Self, Failure> {
+        let (selection, profile) = (request.selection(), system.profile());
+        let name = Programs::workload_name(request).unwrap_or(profile.clients.default_workload);
         let workload = subject.workload.map_or_else(|| find_workload(name, system), Ok)?;
         let nodes = find_nodes(request, system, seed);
-        check_ranges(request, nodes)?;
+        ranges::check_ranges(request, system, nodes)?;
         system.check(Setting::Nodes(nodes))?;
         system.check(Setting::Clients { clients: request.clients, nodes })?;
         let Installation { version, warning } = system.check_prerequisites()?;
@@ -94,6 +97,8 @@ impl Plan {
             consistency: find_consistency(request.consistency.as_deref(), system, workload, nodes),
             seed,
             nodes,
+            shards: request.shards,
+            relays: request.relays,
             clients: ClientCounts::divide(request.clients, nodes),
             rate_per_second: request.rate.unwrap_or(USUAL_RATE),
             time: request.time,
@@ -150,7 +155,7 @@ impl Plan {
         self.lose_held_messages(system);
         self.vary_snapshots(request, system);
         self.size_segments();
-        Ok(())
+        self.check_layers()
     }
 
     /// Sets the segment size. Some classes of faults need small segments.
@@ -246,6 +251,7 @@ impl Plan {
             self.operations = there.into_iter().filter(|f| asked.contains(&f.as_str())).collect();
         }
         self.admit_programs()?;
+        self.check_layers()?;
         self.check_schedule()
     }
 
@@ -468,7 +474,9 @@ fn find_faults(
         check_applicable(fault, system, nodes).and(restores::check_workload(fault, workload.name()))
     };
     if is_drawn(request) {
-        for fault in faults::registry::all() {
+        let has_shards = system.profile().shards.is_some();
+        for fault in faults::registry::all().iter().filter(|one| has_shards || !one.needs_shards())
+        {
             // Rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
             let wanted = fault
                 .left_out_of_all()
@@ -521,6 +529,9 @@ fn find_faults(
 /// Checks whether faults of this class can affect this system. The error says why not.
 fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Result<(), String> {
     let power = fault.power();
+    if fault.needs_shards() && system.profile().shards.is_none() {
+        return Err("the run has no `--shards`".to_owned());
+    }
     if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
         return Err(why);
     }
@@ -548,45 +559,6 @@ fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Resul
         return Err(format!("of {nodes} nodes, `{}` can lose none", system.name()));
     }
     Ok(())
-}
-
-fn check_ranges(request: &Request, nodes: u16) -> Result<(), Failure> {
-    check_range("--nodes", u64::from(nodes), &NODES)?;
-    check_range("--clients", request.clients as u64, &CLIENTS)?;
-    check_range("--rate", u64::from(request.rate.unwrap_or(USUAL_RATE)), &RATE)?;
-    check_range("--keys", request.keys as u64, &KEYS)?;
-    if let Some(entries) = request.snapshot_every {
-        check_range("--snapshot-every", entries, &(1..=1_000_000_000))?;
-    }
-    if let Some(ppm) = request.lease_drift {
-        check_range("--lease-drift", ppm.into(), &LEASE_DRIFT)?;
-    }
-    if !TIME.contains(&request.time) {
-        let given = crate::values::duration::text(request.time);
-        return Err(Failure::usage(format!("`--time {given}` is out of range: 1s to 24h")));
-    }
-    let attempt = request.attempt.unwrap_or(USUAL_ATTEMPT);
-    if !(SHORTEST_ATTEMPT..=Duration::from_secs(60)).contains(&attempt) {
-        let given = crate::values::duration::text(attempt);
-        return Err(Failure::usage(format!("`--attempt {given}` is out of range: 1ms to 1m")));
-    }
-    if let Some(node) = request.slow_node.filter(|node| !(1..=nodes).contains(&node.0)) {
-        return Err(Failure::usage(format!("`--slow-node {node}`: the nodes are n1 to n{nodes}")));
-    }
-    Ok(())
-}
-
-/// Checks that the value of a flag is in its range.
-pub(crate) fn check_range(
-    flag: &str,
-    given: u64,
-    range: &std::ops::RangeInclusive<u64>,
-) -> Result<(), Failure> {
-    if range.contains(&given) {
-        return Ok(());
-    }
-    let (low, high) = (range.start(), range.end());
-    Err(Failure::usage(format!("`{flag} {given}` is out of range: {low} to {high}")))
 }
 
 #[cfg(test)]

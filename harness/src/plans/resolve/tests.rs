@@ -185,8 +185,8 @@ fn clients_ask_only_for_operations_that_the_system_has() {
 #[test]
 fn what_is_wrong_is_said() {
     for (words, said) in [
-        ("--nodes 0", "`--nodes 0` is out of range: 1 to 9"),
-        ("--nodes 10", "`--nodes 10` is out of range: 1 to 9"),
+        ("--nodes 0", "`--nodes 0` is out of range: 1 to 25"),
+        ("--nodes 26", "`--nodes 26` is out of range: 1 to 25"),
         ("--clients 0", "`--clients 0` is out of range: 1 to 1000"),
         ("--rate 0", "`--rate 0` is out of range"),
         ("--keys 0", "`--keys 0` is out of range"),
@@ -397,4 +397,54 @@ fn rounds_keep_typed_flags_that_equal_the_defaults() {
     let plan = resolve("--faults all --rate 500 --attempt 500ms --snapshot-every 100").unwrap();
     assert!(!plan.rounds.is_empty() && !plan.varies_snapshots);
     assert_eq!((plan.rate_per_second, plan.attempt.as_millis()), (500, 500));
+}
+
+#[test]
+fn shards_change_the_defaults_and_add_their_faults() {
+    let mut plan = resolve("--shards 6 --faults all --workload append").unwrap();
+    let has = |plan: &Plan, class: &str| plan.faults.iter().any(|one| one == class);
+    assert!(has(&plan, "split") && has(&plan, "move") && !has(&plan, "restore"));
+    assert!(plan.omitted.iter().any(|one| one.reason.contains("refuses backups")));
+    assert_eq!((plan.nodes, plan.keys, plan.rate_per_second), (5, 12, 100));
+    assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (90, None));
+    assert!(plan.rounds.iter().any(|round| round.name == "split-with-old-map"));
+    assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), plan);
+    plan.check().unwrap();
+    plan.shards = None;
+    assert!(plan.check().is_err(), "its faults need shards");
+    assert_eq!(resolve("--shards 6 --keys 8").unwrap().keys, 8);
+    let single = json!(resolve("--faults all").unwrap());
+    assert!(single.get("shards").is_none() && !single["omitted"].to_string().contains("split"));
+}
+
+#[test]
+fn a_bug_of_a_layer_turns_the_layer_on() {
+    let layers = |words: &str| resolve(words).map(|plan| (plan.shards, plan.relays, plan.nodes));
+    assert_eq!(layers("--workload append --bug prepare-not-durable"), Ok((Some(4), None, 5)));
+    assert_eq!(layers("--bug moved-range-serves --shards 2"), Ok((Some(2), None, 5)));
+    assert_eq!(layers("--bug relay-acks-for-others"), Ok((None, Some(2), 5)));
+    assert_eq!(layers("--relays 4"), Ok((None, Some(4), 9)));
+    assert_eq!(layers("--relays 4 --nodes 25 --faults all"), Ok((None, Some(4), 25)));
+}
+
+#[test]
+fn what_cannot_work_with_shards_or_relays_is_refused_with_the_reason() {
+    for (words, reason) in [
+        ("--shards 0", "`--shards 0` is out of range: 1 to 256"),
+        ("--relays 5 --nodes 5", "`--relays 5` is out of range: 1 to 4"),
+        ("--shards 4 --workload lock", "refuses leases and locks"),
+        ("--shards 4 --workload watch", "refuses watches"),
+        ("--shards 4 --faults restore", "refuses backups"),
+        ("--shards 4 --lease-drift 100", "confirms every read with a quorum"),
+        ("--shards 4 --bug backup-torn", "is not in the shards"),
+        ("--shards 4 --system etcd", "`--shards`: system `etcd` does not support"),
+        ("--faults split", "the run has no `--shards`"),
+        ("--bug lock-released-early", "use `--workload append`"),
+    ] {
+        let error = resolve(words).unwrap_err();
+        assert!(error.contains(reason), "{words}: {error}");
+    }
+    let mut plan = resolve("--shards 4 --faults membership").unwrap();
+    plan.schedule.entries[0].target = faults::Target::Minority;
+    assert!(plan.check().unwrap_err().message.ends_with("leave only one at a time"));
 }

@@ -36,6 +36,8 @@ predecessor! {
         bug: Option<String>,
         companion: Option<SocketAddr>,
         token: String,
+    } new {
+        layers: systems::Layers::default(),
     }
 }
 

@@ -35,6 +35,8 @@ pub(crate) struct NodeView {
     pub(crate) lease_drift_ppm: Option<u32>,
     pub(crate) version: String,
     pub(crate) is_disk_full: bool,
+    /// The number of shards, if the node runs with shards.
+    pub(crate) shards: Option<usize>,
 }
 
 /// What a node knows about a member. `cluster/proto/members.proto` describes the fields.
@@ -100,7 +102,9 @@ pub(crate) enum CallError {
 pub(crate) async fn view(address: SocketAddr, limit: Duration) -> Result<NodeView, String> {
     let mut client = MembersClient::new(channel::lazy(address, limit));
     let response = call(limit, client.list(ListMembersRequest {})).await?;
-    Ok(node_view(response, address.ip()))
+    let shards = super::shards::calls::list(address, limit).await?;
+    let shards = shards.map(|listed| listed.shards.len().max(1));
+    Ok(NodeView { shards, ..node_view(response, address.ip()) })
 }
 
 /// Sends a request to the leader at `address`, and waits until it is carried out.
@@ -207,6 +211,7 @@ fn node_view(response: ListMembersResponse, reached: IpAddr) -> NodeView {
         lease_drift_ppm: response.lease_drift_ppm,
         version: response.version,
         is_disk_full: response.disk_full,
+        shards: None,
     }
 }
 

@@ -15,6 +15,7 @@
 //! | [`administrator`] | membership changes, leadership transfers, snapshots on demand, member IDs |
 //! | `members` | the calls behind `harness client members`, `transfer` and `snapshot` |
 //! | `backup` | a backup and its restore as a new cluster, for the fault `restore` |
+//! | `shards` | the cluster with shards: its profile, where clients put their keys, and the calls that list and move shards |
 //! | [`simulate`] | whole clusters in simulated time, for `harness simulate` |
 
 pub mod administrator;
@@ -27,12 +28,13 @@ mod containers;
 pub(crate) mod members;
 pub(crate) mod messages;
 pub mod probe;
+pub(crate) mod shards;
 pub mod simulate;
 
 use super::{
-    BugCount, ClientObservers, ClientProfile, ClientSettings, FaultProfile, INCARNATIONS,
+    BugCount, ClientObservers, ClientProfile, ClientSettings, FaultProfile, INCARNATIONS, Layers,
     NodeCommand, NodeProfile, NodeSpec, OWN_PROGRAM, Probe, Profile, READY_FD, RESTORE_WORKLOADS,
-    Recovery, SeededBug, Selection, System, Timing,
+    Recovery, Scaling, SeededBug, Selection, System, Timing,
 };
 use crate::records::messages::Format;
 use crate::records::recorder::ring;
@@ -59,6 +61,8 @@ const SHORT_TAILS: [u64; 2] = [2, 0];
 /// The ratio of the segment size to the maximum message size. With small segments, a node then needs several appends or
 /// snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
+/// The upper limit of `--nodes`. A run has a proxy for each ordered pair of nodes.
+const MAX_NODES: u16 = 25;
 
 /// The reference cluster of this workspace.
 #[derive(Clone, Copy, Debug)]
@@ -118,6 +122,12 @@ impl System for Reference {
         if let Some(ppm) = settings.lease_drift_ppm {
             flag("lease-drift", ppm.to_string());
         }
+        if let Some(shards) = settings.layers.shards {
+            flag("shards", shards.to_string());
+        }
+        if let Some(relays) = settings.layers.relays {
+            flag("relays", relays.to_string());
+        }
         if let Some(bug) = &settings.bug {
             flag("bug", bug.clone());
             flag("marks", spec.bug_counters.display().to_string());
@@ -155,9 +165,16 @@ fn profile() -> Profile {
     let (heartbeat, election) = (Duration::from_millis(15), Duration::from_millis(45));
     Profile {
         recognizer: Some(containers::RECOGNIZER),
+        scaling: Some(Scaling {
+            sharded: &shards::ShardedReference,
+            max_shards: shards::MAX_FOUNDING_SHARDS,
+            unsharded_workloads: shards::UNSUPPORTED_WORKLOADS,
+            layers_of_bug,
+        }),
         version_note: Some(env!("CARGO_PKG_VERSION")),
         nodes: NodeProfile {
             has_leaders: true,
+            max_count: MAX_NODES,
             program: Some(PathBuf::from(OWN_PROGRAM)),
             takes_settings: true,
             messages: Some(Format { describe: messages::describe, is_counted: false }),
@@ -200,9 +217,17 @@ fn seeded_bug(bug: Bug) -> SeededBug {
 fn seeded_layer_bug(bug: &LayerBug) -> SeededBug {
     let workloads: &[&str] = match bug {
         LayerBug::BackupFromAnyNode | LayerBug::BackupTorn => &RESTORE_WORKLOADS,
-        _ => &[],
+        _ => shards::workloads_for(*bug),
     };
     SeededBug { name: bug.name(), about: bug.about(), lease_drift_ppm: None, workloads }
+}
+
+fn layers_of_bug(name: &str) -> Layers {
+    let bug = LayerBug::ALL.iter().copied().find(|bug| bug.name() == name);
+    Layers {
+        shards: bug.filter(|bug| !shards::workloads_for(*bug).is_empty()).and(Some(4)),
+        relays: (bug == Some(LayerBug::RelayAcksForOthers)).then_some(2),
+    }
 }
 
 /// Returns the workloads that exercise the buggy operation, the most effective first. Empty for bugs that `kv` can

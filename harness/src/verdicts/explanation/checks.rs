@@ -48,7 +48,7 @@ impl ShownChecks {
 /// Returns whether an early end explains why a check is unknown.
 fn needs_the_end(check: &Check) -> bool {
     match check.name.as_str() {
-        "recovery" | "coverage" | "restores" => true,
+        "recovery" | "coverage" | "restores" | "shards" => true,
         "power" => !check.message.ends_with(UNMATCHED_ANSWERS),
         // Unless some were not read, the assertions are unknown because one was never seen.
         "assertions" => {

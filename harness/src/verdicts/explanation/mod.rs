@@ -2,7 +2,8 @@
 //!
 //! The terminal, the report and the exports all show the same [`Explanation`]. `register`, `collections` and
 //! `other_key` recognise common violations by their operations, and `transactions` asks the workload. Any other violation
-//! is explained by the checker's own sentences. `cluster` adds the roles of the nodes and the faults. `scene` says when and
+//! is explained by the checker's own sentences. `cluster` adds the roles of the nodes and the faults, and
+//! `shards` the leaders of groups and their handovers. `scene` says when and
 //! where a run failed, and `checks` which checks are worth a row. Nothing here changes a verdict or guesses a cause.
 
 mod checks;
@@ -13,6 +14,7 @@ mod promise;
 mod proof;
 mod register;
 mod scene;
+mod shards;
 mod transactions;
 mod wording;
 
@@ -24,6 +26,7 @@ pub(super) use cluster::circumstances_at;
 pub(crate) use cluster::fault_text;
 pub(crate) use promise::promise;
 pub(crate) use scene::{Scene, scene};
+pub(super) use shards::add_shards;
 pub(crate) use transactions::with_plain_names;
 
 use super::Verdict;

@@ -25,6 +25,7 @@ pub(crate) fn promise(check: &Check, workload: Option<&dyn Workload>) -> String 
         "crashes" => "A node keeps running unless a fault stops it.",
         "recovery" => "Every node serves clients again after the last fault has ended.",
         "replicas" => "Nodes agree on their log and on the state that it leads to.",
+        "shards" => "Each group has one leader per term, and its replicas agree on its state.",
         "restores" => "A backup restores a state that the cluster had while the backup was taken.",
         "revisions" => "The revision of the store never goes back.",
         name => return format!("The system passes the check `{name}`."),

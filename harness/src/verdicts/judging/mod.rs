@@ -216,6 +216,14 @@ pub(crate) fn judge_run(
     input::override_with(&mut recorded.history, options);
     let (mut document, orders) = judge_since(&recorded, options, since)?;
     document.checks.extend(super::spread::check(folder, &recorded.history));
+    if let Some(plan) = recorded.plan.as_ref().filter(|plan| plan.shards.is_some()) {
+        let records = crate::records::shards::read(folder);
+        super::explanation::add_shards(
+            &mut document.checks,
+            records.as_deref().unwrap_or_default(),
+        );
+        document.checks.push(super::replicas::shards::shards(&records, plan.nodes));
+    }
     let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
     document.checks.extend(earlier.filter(|c| c.name == RUN && c.verdict == Verdict::Error));
     document.verdict = VerdictDocument::worst(&document.checks);

@@ -10,6 +10,8 @@ use serde_json::{Value, json};
 
 /// The first key of the work phase. Lower keys are reserved for the recovery phase, one per node.
 const FIRST_KEY: u64 = 10;
+/// Nodes whose numbers are keys of the work phase add this to get their recovery keys. No run has so many keys.
+const HIGH_RECOVERY_KEYS: u64 = 1_000_000_000_000;
 const MOST_STEPS: u64 = 4;
 /// The base-2 logarithm of the maximum number of writes to a key.
 const MOST_WRITES_LOG2: u64 = 6;
@@ -20,7 +22,7 @@ const GROUP_SIZE: u64 = 4;
 
 /// Returns whether only the recovery phase uses a key.
 pub(super) fn is_recovery_key(key: u64) -> bool {
-    key < FIRST_KEY
+    !(FIRST_KEY..HIGH_RECOVERY_KEYS).contains(&key)
 }
 
 fn transaction(steps: Vec<Value>) -> Invocation {
@@ -41,6 +43,7 @@ fn read_all(end: u64) -> Vec<Invocation> {
 /// `write`, and one that reads it.
 pub(super) fn recovery(write: &str, node: NodeId, attempt: u64) -> Vec<Invocation> {
     let key = u64::from(node.0);
+    let key = if key < FIRST_KEY { key } else { HIGH_RECOVERY_KEYS + key };
     vec![transaction(vec![read(key), json!([write, key, attempt])]), transaction(vec![read(key)])]
 }
 
@@ -132,5 +135,19 @@ impl Generator for LongForkTransactions {
 
     fn final_reads(&self) -> Vec<Invocation> {
         read_all(FIRST_KEY + self.written)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_node_of_a_large_cluster_recovers_on_a_key_of_the_work() {
+        for node in 1..=25 {
+            let key = recovery("append", NodeId(node), 1)[0].value[0][1].as_u64().unwrap();
+            assert!(is_recovery_key(key), "n{node}");
+        }
+        assert!(!is_recovery_key(FIRST_KEY) && !is_recovery_key(1 << 32));
     }
 }

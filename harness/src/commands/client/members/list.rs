@@ -57,7 +57,7 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
     };
     let is_changing = view.is_leader() && !view.is_settled;
     let changing = if is_changing { "; a change or an election is not committed yet" } else { "" };
-    let (table, term) = (table(&rows), view.term);
+    let (table, term) = (table(HEADINGS, rows.iter().map(MemberRow::cells)), view.term);
     let text = format!(
         "{table}term {term}; a quorum is {needed} of {voters} voters; {summary}{changing}\n"
     );
@@ -128,9 +128,13 @@ impl MemberRow {
     }
 }
 
-fn table(rows: &[MemberRow]) -> String {
-    let mut lines = vec![HEADINGS.map(str::to_owned)];
-    lines.extend(rows.iter().map(MemberRow::cells));
+/// Formats rows under their headings, in aligned columns.
+pub(in crate::commands::client) fn table(
+    headings: [&str; 8],
+    rows: impl Iterator<Item = [String; 8]>,
+) -> String {
+    let mut lines = vec![headings.map(str::to_owned)];
+    lines.extend(rows);
     let width = |column: usize| lines.iter().map(|line| line[column].len()).max().unwrap_or(0);
     let format = |line: &[String; 8]| {
         let cells = line.iter().enumerate().map(|(at, cell)| format!("{cell:<0$}  ", width(at)));

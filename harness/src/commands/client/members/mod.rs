@@ -14,6 +14,8 @@ mod survey;
 mod tests;
 
 pub(super) use args::MembersArgs;
+pub(super) use list::table;
+pub(super) use survey::Survey;
 
 use super::endpoints::Endpoints;
 use super::printer::Printer;

@@ -34,6 +34,9 @@ pub(super) fn start_command(
     }
     flag("heartbeat", duration::text(leader.heartbeat));
     flag("election", duration::text(leader.election));
+    if let Some(shards) = leader.shards {
+        flag("shards", shards.to_string());
+    }
     if let Some(ppm) = leader.lease_drift_ppm {
         flag("lease-drift", ppm.to_string());
     }

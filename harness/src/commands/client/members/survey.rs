@@ -12,14 +12,14 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// The views of the nodes that answered, each with the address at which it was reached.
-pub(super) struct Survey {
-    pub(super) views: Vec<(SocketAddr, NodeView)>,
+pub(in crate::commands::client) struct Survey {
+    pub(in crate::commands::client) views: Vec<(SocketAddr, NodeView)>,
     /// Why the other addresses of `--nodes` did not answer.
-    pub(super) errors: Vec<String>,
+    pub(in crate::commands::client) errors: Vec<String>,
 }
 
 impl Survey {
-    pub(super) async fn take(endpoints: &Endpoints) -> Self {
+    pub(in crate::commands::client) async fn take(endpoints: &Endpoints) -> Self {
         let given: BTreeSet<SocketAddr> = endpoints.addresses.iter().copied().collect();
         let mut survey = Self::ask(&given, endpoints.attempt()).await;
         let members = survey.views.iter().flat_map(|(_, view)| &view.members);
@@ -59,7 +59,10 @@ impl Survey {
     ///
     /// # Errors
     /// When no node leads, or when the leaders of two clusters answered.
-    pub(super) fn leader(&self, endpoints: &Endpoints) -> Result<&(SocketAddr, NodeView), Failure> {
+    pub(in crate::commands::client) fn leader(
+        &self,
+        endpoints: &Endpoints,
+    ) -> Result<&(SocketAddr, NodeView), Failure> {
         let leaders = || self.views.iter().filter(|(_, view)| view.is_leader());
         let Some(newest) = leaders().max_by_key(|(_, view)| view.term) else {
             return Err(self.no_leader(endpoints));

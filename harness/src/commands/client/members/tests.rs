@@ -134,13 +134,14 @@ fn nothing_is_done_while_a_change_is_in_progress() {
 
 #[test]
 fn a_new_node_gets_the_settings_of_the_leader_and_the_addresses_of_the_old_node() {
-    let mut view = NodeView { cluster: 77, lease_drift_ppm: Some(500), ..view("vvV") };
+    let mut view =
+        NodeView { cluster: 77, shards: Some(4), lease_drift_ppm: Some(500), ..view("vvV") };
     view.members[2].client = Some(([127, 0, 0, 1], 7003).into());
     let args = NewNodeArgs { data: None, listen_client: None };
     assert_eq!(
         start_command(&view, 4, address(3), &args).join(" "),
         "harness node --join --id 4 --data data-4 --listen-client 127.0.0.1:7003 \
          --listen-peer 127.0.0.1:7103 --dial 1=127.0.0.1:7101 --dial 2=127.0.0.1:7102 \
-         --cluster 77 --heartbeat 200ms --election 1s --lease-drift 500"
+         --cluster 77 --heartbeat 200ms --election 1s --shards 4 --lease-drift 500"
     );
 }

@@ -22,6 +22,7 @@ use super::answer::{self, AttemptError, PROTOCOL, TIMEOUT};
 use super::attempt_log::{AttemptLog, OperationState};
 use super::channel;
 use super::probe::node_id;
+use super::shards::keys;
 use crate::systems::{ClientSettings, Route};
 use bytes::Bytes;
 use cluster::proto::kv_client::KvClient as Stub;
@@ -55,6 +56,8 @@ const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 pub struct ReferenceClient {
     nodes: Vec<(NodeId, SocketAddr)>,
     forward: bool,
+    /// Whether keys get a prefix that spreads them over the shards.
+    spreads_keys: bool,
     consistency: Consistency,
     attempt: Duration,
     /// Whether to retry a write after a failed attempt.
@@ -125,6 +128,7 @@ impl ReferenceClient {
         Self {
             nodes,
             forward: pinned,
+            spreads_keys: false,
             consistency: match settings.lease_reads {
                 true => Consistency::Lease,
                 false => Consistency::Linearizable,
@@ -142,12 +146,20 @@ impl ReferenceClient {
         }
     }
 
+    /// Makes the client store each key under a prefix that spreads the keys over the shards.
+    pub(super) fn spreading_keys(self) -> Self {
+        Self { spreads_keys: true, ..self }
+    }
+
     /// Retries a request until it is answered or the deadline passes. `convert` extracts the result from the response.
     async fn perform<T>(
         &mut self,
-        operation: Operation,
+        mut operation: Operation,
         convert: impl Fn(proto::Response) -> Result<T, AttemptError>,
     ) -> Result<T, ClientError> {
+        if self.spreads_keys {
+            keys::spread_request(&mut operation);
+        }
         let mut retry_timer = RetryTimer::until(self.deadline);
         let writes = !only_reads(&operation);
         let mut request =

@@ -73,9 +73,12 @@ impl Store for ReferenceClient {
 
     fn range(&mut self, prefix: String) -> StoreFuture<'_, Vec<StoreEntry>> {
         let (end, consistency) = (prefix_end(&prefix), self.consistency.into());
-        let range = proto::Range { start: prefix.into(), end, limit: 0, consistency };
+        let range = proto::Range { start: prefix.clone().into(), end, limit: 0, consistency };
         Box::pin(async move {
-            let result = self.ask(Operation::Range(range), expect!(Range)).await?;
+            let mut result = self.ask(Operation::Range(range), expect!(Range)).await?;
+            if self.spreads_keys {
+                super::keys::gather(&mut result, &prefix);
+            }
             if result.more {
                 return Err(ClientError::definite(
                     "too-large",

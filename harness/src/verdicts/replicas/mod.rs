@@ -6,6 +6,10 @@
 //!
 //! The nodes are compared at the end of a run, and some systems also allow it while clients work. The check also
 //! reports any Raft safety violation that the observer saw.
+//!
+//! `shards` has the same check for the groups of a cluster with shards.
+
+pub(super) mod shards;
 
 use super::{Check, Facts, Verdict};
 use crate::records::Observed;

@@ -1,0 +1,70 @@
+//! The fault `move` hands a busy shard over to a new group on other nodes, under load.
+
+use crate::classes::handover::{self, HandoverChoice, StartedHandover};
+use crate::entry::Entry;
+use crate::error::TryFuture;
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
+use crate::random::Random;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The fault class `move`.
+#[derive(Clone, Copy, Debug)]
+pub struct Move;
+
+impl Fault for Move {
+    fn name(&self) -> &'static str {
+        "move"
+    }
+
+    fn about(&self) -> &'static str {
+        "moves a busy shard off a node under load, and waits until a new group serves it; needs `--shards`"
+    }
+
+    fn reproduction_step(&self) -> String {
+        "move a shard off NODES".to_owned()
+    }
+
+    /// The new group begins with a snapshot of the keys. See also [`Fault::needs_shards`].
+    fn power(&self) -> Capability {
+        Capability::Snapshot
+    }
+
+    fn needs_shards(&self) -> bool {
+        true
+    }
+
+    fn is_core(&self) -> bool {
+        true
+    }
+
+    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+        handover::draft(random)
+    }
+
+    /// Returns no load, because a handover disables no node.
+    fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
+        Load::Nodes(0)
+    }
+
+    fn heal_time(&self) -> Duration {
+        handover::USUAL_TIME
+    }
+
+    fn can_target_down_node(&self) -> bool {
+        true
+    }
+
+    fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+        Box::pin(async move {
+            let HandoverChoice { shards, source, nodes, .. } = handover::choose(context)?;
+            let before = shards.map();
+            let group = shards.relocate(&source, &nodes).await?;
+            Ok(json!(StartedHandover { before, group }))
+        })
+    }
+
+    fn heal<'a>(&'a self, context: &'a Context<'a>, seen: &'a Value) -> TryFuture<'a, Evidence> {
+        Box::pin(handover::complete(context, seen))
+    }
+}

@@ -1,0 +1,179 @@
+//! Rounds for a system with shards. They aim at the time between the prepare and the commit of a transaction, and at
+//! keys in transit. The target `leader` is mostly the leader of a busy shard; the environment decides that.
+
+use super::builder::RoundBuilder;
+use super::recipes::{BRIEF, TOGETHER, with};
+use super::{Round, RoundKind, draw, rounds};
+use crate::classes::registry;
+use crate::entry::Entry;
+use crate::fault::Capability;
+use crate::network::shape::PartitionShape::Isolate;
+use crate::random::Random;
+use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, divide, step};
+use crate::schedule::settings::{ScheduleError, Settings};
+use crate::target::Target::{All, Follower, Leader};
+use std::time::Duration;
+
+/// The random stream of the rounds from [`RECIPES`].
+const SHARD_STREAM: u64 = 106;
+
+const FROM_REPLICAS: &str = r#"{"from":"replicas"}"#;
+const FROM_OTHER_NODES: &str = r#"{"from":"other-nodes"}"#;
+const FROM_MAP: &str = r#"{"from":"map"}"#;
+const ANSWERS: &str = r#"{"held":"answers"}"#;
+
+/// Returns a step that delays all messages, so that each round of consensus takes long enough to be hit. A transaction
+/// takes several rounds, and would time out under the delays of the other recipes.
+const fn widen(lasts: u64) -> Step {
+    with(r#"{"latency_ms":10,"jitter_ms":25}"#, step("slow", All, NOW, (lasts, lasts)))
+}
+
+static RECIPES: &[Recipe] = &[
+    Recipe {
+        name: "decisions-arrive-late",
+        about: "one node hears of decisions late, while other transactions ask for the same keys",
+        start: Start::End,
+        steps: &[with(
+            r#"{"latency_ms":30,"jitter_ms":80}"#,
+            step("slow", Leader, NOW, (1500, 1500)),
+        )],
+    },
+    Recipe {
+        name: "prepared-leader-crashes",
+        about: "the leader of a shard crashes between the prepare and the commit of a transaction",
+        start: Start::End,
+        steps: &[widen(700), step("kill", Leader, After(300, 600), (300, 900))],
+    },
+    Recipe {
+        name: "prepared-cluster-crashes",
+        about: "all nodes crash between the prepare and the commit of a transaction",
+        start: Start::End,
+        steps: &[widen(600), with(TOGETHER, step("crash", All, After(300, 550), BRIEF))],
+    },
+    Recipe {
+        name: "prepare-not-replicated",
+        about: "the leader of a shard is still asked to prepare, but reaches none of its followers",
+        start: Start::End,
+        steps: &[
+            with(FROM_REPLICAS, divide(Isolate, Leader, NOW, (800, 800))),
+            with(FROM_REPLICAS, divide(Isolate, Leader, After(150, 250), (800, 800)))
+                .once_healed(0),
+        ],
+    },
+    Recipe {
+        name: "decision-not-delivered",
+        about: "the leader of a shard keeps its followers and its prepared transactions, but hears no other node",
+        start: Start::End,
+        steps: &[
+            widen(600),
+            with(FROM_OTHER_NODES, divide(Isolate, Leader, After(300, 550), (1100, 1500))),
+        ],
+    },
+    Recipe {
+        name: "slow-move",
+        about: "keys change and transactions are prepared while their shard is copied",
+        start: Start::End,
+        steps: &[widen(1800), step("move", Leader, After(100, 200), BRIEF)],
+    },
+    Recipe {
+        name: "move-loses-leader",
+        about: "the leader of a shard crashes while the shard is in transit",
+        start: Start::End,
+        steps: &[
+            widen(1000),
+            step("move", Leader, After(20, 20), BRIEF),
+            step("kill", Leader, After(100, 900), (300, 900)),
+        ],
+    },
+    Recipe {
+        name: "split-with-old-map",
+        about: "a node misses the new map, and goes on asking the group that has given the keys away",
+        start: Start::End,
+        steps: &[
+            with(FROM_MAP, divide(Isolate, Follower, NOW, (3000, 3000))),
+            step("split", Leader, After(5, 5), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "move-with-old-map",
+        about: "a node misses the new map, and goes on asking a group that has moved",
+        start: Start::End,
+        steps: &[
+            with(FROM_MAP, divide(Isolate, Follower, NOW, (2200, 2200))),
+            step("move", Leader, After(5, 5), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "retries-follow-keys",
+        about: "clients repeat writes that were applied before their keys were handed over",
+        start: Start::End,
+        steps: &[
+            with(ANSWERS, step("client-cut", All, NOW, (1500, 1500))),
+            step("move", Leader, After(200, 400), BRIEF),
+        ],
+    },
+    Recipe {
+        name: "retries-straddle-split",
+        about: "clients repeat writes that were applied before their shard was split",
+        start: Start::End,
+        steps: &[
+            with(ANSWERS, step("client-cut", All, NOW, (1500, 1500))),
+            step("split", Leader, After(200, 400), BRIEF),
+        ],
+    },
+];
+
+impl Round {
+    /// Like [`rounds`], for a system with shards. Every second round aims at transactions across shards or at a
+    /// handover. No round removes several members at once, because a shard would lose its majority for good.
+    ///
+    /// # Errors
+    /// If a class is unknown or cannot have an effect on this cluster.
+    pub fn with_shards(
+        settings: &Settings,
+        election: Duration,
+    ) -> Result<Vec<Self>, ScheduleError> {
+        let removes_several = |entry: &Entry| {
+            registry::needs(&entry.fault, Capability::Membership)
+                && entry.target.size(settings.nodes) > 1
+        };
+        let mut others = rounds(settings, election)?;
+        others.retain(|round| !round.schedule.entries.iter().any(removes_several));
+        let has = |class: &str| settings.classes.iter().any(|one| one == class);
+        let mut random = Random::new(settings.seed, SHARD_STREAM);
+        let (mut all, mut batch) = (Vec::new(), Vec::new());
+        for other in others {
+            if batch.is_empty() {
+                batch.extend(RECIPES.iter().filter(|recipe| recipe.is_possible(has)));
+                random.shuffle(&mut batch);
+            }
+            let builder = RoundBuilder::new(settings, &mut random);
+            all.extend(
+                batch.pop().map(|recipe| draw(RoundKind::Recipe(recipe), builder, election)),
+            );
+            all.push(other);
+        }
+        Ok(all)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_recipe_is_whole_and_members_leave_one_at_a_time() {
+        let classes: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
+        for nodes in 3..=7 {
+            let settings = Settings::new(&classes, nodes, Duration::from_secs(30), 1);
+            let drawn = Round::with_shards(&settings, Duration::from_millis(90)).unwrap();
+            for recipe in RECIPES {
+                let round = drawn.iter().find(|round| round.name == recipe.name).unwrap();
+                assert_eq!(round.schedule.entries.len(), recipe.steps.len(), "{round:?}");
+            }
+            let entries = drawn.iter().flat_map(|round| &round.schedule.entries);
+            let sizes = entries.filter(|entry| entry.fault == "membership");
+            assert_eq!(sizes.map(|entry| entry.target.size(nodes)).max(), Some(1));
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! `harness client shards`: lists the shards with their leaders, and splits or moves one.
+//!
+//! The cluster completes a handover by itself. The command only starts it and watches the map, so it can be interrupted.
+
+use super::endpoints::Endpoints;
+use super::members::{Survey, table};
+use super::printer::Printer;
+use super::values::period;
+use crate::output::terminal::progress::{Progress, busy};
+use crate::output::terminal::to_stderr;
+use crate::systems::HandoverError;
+use crate::systems::reference::shards::calls::{self, ListShardsResponse, ShardPlacement};
+use crate::values::duration;
+use crate::values::exit::{Exit, Failure};
+use clap::{Args, Subcommand, value_parser};
+use serde::Serialize;
+use serde_json::json;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+/// The pause before the nodes are asked again.
+const POLL: Duration = Duration::from_millis(100);
+const HEADINGS: [&str; 8] = ["GROUP", "FROM", "UNTIL", "NODES", "LEADER", "TERM", "KEYS", "STATE"];
+const SEE_LIST: &str = "`harness client shards` shows the shards and the handover in progress";
+
+#[derive(Clone, Debug, Args)]
+pub(super) struct ShardsArgs {
+    #[command(subcommand)]
+    command: Option<ShardsCommand>,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+enum ShardsCommand {
+    /// Show the shards, their nodes and their leaders (the default)
+    List,
+    /// Hand the keys from KEY to the end of their shard over to a new group
+    Split(HandoverArgs),
+    /// Hand the shard of KEY over to a new group on other nodes
+    Move(HandoverArgs),
+}
+
+#[derive(Clone, Debug, Args)]
+struct HandoverArgs {
+    /// For a split, the first key of the new shard; for a move, any key of the shard
+    key: String,
+    /// The numbers of the new group's nodes, separated by commas [default: the voters with the fewest shards]
+    #[arg(value_name = "NODES", value_delimiter = ',', value_parser = value_parser!(u64).range(1..))]
+    ids: Vec<u64>,
+    /// How long to wait for an earlier handover to end, and for this one
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = period)]
+    wait: Duration,
+}
+
+/// One group. The field names are those of `--json`.
+#[derive(Serialize)]
+struct ShardRow {
+    group: u64,
+    start: String,
+    end: Option<String>,
+    nodes: Vec<u64>,
+    // The leader reports the following fields.
+    leader: Option<u64>,
+    term: Option<u64>,
+    keys: Option<u64>,
+    state: Option<String>,
+}
+
+/// The answers of the nodes, the one with the newest map first. Never empty.
+struct Listings(Vec<ListShardsResponse>);
+
+pub(super) async fn execute(
+    endpoints: &Endpoints,
+    printer: Printer,
+    args: ShardsArgs,
+) -> Result<Exit, Failure> {
+    endpoints.require_reference("shards")?;
+    let listings = Listings::read(endpoints).await?;
+    let (is_split, args) = match args.command.unwrap_or(ShardsCommand::List) {
+        ShardsCommand::List => return listings.print(printer),
+        ShardsCommand::Split(args) => (true, args),
+        ShardsCommand::Move(args) => (false, args),
+    };
+    let deadline = Instant::now() + args.wait;
+    let progress = Progress::start(false, busy("Waiting", "for the handover to start"));
+    let group = start(endpoints, is_split, &args, deadline).await?;
+    progress.show(busy("Waiting", format!("for the handover to group {group}")));
+    let listings = loop {
+        match Listings::read(endpoints).await {
+            Ok(listings) if listings.has_completed(group) => break listings,
+            _ if Instant::now() < deadline => sleep(POLL).await,
+            _ => {
+                let wait = duration::text(args.wait);
+                let message = format!(
+                    "the handover to group {group} has not ended after {wait}, and goes on"
+                );
+                return Err(
+                    Failure { exit: Exit::Unknown, ..Failure::environment(message) }.hint(SEE_LIST)
+                );
+            }
+        }
+    };
+    drop(progress);
+    let shard = listings.0[0].shards.iter().find(|shard| shard.group == group);
+    let row = shard.map(|shard| listings.row(shard));
+    let text =
+        row.as_ref().map_or(format!("group {group} has handed its keys on again\n"), |row| {
+            let [_, from, until, nodes, ..] = row.cells();
+            format!("group {group} on nodes {nodes} serves the keys from {from} until {until}\n")
+        });
+    printer.print(&text, &json!({"group": group, "shard": row})).map(|()| Exit::Valid)
+}
+
+/// Repeats the request while the leader is busy with another change, and returns the new group.
+async fn start(
+    endpoints: &Endpoints,
+    is_split: bool,
+    args: &HandoverArgs,
+    deadline: Instant,
+) -> Result<u64, Failure> {
+    let mut last_answer = Instant::now();
+    loop {
+        let address = match Survey::take(endpoints).await.leader(endpoints) {
+            Ok((address, _)) => *address,
+            Err(failure) if last_answer.elapsed() >= endpoints.timeout => return Err(failure),
+            Err(_) => {
+                sleep(POLL).await;
+                continue;
+            }
+        };
+        let request = (is_split, args.key.clone());
+        match calls::hand_over(address, request, args.ids.clone(), endpoints.timeout).await {
+            Ok(group) => return Ok(group),
+            Err(HandoverError::Busy(_)) if Instant::now() < deadline => sleep(POLL).await,
+            Err(HandoverError::Busy(why) | HandoverError::Refused(why)) => {
+                let failure = Failure::environment(format!("refused: {why}"));
+                return Err(Failure { exit: Exit::Invalid, ..failure }.hint(SEE_LIST));
+            }
+            Err(HandoverError::Unknown(why)) => {
+                let failure =
+                    Failure::environment(format!("the handover may or may not happen: {why}"));
+                return Err(Failure { exit: Exit::Unknown, ..failure }.hint(SEE_LIST));
+            }
+        }
+        last_answer = Instant::now();
+    }
+}
+
+impl Listings {
+    async fn read(endpoints: &Endpoints) -> Result<Self, Failure> {
+        let (survey, limit) = (Survey::take(endpoints).await, endpoints.attempt());
+        let addresses = survey.views.iter().map(|(address, _): &(SocketAddr, _)| *address);
+        let calls: JoinSet<_> = addresses.map(|address| calls::list(address, limit)).collect();
+        let answers: Vec<_> = calls.join_all().await.into_iter().flatten().collect();
+        if answers.is_empty() {
+            return Err(endpoints.failure("no node answered").details(survey.errors));
+        }
+        let mut listings: Vec<ListShardsResponse> = answers.into_iter().flatten().collect();
+        listings.sort_by_key(|listing| std::cmp::Reverse(listing.version));
+        match listings.first() {
+            None => Err(Failure::usage("the cluster has no shards")
+                .hint("its nodes must be founded with `--shards`; `harness help scaling`")),
+            Some(newest) if newest.version == 0 => Err(endpoints.failure("no node has a map yet")),
+            Some(_) => Ok(Self(listings)),
+        }
+    }
+
+    fn in_transit(&self) -> Option<&ShardPlacement> {
+        self.0[0].handover.as_ref()?.target.as_ref()
+    }
+
+    /// Groups are numbered in the order of their handovers.
+    fn has_completed(&self, group: u64) -> bool {
+        self.0[0].shards.iter().any(|shard| shard.group >= group)
+            && self.in_transit().is_none_or(|target| target.group != group)
+    }
+
+    fn row(&self, shard: &ShardPlacement) -> ShardRow {
+        let replicas =
+            self.0.iter().flat_map(|node| node.replicas.iter().map(|one| (node.node, one)));
+        let leaders = replicas.filter(|(_, replica)| replica.group == shard.group && replica.leads);
+        let (leader, replica) = leaders.max_by_key(|(_, replica)| replica.term).unzip();
+        let text = |key: &[u8]| String::from_utf8_lossy(key).into_owned();
+        ShardRow {
+            group: shard.group,
+            start: text(&shard.start),
+            end: (!shard.end.is_empty()).then(|| text(&shard.end)),
+            nodes: shard.nodes.clone(),
+            leader,
+            term: replica.map(|replica| replica.term),
+            keys: replica.map(|replica| replica.keys),
+            state: replica.map(calls::phase),
+        }
+    }
+
+    /// Prints the table. The exit code is 1 if a shard has no leader.
+    fn print(&self, printer: Printer) -> Result<Exit, Failure> {
+        let newest = &self.0[0];
+        let rows: Vec<ShardRow> = newest.shards.iter().map(|shard| self.row(shard)).collect();
+        let mut text = table(HEADINGS, rows.iter().map(ShardRow::cells));
+        let mut handover = None;
+        if let Some((status, target)) = newest.handover.as_ref().zip(self.in_transit()) {
+            let (source, target) = (status.source, self.row(target));
+            let [group, from, until, nodes, ..] = target.cells();
+            text += &format!(
+                "group {source} hands the keys from {from} until {until} over to group {group} on nodes {nodes}\n"
+            );
+            handover =
+                Some(json!({"source": source, "target": target, "switched": status.switched}));
+        }
+        printer.print(
+            &text,
+            &json!({"version": newest.version, "shards": rows, "handover": handover}),
+        )?;
+        if rows.iter().any(|row| row.leader.is_none()) {
+            to_stderr("no leader answered for some shards; their keys may be unavailable\n");
+            return Ok(Exit::Invalid);
+        }
+        Ok(Exit::Valid)
+    }
+}
+
+impl ShardRow {
+    fn cells(&self) -> [String; 8] {
+        let number = |value: Option<u64>| value.map_or("-".to_owned(), |value| value.to_string());
+        let nodes: Vec<String> = self.nodes.iter().map(u64::to_string).collect();
+        [
+            self.group.to_string(),
+            format!("{:?}", self.start),
+            self.end.as_ref().map_or("the end".to_owned(), |end| format!("{end:?}")),
+            nodes.join(","),
+            number(self.leader),
+            number(self.term),
+            number(self.keys),
+            self.state.clone().unwrap_or_else(|| "no leader".to_owned()),
+        ]
+    }
+}

@@ -1,0 +1,250 @@
+//! The latest answers of the nodes about their shards, and the shard that faults aim at.
+//!
+//! A fault whose target is `leader` hits the leader of the group in focus. The focus changes between rounds. It is
+//! mostly on a shard that has lately applied many entries or held prepared transactions, because a fault in an idle
+//! shard tests little.
+
+use crate::records::shards::{ReplicaReport, ShardEvent};
+use crate::systems::NodeShards;
+use faults::{Random, Shard, ShardMap};
+use history::NodeId;
+use std::collections::BTreeMap;
+
+/// The share of turns in which faults aim at the group that keeps the map.
+const MAP_PERCENT: u64 = 20;
+/// The weight of a prepared transaction, in applied entries, each time that a poll shows it.
+const PREPARED_WEIGHT: u64 = 2;
+
+pub(super) struct ShardView {
+    map: ShardMap,
+    founding_shards: usize,
+    /// The replicas of the nodes that answered their last poll, by group.
+    replicas: BTreeMap<u64, BTreeMap<NodeId, ReplicaReport>>,
+    /// The last digest that was written for each replica, with its index.
+    digests: BTreeMap<(u64, NodeId), (u64, u32)>,
+    /// The highest term of each group in which a leader was seen.
+    terms: BTreeMap<u64, u64>,
+    /// How busy each shard has been lately, by its first key.
+    activity: BTreeMap<String, u64>,
+    /// The first key of the shard in focus, so that the focus follows a move.
+    focus: Option<String>,
+    leader_changes: u64,
+    random: Random,
+}
+
+impl ShardView {
+    pub(super) fn new(seed: u64) -> Self {
+        Self {
+            map: ShardMap::default(),
+            founding_shards: 0,
+            replicas: BTreeMap::new(),
+            digests: BTreeMap::new(),
+            terms: BTreeMap::new(),
+            activity: BTreeMap::new(),
+            focus: None,
+            leader_changes: 0,
+            random: Random::new(seed, 0),
+        }
+    }
+
+    pub(super) fn map(&self) -> &ShardMap {
+        &self.map
+    }
+
+    pub(super) fn splits(&self) -> usize {
+        self.map.shards.len().saturating_sub(self.founding_shards)
+    }
+
+    pub(super) fn leader_changes(&self) -> u64 {
+        self.leader_changes
+    }
+
+    /// Takes the answer of a node, or `None` if it gave none. Returns what is worth a line in the file.
+    pub(super) fn update(&mut self, node: NodeId, answer: Option<NodeShards>) -> Vec<ShardEvent> {
+        let NodeShards { map, replicas } = answer.unwrap_or_default();
+        let mut events = Vec::new();
+        if map.version >= self.map.version.max(1) && map != self.map {
+            if self.founding_shards == 0 {
+                self.founding_shards = map.shards.len();
+            }
+            self.map = map.clone();
+            events.push(ShardEvent::Map { node, map });
+        }
+        let mut earlier = BTreeMap::new();
+        self.replicas.retain(|group, of_group| {
+            earlier.extend(of_group.remove(&node).map(|replica| (*group, replica)));
+            !of_group.is_empty()
+        });
+        for replica in replicas {
+            let old = earlier.get(&replica.group);
+            if replica.leads {
+                self.note_leader(&replica, old);
+            }
+            let state = |one: &ReplicaReport| (one.leads, one.term, one.leader, one.phase.clone());
+            let digest = replica.digest.map(|digest| (replica.applied, digest));
+            let has_new_digest =
+                digest.is_some_and(|new| self.digests.insert((replica.group, node), new) != digest);
+            if has_new_digest || old.map(state) != Some(state(&replica)) {
+                events.push(ShardEvent::Replica { node, replica: replica.clone() });
+            }
+            self.replicas.entry(replica.group).or_default().insert(node, replica);
+        }
+        events
+    }
+
+    fn note_leader(&mut self, leader: &ReplicaReport, old: Option<&ReplicaReport>) {
+        let is_focused = self.focused().is_some_and(|shard| shard.group == leader.group);
+        let term = self.terms.entry(leader.group).or_insert(leader.term);
+        self.leader_changes += u64::from(is_focused && leader.term > *term);
+        *term = leader.term.max(*term);
+        if let Some(shard) = self.map.shards.iter().find(|shard| shard.group == leader.group) {
+            let applied = old.map_or(0, |old| leader.applied.saturating_sub(old.applied));
+            *self.activity.entry(shard.start.clone()).or_default() +=
+                applied + PREPARED_WEIGHT * leader.prepared;
+        }
+    }
+
+    /// Returns the replica that claims to lead the group in the highest term.
+    fn leader(&self, group: u64) -> Option<(NodeId, &ReplicaReport)> {
+        let leaders = self.replicas.get(&group)?.iter().filter(|(_, replica)| replica.leads);
+        leaders.max_by_key(|(_, replica)| replica.term).map(|(node, replica)| (*node, replica))
+    }
+
+    fn focused(&self) -> Option<&Shard> {
+        self.map.shard_at(self.focus.as_ref()?)
+    }
+
+    pub(super) fn focused_leader(&self) -> Option<NodeId> {
+        self.leader(self.focused()?.group).map(|(node, _)| node)
+    }
+
+    fn activity(&self, shard: &Shard) -> u64 {
+        self.activity.get(&shard.start).copied().unwrap_or(0)
+    }
+
+    pub(super) fn refocus(&mut self) {
+        let weight = |shard| self.activity(shard).saturating_pow(2).clamp(1, u32::MAX.into());
+        let choices: Vec<(u64, &Shard)> =
+            self.map.shards.iter().map(|one| (weight(one), one)).collect();
+        let shard = self.random.weighted(&choices).filter(|_| !self.random.chance(MAP_PERCENT));
+        self.focus = shard.map(|shard| shard.start.clone());
+        self.activity.values_mut().for_each(|activity| *activity /= 4);
+    }
+
+    /// Prefers a shard that the node leads, then one of which it has a replica, then the focus, then a busy one.
+    pub(super) fn shard_of(&self, node: NodeId) -> Option<&Shard> {
+        self.map.shards.iter().max_by_key(|shard| {
+            let leads = self.leader(shard.group).is_some_and(|(leader, _)| leader == node);
+            (
+                leads,
+                shard.nodes.contains(&node),
+                self.focused() == Some(shard),
+                self.activity(shard),
+            )
+        })
+    }
+
+    /// Returns how many transactions are prepared, counted once for each of their shards.
+    pub(super) fn prepared(&self) -> u64 {
+        let leaders = self.map.shards.iter().filter_map(|shard| self.leader(shard.group));
+        leaders.map(|(_, leader)| leader.prepared).sum()
+    }
+
+    /// Returns whether every shard has a leader, and all its replicas that answer know that leader.
+    pub(super) fn has_leaders(&self) -> bool {
+        let is_led = |shard: &Shard| {
+            self.leader(shard.group).is_some_and(|(leader, _)| {
+                self.replicas[&shard.group].values().all(|one| one.leader == Some(leader))
+            })
+        };
+        self.map.version > 0 && self.map.shards.iter().all(is_led)
+    }
+
+    /// Says what is not at rest, after the clients have stopped. Only the replicas on `live` nodes must have caught up.
+    pub(super) fn unfinished(&self, live: &[NodeId]) -> Option<String> {
+        if let Some(target) = &self.map.in_transit {
+            return Some(format!("the handover to group {} did not end", target.group));
+        }
+        self.map.shards.iter().find_map(|Shard { group, nodes, .. }| {
+            let Some((_, leader)) = self.leader(*group) else {
+                return Some(format!("group {group} had no leader"));
+            };
+            if leader.prepared + leader.undelivered > 0 {
+                return Some(format!("group {group} had transactions that did not end"));
+            }
+            let applied = |node| self.replicas[group].get(node).map(|replica| replica.applied);
+            let mut nodes = nodes.iter().filter(|node| live.contains(node));
+            let late = nodes.find(|node| applied(*node) != Some(leader.applied))?;
+            Some(format!("{late} did not catch up in group {group}"))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NODES: [NodeId; 2] = [NodeId(1), NodeId(2)];
+
+    /// Lets a node answer. n1 leads group 1 and n2 group 2; `change` edits each of the node's replicas.
+    fn answer(view: &mut ShardView, node: u16, change: impl Fn(&mut ReplicaReport)) -> usize {
+        let shards =
+            vec![Shard::new(1, "", "m", NODES.into()), Shard::new(2, "m", "", NODES.into())];
+        let mut replicas = [1, 2].map(|group| ReplicaReport {
+            group: group.into(),
+            leads: group == node,
+            leader: Some(NodeId(group)),
+            ..ReplicaReport::default()
+        });
+        replicas.iter_mut().for_each(change);
+        let answer = NodeShards { map: ShardMap::new(1, shards, None), replicas: replicas.into() };
+        view.update(NodeId(node), Some(answer)).len()
+    }
+
+    fn healthy() -> ShardView {
+        let mut view = ShardView::new(1);
+        assert_eq!((answer(&mut view, 1, |_| ()), view.has_leaders()), (3, false));
+        assert_eq!((answer(&mut view, 2, |_| ()), view.has_leaders()), (2, true));
+        view
+    }
+
+    #[test]
+    fn only_a_new_role_or_digest_is_written() {
+        let view = &mut healthy();
+        assert_eq!(answer(view, 1, |replica| replica.applied = 5), 0);
+        assert_eq!(answer(view, 1, |replica| replica.term = 1), 2);
+        let with_digest =
+            |replica: &mut ReplicaReport| (replica.term, replica.digest) = (1, Some(7));
+        assert_eq!([answer(view, 1, with_digest), answer(view, 1, with_digest)], [2, 0]);
+    }
+
+    #[test]
+    fn faults_aim_at_the_shard_with_prepared_transactions_or_at_the_map() {
+        let (mut view, mut leaders) = (healthy(), BTreeMap::new());
+        for _ in 0..100 {
+            answer(&mut view, 2, |replica| replica.prepared = 500);
+            view.refocus();
+            *leaders.entry(view.focused_leader()).or_insert(0) += 1;
+        }
+        assert_eq!(Vec::from_iter(leaders.keys().copied()), [None, Some(NodeId(2))]);
+        assert!(leaders[&Some(NodeId(2))] > 60, "{leaders:?}");
+        assert_eq!((view.prepared(), view.shard_of(NodeId(1)).unwrap().group), (500, 1));
+        view.focus = Some("m".to_owned());
+        answer(&mut view, 1, |replica| replica.term = 3);
+        answer(&mut view, 2, |replica| replica.term = 3);
+        assert_eq!(view.leader_changes(), 1, "only the shard in focus counts");
+    }
+
+    #[test]
+    fn shards_are_at_rest_without_locks_and_when_live_replicas_have_caught_up() {
+        let mut view = healthy();
+        assert_eq!(view.unfinished(&NODES), None);
+        answer(&mut view, 1, |replica| replica.applied = u64::from(replica.leads));
+        assert_eq!(view.unfinished(&NODES).unwrap(), "n2 did not catch up in group 1");
+        assert_eq!(view.unfinished(&NODES[..1]), None);
+        answer(&mut view, 1, |replica| replica.prepared = 1);
+        assert_eq!(view.unfinished(&NODES).unwrap(), "group 1 had transactions that did not end");
+        view.update(NodeId(1), None);
+        assert_eq!(view.unfinished(&NODES).unwrap(), "group 1 had no leader");
+    }
+}

@@ -1,0 +1,107 @@
+//! The settings of a run with shards or relays, and what cannot be combined with them.
+
+use super::{Plan, Request, check_range};
+use crate::systems::{Layers, System};
+use crate::values::exit::Failure;
+use faults::{Capability, Entry, registry};
+
+/// The default of `--rate` with shards. A transaction takes a round of consensus for each of its shards, and holds its
+/// locks meanwhile.
+const SHARDED_RATE: u32 = 100;
+/// The default of `--nodes` with a layer. With fewer nodes, a shard has nearly all of them, and a relay no followers.
+const LEAST_USUAL_NODES: u32 = 5;
+const KEYS_PER_SHARD: usize = 2;
+
+/// Returns the request with the layers that its bug needs, and with the defaults that the layers change.
+pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request, Failure> {
+    let mut request = request.clone();
+    let Some(scaling) = system.profile().scaling else { return Ok(request) };
+    if let Some(bug) = &request.bug {
+        let needed = (scaling.layers_of_bug)(bug);
+        let is_known = system.profile().bugs.iter().any(|known| known.name == bug);
+        if is_known && request.shards.is_some() && needed.shards.is_none() {
+            let message = format!("the bug `{bug}` is not in the shards, which hold all keys");
+            return Err(Failure::usage(message).hint("leave `--shards` out"));
+        }
+        request.shards = request.shards.or(needed.shards);
+        request.relays = request.relays.or(needed.relays);
+    }
+    if request.shards.is_some() || request.relays.is_some() {
+        let nodes =
+            LEAST_USUAL_NODES.max(request.relays.unwrap_or(0).saturating_mul(2).saturating_add(1));
+        let most = system.profile().nodes.max_count;
+        request.nodes.get_or_insert(u16::try_from(nodes).map_or(most, |nodes| nodes.min(most)));
+    }
+    if let Some(shards) = request.shards {
+        request.rate.get_or_insert(SHARDED_RATE);
+        if request.keys == 0 {
+            request.keys = Request::default().keys.max(KEYS_PER_SHARD * shards as usize);
+        }
+        if request.lease_drift.is_some() {
+            let message =
+                "`--lease-drift`: a cluster with shards confirms every read with a quorum";
+            return Err(Failure::usage(message));
+        }
+    }
+    Ok(request)
+}
+
+/// Returns the system as it behaves with these layers.
+pub(super) fn with_layers(
+    system: &'static dyn System,
+    layers: Layers,
+) -> Result<&'static dyn System, Failure> {
+    match (system.profile().scaling, layers.shards) {
+        (Some(scaling), Some(shards)) => {
+            check_range("--shards", shards.into(), &(1..=scaling.max_shards.into()))?;
+            Ok(scaling.sharded)
+        }
+        (None, _) if layers != Layers::default() => {
+            let flag = if layers.shards.is_some() { "--shards" } else { "--relays" };
+            let name = system.name();
+            Err(Failure::usage(format!("`{flag}`: system `{name}` does not support this option")))
+        }
+        _ => Ok(system),
+    }
+}
+
+impl Request {
+    pub(super) fn layers(&self) -> Layers {
+        Layers { shards: self.shards, relays: self.relays }
+    }
+}
+
+impl Plan {
+    /// Returns the shards and relays of the cluster.
+    pub(crate) fn layers(&self) -> Layers {
+        Layers { shards: self.shards, relays: self.relays }
+    }
+
+    /// Checks that the workload, the faults and the number of nodes fit the layers.
+    pub(super) fn check_layers(&self) -> Result<(), Failure> {
+        if let Some(relays) = self.relays {
+            check_range("--relays", relays.into(), &(1..=u64::from(self.nodes).max(2) - 1))?;
+        }
+        let scaling = self.system()?.profile().scaling.filter(|_| self.shards.is_some());
+        let mut refused = scaling.iter().flat_map(|scaling| scaling.unsharded_workloads);
+        if let Some((name, why)) = refused.find(|(name, _)| *name == self.workload) {
+            return Err(Failure::usage(format!(
+                "workload `{name}` cannot run with `--shards`: {why}"
+            )));
+        }
+        let mut entries = self.schedules().flat_map(|schedule| &schedule.entries);
+        entries.try_for_each(|entry| match self.why_unfit(entry) {
+            Some(why) => Err(Failure::usage(format!("entry {}: {why}", entry.id))),
+            None => Ok(()),
+        })
+    }
+
+    fn why_unfit(&self, entry: &Entry) -> Option<&'static str> {
+        if self.shards.is_none() {
+            return entry.how.get("from").map(|_| "`from` needs `--shards`");
+        }
+        let is_removal = registry::needs(&entry.fault, Capability::Membership);
+        (is_removal && entry.target.size(self.nodes.into()) > 1)
+            .then_some("a cluster with shards lets its members leave only one at a time")
+    }
+}

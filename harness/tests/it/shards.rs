@@ -1,0 +1,70 @@
+//! Tests `harness client shards` and `harness run --shards` with real nodes.
+
+use crate::command::{Background, Place};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// Starts a cluster of one node. Returns it with the start of a client command.
+fn node(place: &Place, flags: &str) -> (Background, String) {
+    let words = format!("node --id 1 --data data --ready-fd 1 --parent-death-signal {flags}");
+    let node = Background::start(place, words.trim_end());
+    let ready: Value = serde_json::from_str(&node.line()).unwrap();
+    (node, format!("client --timeout 60s --nodes {}", ready["client"].as_str().unwrap()))
+}
+
+#[test]
+fn an_operator_splits_a_shard_and_adds_a_node() {
+    let place = Place::new();
+    let (_node, client) = node(&place, "--shards 2");
+    let run = |words: &str| place.harness(&format!("{client} {words}"));
+    assert_eq!(run("txn put apple 1 put zebra 2").code, 0);
+    assert_eq!(
+        run("shards split t").stdout,
+        "group 3 on nodes 1 serves the keys from \"t\" until the end\n"
+    );
+    assert_eq!(run("get zebra").stdout, "2\n");
+    // A stalled machine may depose a leader for a moment.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let mut lists = std::iter::repeat_with(|| run("shards --json"));
+    let list = lists.find(|list| list.code == 0 || Instant::now() > deadline).unwrap();
+    let list: Value = serde_json::from_str(&list.stdout).unwrap();
+    let row =
+        |shard: &Value| json!([shard["group"], shard["start"], shard["leader"], shard["keys"]]);
+    let rows: Value = list["shards"].as_array().unwrap().iter().map(row).collect();
+    assert_eq!(rows, json!([[1, "", 1, 1], [2, "na", 1, 0], [3, "t", 1, 1]]));
+    for refused in ["shards split t", "shards move t 7"] {
+        let left = run(refused);
+        assert!(left.code == 1 && left.stderr.contains("refused"), "{refused}: {left:?}");
+    }
+    let added = run("members add 2 127.0.0.1:1");
+    assert!(added.stdout.contains(" --shards 3"), "{added:?}");
+}
+
+#[test]
+fn a_cluster_without_shards_says_so() {
+    let place = Place::new();
+    let (_node, client) = node(&place, "");
+    let left = place.harness(&format!("{client} shards"));
+    assert!(left.code == 254 && left.stderr.contains("the cluster has no shards"), "{left:?}");
+}
+
+#[test]
+fn a_run_with_shards_is_recorded_judged_again_and_reported() {
+    let place = Place::new();
+    place.file("split.toml", "[[entry]]\nat = '200ms'\nfault = 'split'\nfor = '100ms'\n");
+    let words =
+        "--workload append --shards 2 --nodes 3 --clients 4 --time 2s --schedule split.toml";
+    let left = place.harness(&format!("run {words} --election 1s"));
+    // A starved machine may leave the verdict unknown.
+    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    assert!(place.read("results/latest/report.html").contains("keys na..</td>"));
+    let replica = |node: &str| {
+        let replica = json!({"group": 1, "leads": true, "term": 999, "leader": node, "applied": 0,
+            "phase": "serving", "keys": 0, "prepared": 0, "undelivered": 0});
+        format!("{}\n", json!({"time": 1, "type": "replica", "node": node, "replica": replica}))
+    };
+    let file = "results/latest/shards.jsonl";
+    place.file(file, place.read(file) + &replica("n1") + &replica("n2"));
+    let left = place.harness("check results/latest --json");
+    assert!(left.code == 1 && left.stdout.contains("n1 and n2 both led term 999"), "{left:?}");
+}
