@@ -10,6 +10,7 @@
 //! | [`raft`] | the consensus algorithm, as a state machine | none |
 //! | [`bug`] | deliberate bugs that can be enabled, for the harness to find | none |
 //! | [`kv`] | the replicated state machine: the map and the session table | none |
+//! | `relay` | followers that pass entries on, and the reads of learners | none |
 //! | [`simulator`] | whole clusters in simulated time, reproducible from a seed | none |
 //! | [`wal`] | the write-ahead log, with group commit and recovery | files |
 //! | [`snapshot`] | snapshot files, written locally or received from another node | files |
@@ -38,6 +39,7 @@ mod members;
 pub mod node;
 pub mod proto;
 pub mod raft;
+mod relay;
 mod released;
 pub mod shard;
 pub mod simulator;

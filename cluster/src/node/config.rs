@@ -90,6 +90,9 @@ pub struct Options {
     /// The number of shards with which a new cluster starts, or 0 for a single group. All nodes of
     /// a cluster with shards need a number here, but only the first leader's counts.
     pub shards: u32,
+    /// The number of relays through which this node sends its entries while it leads, or 0 to send
+    /// them directly. Any node can serve as a relay, whatever its own number.
+    pub relays: u32,
 }
 
 impl Options {

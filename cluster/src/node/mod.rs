@@ -80,6 +80,7 @@ use data_directory::DataDirectory;
 use driver::hard_states::HardStates;
 use driver::leases::LeaseClock;
 use driver::members::Roster;
+use driver::relays::RelayDriver;
 use driver::responder::Responder;
 use driver::snapshots::Snapshots;
 use driver::timers::Timers;
@@ -217,6 +218,8 @@ pub async fn serve_with(
         DriverHandle::new(&config, addresses.clone(), files.clone(), admission.clone(), metrics);
     let first = first_configuration(&config, &founders, own.peer);
     let raft = Raft::new(raft_settings(&config, first), recovered);
+    let frames = Transport::new(&config, admission.clone(), own, addresses.clone());
+    let (relays, relay_queue) = RelayDriver::new(&config, &options, frames);
     let driver = Driver {
         role: raft.role(),
         durable: 0,
@@ -246,8 +249,9 @@ pub async fn serve_with(
         watches: Watches::default(),
         leases: LeaseClock::new(),
         shards: map_link,
+        relays,
     };
-    let mut queues = FrameQueues::default();
+    let mut queues = FrameQueues { relay: Some(relay_queue), shards: None };
     let mut tasks = JoinSet::new();
     if let Some(shards) = shards {
         queues.shards = Some(shards.handle.frames.clone());

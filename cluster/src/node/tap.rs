@@ -8,8 +8,9 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use prost::Message as _;
 
+use super::wire;
 use crate::proto::{self, Envelope, SnapshotOffer, envelope::Body};
-use crate::raft::{NodeId, Position, Term};
+use crate::raft::{Message, NodeId, Position, Term};
 
 /// How many bytes of commands are kept of one append. Later entries get an empty command.
 const COMMAND_BYTES: usize = 8 << 10;
@@ -63,6 +64,17 @@ pub fn decode(bytes: &[u8]) -> Option<Tapped> {
 pub(super) fn envelope(step: Step, envelope: &Envelope) {
     if let Some(tap) = TAP.get().filter(|_| !matches!(envelope.body, Some(Body::Hello(_)))) {
         tap(step, envelope.from, envelope.to, &encode_envelope(envelope));
+    }
+}
+
+pub(super) fn is_installed() -> bool {
+    TAP.get().is_some()
+}
+
+/// Shows a message that goes through a relay, at its first sender or its last receiver.
+pub(super) fn relayed(step: Step, message: &Message) {
+    if is_installed() {
+        envelope(step, &wire::encode(0, message.clone()));
     }
 }
 

@@ -5,6 +5,7 @@ use super::clients::{Reply, Request};
 use super::disk::SnapshotFile;
 use super::snapshots::SnapshotTransfer;
 use crate::raft::{Index, Message, NodeId, Timer};
+use crate::relay::Packet;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
@@ -13,6 +14,8 @@ use std::collections::BinaryHeap;
 pub(super) enum SimulationEvent {
     /// A message arrives at a node.
     Deliver(Message),
+    /// A packet of the relay layer arrives at a node.
+    DeliverPacket { from: NodeId, to: NodeId, packet: Box<Packet> },
     /// A timer may have expired.
     TimerDue { node: NodeId, timer: Timer },
     /// A node has written its own snapshot. Ignored if the node has crashed since.

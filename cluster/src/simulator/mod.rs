@@ -10,6 +10,7 @@
 //! * Nodes take snapshots and send them, and an operator changes the members and the leader.
 //! * Clients read, write, compare-and-set and retry during all of this. Others use leases, locks
 //!   and transactions ([`Plan::locks`]).
+//! * Leaders may send their entries through relays, and learners then serve reads ([`Layers`]).
 //!
 //! Some faults are triggered by the state of the cluster instead of the time. For example, a node
 //! crashes immediately after it has won an election or sent a vote (`event_faults`). With leases
@@ -68,12 +69,12 @@ mod world;
 pub use actions::{Action, Direction, MembershipRequest, Target, Timed};
 pub use clients::{Call, ClientEvent, Kind};
 pub use oracle::{Facts, Promise, Violation};
-pub use shrink::shrink;
+pub use shrink::{shrink, shrink_with};
 
 #[allow(deprecated)]
 pub use crate::released::{Victim, Want, Way};
 
-use crate::bug::Bugs;
+use crate::bug::{Bugs, LayerBug};
 use crate::raft::NodeId;
 
 /// Simulated time in microseconds since the start of an episode.
@@ -112,6 +113,21 @@ pub struct Plan {
     /// How many of the final steps to keep in [`Outcome::trace`]. Tracing slows the simulation
     /// down.
     pub trace: usize,
+}
+
+/// The layers around the Raft core that the nodes of an episode run. Start from the default, which
+/// has none, and set fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Layers {
+    /// The number of relays of each leader, or 0. A bug of relays enables one relay.
+    pub relays: u32,
+}
+
+impl Layers {
+    fn has_relays(self, bugs: Bugs) -> bool {
+        self.relays > 0 || bugs.has_layer(LayerBug::RelayAcksForOthers)
+    }
 }
 
 /// The maximum number of nodes at the start.
@@ -180,9 +196,17 @@ pub struct Outcome {
 /// # Panics
 /// Panics if the plan has no nodes, more than [`NODES_MAX`], or less time than [`SHORTEST`].
 pub fn simulate(plan: &Plan) -> Outcome {
+    simulate_with(plan, Layers::default())
+}
+
+/// Like [`simulate`], with layers around the Raft core.
+///
+/// # Panics
+/// Panics if [`simulate`] would.
+pub fn simulate_with(plan: &Plan, layers: Layers) -> Outcome {
     assert!((1..=NODES_MAX).contains(&plan.nodes), "{} nodes", plan.nodes);
     assert!(plan.length >= SHORTEST, "an episode of {} µs", plan.length);
-    world::World::new(plan).run()
+    world::World::new(plan, layers).run()
 }
 
 /// Returns the array index of a node.

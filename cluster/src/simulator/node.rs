@@ -8,9 +8,10 @@ use super::server::Server;
 use super::{MS, Plan, Time, place};
 use crate::kv::{LeaseTimers, Store};
 use crate::raft::{ClockReading, Config, Configuration, Lease, NodeId, Raft, Role, Timer};
+use crate::relay::Relays;
 
 /// The shortest election timeout, measured by the node's own clock.
-const ELECTION_TIMEOUT: Time = 300 * MS;
+pub(super) const ELECTION_TIMEOUT: Time = 300 * MS;
 /// The time on a node's clocks at the start of an episode.
 const CLOCK_START: Time = 1000 * super::SECOND;
 
@@ -19,6 +20,8 @@ pub(super) struct Node {
     pub(super) config: Config,
     /// `None` while the node is down.
     pub(super) raft: Option<Raft>,
+    /// `None` while the node is down, and in episodes without relays.
+    pub(super) relays: Option<Box<Relays>>,
     pub(super) role: Role,
     pub(super) disk: Disk,
     pub(super) store: Store,
@@ -73,6 +76,7 @@ impl Node {
         Node {
             config,
             raft: None,
+            relays: None,
             role: Role::Follower,
             disk: Disk::default(),
             store: Store::new(plan.bugs),
@@ -97,6 +101,7 @@ impl Node {
     /// Stops the node immediately. The content of its disk remains.
     pub(super) fn stop(&mut self) {
         self.raft = None;
+        self.relays = None;
         self.role = Role::Follower;
         self.is_new_leader = false;
         self.failing = None;

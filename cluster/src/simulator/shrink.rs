@@ -4,7 +4,7 @@
 //! simulates the whole episode, and the caller decides whether it still fails. Because every link
 //! and purpose has its own random stream, most of the episode stays the same.
 
-use super::{Outcome, Plan, Timed, simulate};
+use super::{Layers, Outcome, Plan, Timed, simulate_with};
 
 /// Searches for the plan with the fewest actions for which `still` returns true. Returns the best
 /// plan found within `runs` runs, and its outcome. Returns `None` if `still` is false for the
@@ -12,8 +12,19 @@ use super::{Outcome, Plan, Timed, simulate};
 pub fn shrink(
     plan: &Plan,
     runs: usize,
+    still: impl FnMut(&Outcome) -> bool,
+) -> Option<(Plan, Outcome)> {
+    shrink_with(plan, Layers::default(), runs, still)
+}
+
+/// Like [`shrink()`], for an episode of [`simulate_with`].
+pub fn shrink_with(
+    plan: &Plan,
+    layers: Layers,
+    runs: usize,
     mut still: impl FnMut(&Outcome) -> bool,
 ) -> Option<(Plan, Outcome)> {
+    let simulate = |plan: &Plan| simulate_with(plan, layers);
     let first = simulate(plan);
     if !still(&first) {
         return None;

@@ -40,6 +40,9 @@ pub struct Args {
     /// Divide the keys of a new cluster into this many shards; every node needs the flag; `harness help scaling`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(SHARDS_MAX)))]
     pub shards: Option<u32>,
+    /// While this node leads, send the entries through this many followers; `harness help scaling`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub relays: Option<u32>,
     /// Address to listen on for other nodes; port 0 chooses a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     pub listen_peer: SocketAddr,
@@ -104,6 +107,7 @@ fn options(args: &Args) -> Options {
     let mut options = Options::default();
     options.listen_metrics = args.listen_metrics;
     options.shards = args.shards.unwrap_or(0);
+    options.relays = args.relays.unwrap_or(0);
     options
 }
 

@@ -19,6 +19,7 @@
 //! | `snapshots` | writing, sending and restoring snapshots |
 //! | `leases`, `watches` | the expiry of clients' leases, and watches that wait for changes |
 //! | `backups` | copies of the state, and the entries after them, for backups |
+//! | `relays` | entries that go through other followers, and the reads of learners |
 //! | `notices` | telling a node that it must stop |
 //! | `steps` | the lines of the log about elections, truncations and members |
 //! | `status`, `hard_states`, `state` | the answers to `Status` and `ReadState` |
@@ -32,6 +33,7 @@ pub(super) mod leases;
 pub(super) mod members;
 mod notices;
 pub(super) mod pending;
+pub(super) mod relays;
 pub(super) mod responder;
 pub(super) mod shards;
 pub(super) mod snapshots;
@@ -68,6 +70,7 @@ use backups::BackupInput;
 use hard_states::HardStates;
 use leases::LeaseClock;
 use members::Roster;
+use relays::RelayDriver;
 use responder::Responder;
 use snapshots::{SnapshotEvent, SnapshotRequest, Snapshots};
 use state::StateRequest;
@@ -146,6 +149,7 @@ pub(crate) struct Driver {
     pub(crate) watches: Watches,
     pub(crate) leases: LeaseClock,
     pub(crate) shards: Option<shards::MapLink>,
+    pub(crate) relays: RelayDriver,
 }
 
 impl Driver {
@@ -170,6 +174,7 @@ impl Driver {
                 changed = progress.changed() => result = changed.map_err(|_| wal_thread_ended()),
                 _ = inputs.messages.recv_many(&mut messages, INPUTS_AT_ONCE) => {}
                 _ = inputs.requests.recv_many(&mut requests, INPUTS_AT_ONCE) => {}
+                () = self.relays.wait() => {}
                 Some(reply) = inputs.status.recv() => drop(reply.send(self.status())),
                 Some(reply) = inputs.members.recv() => drop(reply.send(self.list_members())),
                 Some(reply) = inputs.samples.recv() => drop(reply.send(self.sample())),
@@ -221,6 +226,7 @@ impl Driver {
         };
         let due = self.timers.next().into_iter().chain(self.responder.next_deadline());
         let due = due.chain(self.watches.next_due()).chain(self.leases.next_deadline());
+        let due = due.chain(self.relays.next_deadline());
         let next = due.chain(shutdown).chain(self.snapshots.next_try()).min();
         next.unwrap_or_else(|| Instant::now() + SLEEP_MAX)
     }
@@ -247,22 +253,14 @@ impl Driver {
         }
         let now = Instant::now();
         self.transport.disconnect_idle(now);
+        self.relays.set_clock(now);
         while let Some(timer) = self.timers.take_due(now) {
             self.step(Event::Timeout(timer))?;
         }
+        self.receive_relayed(now)?;
         for message in messages.drain(..) {
-            let is_append = matches!(message.body, Body::Append { .. });
-            let asks = matches!(message.body, Body::PreVote { .. } | Body::Vote { .. });
-            let from = message.from;
-            self.log_arrival(&message);
-            if !(is_append && self.wal.waiting() > WAL_BACKLOG_MAX) {
-                self.step(Event::Receive(message))?;
-            }
-            if asks {
-                self.notify_if_removed(from);
-            } else {
-                self.roster.hear(from, now, self.raft.configuration());
-            }
+            self.relays.layer.observe(&message);
+            self.receive(message, now)?;
         }
         self.submit_requests(requests)?;
         self.end_leases()?;
@@ -271,7 +269,25 @@ impl Driver {
         self.update_watches(now);
         self.update_backups();
         self.take_snapshot_if_due();
+        self.flush_relays();
         self.publish_map()
+    }
+
+    /// Passes a message of another node to the Raft core.
+    fn receive(&mut self, message: Message, now: Instant) -> Result<(), NodeError> {
+        let is_append = matches!(message.body, Body::Append { .. });
+        let asks = matches!(message.body, Body::PreVote { .. } | Body::Vote { .. });
+        let from = message.from;
+        self.log_arrival(&message);
+        if !(is_append && self.wal.waiting() > WAL_BACKLOG_MAX) {
+            self.step(Event::Receive(message))?;
+        }
+        if asks {
+            self.notify_if_removed(from);
+        } else {
+            self.roster.hear(from, now, self.raft.configuration());
+        }
+        Ok(())
     }
 
     /// Logs when the disk becomes full, and when space is available again.
@@ -341,6 +357,12 @@ impl Driver {
         if !proposals.is_empty() {
             self.step(Event::Propose(proposals))?;
         }
+        if reads.len() + by_lease.len() > 0
+            && let Some(leader) = self.leader_of_learner()
+        {
+            self.relays.layer.read([reads, by_lease].concat(), leader);
+            return Ok(());
+        }
         if !reads.is_empty() {
             self.step(Event::Read(reads))?;
         }
@@ -396,6 +418,7 @@ impl Driver {
         let term = self.raft.term();
         for effect in effects.drain(..) {
             self.log_effect(&effect);
+            let Some(effect) = self.relays.intercept(effect) else { continue };
             match effect {
                 Effect::SetTimer(timer) => self.timers.set(timer, Instant::now()),
                 Effect::StopTimer(timer) => self.timers.stop(timer),

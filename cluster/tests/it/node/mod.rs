@@ -7,6 +7,7 @@ mod full;
 mod kill;
 mod nodes;
 mod operations;
+mod relays;
 mod starts;
 mod streams;
 

@@ -6,6 +6,7 @@
 //!   the deliberate bugs that concern them.
 //! * `simulation`: whole clusters simulated from seeds (`cluster::simulator`), with checks that the
 //!   faults occurred.
+//! * `relays`: the same with the relay layer around the core.
 //! * `compaction`: small clusters that compact their logs constantly.
 //! * `churn`: random membership changes under faults.
 //! * `scenarios`: the shortest scenario for each bug that random faults do not find reliably.
@@ -20,6 +21,7 @@ mod membership;
 mod network;
 mod paper;
 mod regressions;
+mod relays;
 mod scenarios;
 mod script;
 mod simulation;

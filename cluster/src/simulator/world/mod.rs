@@ -1,6 +1,8 @@
 //! The event loop: takes the next event, passes it to the node or client that it concerns, and
 //! carries out the effects.
 
+mod relays;
+
 use super::actions::{self, Timed};
 use super::clients::{Call, Clients, Reply, Request, RequestKind};
 use super::disk::SnapshotFile;
@@ -12,7 +14,7 @@ use super::node::{Node, timer_duration};
 use super::oracle::Oracle;
 use super::random::{Purpose, Random};
 use super::random_settings::RandomSettings;
-use super::{MS, Outcome, Plan, SECOND, Time, place, server};
+use super::{Layers, MS, Outcome, Plan, SECOND, Time, place, server};
 use crate::bug::{Bug, Mark};
 use crate::raft::{
     Effect, Entry, Event, Message, NodeId, Position, Proposal, Raft, Rejection, Role, Timer,
@@ -22,6 +24,7 @@ use std::collections::VecDeque;
 /// The state of a running episode.
 pub(super) struct World {
     pub(super) plan: Plan,
+    layers: Layers,
     pub(super) settings: RandomSettings,
     pub(super) now: Time,
     pub(super) queue: EventQueue,
@@ -48,7 +51,7 @@ pub(super) struct World {
 }
 
 impl World {
-    pub(super) fn new(plan: &Plan) -> World {
+    pub(super) fn new(plan: &Plan, layers: Layers) -> World {
         let settings = RandomSettings::draw(plan);
         let all = plan.nodes + settings.spares;
         let random = |purpose| Random::new(plan.seed, plan.episode, purpose);
@@ -76,6 +79,7 @@ impl World {
             effects: Vec::new(),
             trace: VecDeque::new(),
             plan: plan.clone(),
+            layers,
             settings,
         }
     }
@@ -131,7 +135,13 @@ impl World {
         match event {
             SimulationEvent::Deliver(message) => {
                 self.record_step(|| format!("{message}"));
+                if let Some(relays) = self.relays(message.to) {
+                    relays.observe(&message);
+                }
                 self.event(message.to, Event::Receive(message));
+            }
+            SimulationEvent::DeliverPacket { from, to, packet } => {
+                self.receive_packet(from, to, *packet);
             }
             SimulationEvent::TimerDue { node, timer } => self.timer_due(node, timer),
             SimulationEvent::Synced { node, incarnation } => self.synced(node, incarnation),
@@ -164,7 +174,8 @@ impl World {
     fn hold_if_paused(&mut self, event: SimulationEvent) -> Option<SimulationEvent> {
         let node = match &event {
             SimulationEvent::Deliver(message) => message.to,
-            SimulationEvent::Request { node, .. }
+            SimulationEvent::DeliverPacket { to: node, .. }
+            | SimulationEvent::Request { node, .. }
             | SimulationEvent::Synced { node, .. }
             | SimulationEvent::SnapshotWritten { node, .. }
             | SimulationEvent::SnapshotTransferEnded { node, .. } => *node,
@@ -205,6 +216,7 @@ impl World {
         let mut effects = std::mem::take(&mut self.effects);
         raft.start(&mut effects);
         node.raft = Some(raft);
+        self.start_relays(id);
         self.record_step(|| format!("n{id} starts"));
         self.carry_out(id, &mut effects);
         self.effects = effects;
@@ -213,6 +225,7 @@ impl World {
     fn carry_out(&mut self, id: NodeId, effects: &mut Vec<Effect>) {
         let mut crash_for = None;
         for effect in effects.drain(..) {
+            let Some(effect) = self.intercept(id, effect) else { continue };
             match effect {
                 Effect::SetTimer(timer) => self.set_timer(id, timer),
                 Effect::StopTimer(timer) => self.nodes[place(id)].timer(timer).deadline = None,
@@ -243,10 +256,7 @@ impl World {
                     self.oracle.facts.lease_reads += 1;
                     self.read_ready(id, tag, index);
                 }
-                Effect::ReadFailed { tag, reason } => {
-                    self.oracle.read_rejected(tag);
-                    self.answer_tag(id, tag, rejection_reply(reason));
-                }
+                Effect::ReadFailed { tag, reason } => self.read_failed(id, tag, reason),
                 Effect::Role { role, term, leader } => {
                     self.record_step(|| {
                         format!("n{id} is {role:?} in term {term}, led by {leader:?}")
@@ -268,6 +278,7 @@ impl World {
                 Effect::Mark(bug, mark) => self.mark(id, bug, mark),
             }
         }
+        self.flush_relays(id);
         match crash_for {
             Some(down) => self.crash(id, down),
             None => self.snapshot_if_due(id),
@@ -347,7 +358,6 @@ impl World {
         if let Some(delay) = copy {
             self.queue.add(self.now + delay, SimulationEvent::Deliver(message.clone()));
         }
-        self.oracle.check_message(&self.nodes[place(message.from)], &message);
         let Some(message) = self.delay_if_selected(message) else { return };
         match arrival {
             Some(delay) => self.queue.add(self.now + delay, SimulationEvent::Deliver(message)),
@@ -427,6 +437,11 @@ impl World {
         }
     }
 
+    fn read_failed(&mut self, id: NodeId, tag: u64, reason: Rejection) {
+        self.oracle.read_rejected(tag);
+        self.answer_tag(id, tag, rejection_reply(reason));
+    }
+
     /// Implements the bug `ack-on-append`: answers a request with success before its entry is
     /// committed.
     fn answer_early(&mut self, id: NodeId, tag: u64) {
@@ -451,7 +466,7 @@ impl World {
 
     /// Handles a client request that reaches a node.
     fn receive_request(&mut self, id: NodeId, request: Request) {
-        let bugs = self.plan.bugs;
+        let (bugs, leader_of_learner) = (self.plan.bugs, self.leader_of_learner(id));
         let node = &mut self.nodes[place(id)];
         let Some(raft) = &node.raft else {
             return self.reply(request, Reply::Refused("down"));
@@ -460,7 +475,7 @@ impl World {
         let is_read = server::is_read(request.kind);
         if !leads
             && request.forward
-            && !(is_read && bugs.has(Bug::FollowerRead))
+            && !(is_read && (bugs.has(Bug::FollowerRead) || leader_of_learner.is_some()))
             && let Some(leader) = raft.leader()
         {
             let request = Request { forward: false, ..request };
@@ -475,6 +490,9 @@ impl World {
         node.server.add(tag, request);
         if is_read {
             self.oracle.read_begins(id, tag);
+            if let Some(leader) = leader_of_learner {
+                return self.read_on_learner(id, tag, leader);
+            }
             let by_lease = request.by_lease;
             let read = if by_lease { Event::ReadByLease } else { Event::Read };
             return self.event(id, read(vec![tag]));
