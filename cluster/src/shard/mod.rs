@@ -38,6 +38,7 @@
 //! 6. `calls`: finding the leader of a group, and retrying
 //! 7. `replica`, with `pieces`: a Raft core with its machine
 //! 8. `host`, with `context` and `journal`: all replicas and calls of one node
+//! 9. [`simulator`], and `tests/model.rs`: how all of this is checked
 
 mod calls;
 mod context;
@@ -55,6 +56,9 @@ mod placement;
 mod protocol;
 mod replica;
 mod sessions;
+pub mod simulator;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use calls::{Hindrance, Outcome};
 pub(crate) use context::{Output, Settings, Time};

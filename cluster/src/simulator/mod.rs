@@ -59,7 +59,7 @@ mod network;
 mod node;
 mod oracle;
 mod quorums;
-mod random;
+pub(crate) mod random;
 mod random_settings;
 mod server;
 mod shrink;

@@ -5,7 +5,7 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 /// The purpose of a random stream. Drawing from one stream does not affect the other streams.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     Settings,
     Schedule,
     Clients,
@@ -40,33 +40,33 @@ impl Purpose {
 
 /// A random stream.
 #[derive(Clone, Debug)]
-pub(super) struct Random(ChaCha8Rng);
+pub(crate) struct Random(ChaCha8Rng);
 
 impl Random {
-    pub(super) fn new(seed: u64, episode: u64, purpose: Purpose) -> Random {
+    pub(crate) fn new(seed: u64, episode: u64, purpose: Purpose) -> Random {
         let mut generator = ChaCha8Rng::seed_from_u64(seed);
         generator.set_stream((episode << 8) + purpose.number());
         Random(generator)
     }
 
-    pub(super) fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         self.0.next_u64()
     }
 
-    pub(super) fn below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn below(&mut self, bound: u64) -> u64 {
         self.next() % bound.max(1)
     }
 
-    pub(super) fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low))
     }
 
     /// Returns true with probability `per_thousand` / 1000.
-    pub(super) fn chance(&mut self, per_thousand: u64) -> bool {
+    pub(crate) fn chance(&mut self, per_thousand: u64) -> bool {
         self.below(1000) < per_thousand
     }
 
-    pub(super) fn one_of(&mut self, choices: &[u64]) -> u64 {
+    pub(crate) fn one_of(&mut self, choices: &[u64]) -> u64 {
         choices.get(self.below(choices.len() as u64) as usize).copied().unwrap_or(0)
     }
 }

@@ -1,0 +1,181 @@
+//! Clients that send random transactions to random nodes, one at a time, and retry them.
+
+use bytes::Bytes;
+
+use super::oracle::{Broken, Oracle};
+use super::world::{Observation, World};
+use crate::kv::{Condition, KeyRange, Operation, RangeRead, Test, Transaction};
+use crate::raft::NodeId;
+use crate::shard::{Outcome, SessionTag};
+use crate::simulator::random::Random;
+use crate::simulator::{MS, SECOND, Time};
+
+const CLIENTS: u64 = 6;
+/// The time limit of an attempt.
+const DEADLINE: Time = SECOND;
+/// How often an operation is sent, if its client has a session.
+const ATTEMPTS: u32 = 4;
+
+struct Client {
+    /// 0 for the client without a session, which never retries.
+    session: u64,
+    /// When the client acts next, unless an outcome comes first.
+    wake: Time,
+    current: Option<Invocation>,
+}
+
+struct Invocation {
+    number: u64,
+    transaction: Transaction,
+    attempts: u32,
+    /// The tag of the attempt that has no outcome yet.
+    awaited: Option<u64>,
+    is_doubtful: bool,
+}
+
+pub(super) struct Clients {
+    clients: Vec<Client>,
+    oracle: Oracle,
+    /// Numbers the operations and the attempts.
+    counter: u64,
+    /// The number of different keys, and the longest pause between two operations.
+    keys: u64,
+    pause: Time,
+    /// If set, every operation reads all keys.
+    pub(super) reads_everything: bool,
+    /// The number of such reads that have succeeded.
+    pub(super) full_reads: u64,
+    random: Random,
+}
+
+impl Clients {
+    pub(super) fn new(mut random: Random) -> Clients {
+        Clients {
+            clients: (0..CLIENTS)
+                .map(|session| Client { session, wake: 0, current: None })
+                .collect(),
+            oracle: Oracle::default(),
+            counter: 0,
+            keys: random.one_of(&[5, 13, 26]),
+            pause: random.one_of(&[100, 400, 800]) * MS,
+            reads_everything: false,
+            full_reads: 0,
+            random,
+        }
+    }
+
+    /// Returns one of the keys, which are spread over the alphabet.
+    pub(super) fn key(&mut self) -> Bytes {
+        Bytes::from(vec![b'a' + (self.random.below(self.keys) * 26 / self.keys) as u8])
+    }
+
+    fn operation(&mut self, may_write: bool) -> Operation {
+        let (key, value) = (self.key(), Bytes::from(format!("{},", self.counter)));
+        match self.random.below(if may_write { 12 } else { 4 }) {
+            0 => {
+                let end = if self.random.chance(300) { Bytes::new() } else { self.key() };
+                let limit = self.random.one_of(&[0, 1, 3]) as u32;
+                Operation::Range(RangeRead { range: KeyRange { start: key, end }, limit })
+            }
+            1..=3 => Operation::Read(key),
+            4 => Operation::Delete(key),
+            5 | 6 => Operation::Write { key, value, lease: 0 },
+            _ => Operation::Append { key, value },
+        }
+    }
+
+    fn transaction(&mut self) -> Transaction {
+        if self.reads_everything {
+            let range = KeyRange { start: Bytes::new(), end: Bytes::new() };
+            let then = vec![Operation::Range(RangeRead { range, limit: 0 })];
+            return Transaction { then, ..Transaction::default() };
+        }
+        let (may_write, size) = (self.random.chance(700), self.random.one_of(&[1, 1, 2, 2, 3, 4]));
+        let then = (0..size).map(|_| self.operation(may_write)).collect();
+        let mut transaction = Transaction { then, ..Transaction::default() };
+        while self.random.chance(200) {
+            let test = Test::Exists(self.random.chance(700));
+            transaction.conditions.push(Condition { key: self.key(), test });
+            transaction.otherwise.push(self.operation(may_write));
+        }
+        transaction
+    }
+
+    pub(super) fn next_wake(&self) -> Time {
+        self.clients.iter().map(|client| client.wake).min().unwrap_or(Time::MAX)
+    }
+
+    /// Lets the clients act whose time has come.
+    pub(super) fn act(&mut self, world: &mut World) -> Result<(), Broken> {
+        for place in 0..self.clients.len() {
+            if self.clients[place].wake > world.now {
+                continue;
+            }
+            self.counter += 1;
+            let mut invocation = self.clients[place].current.take().unwrap_or_else(|| {
+                let (number, transaction) = (self.counter, self.transaction());
+                self.oracle.invoke(number, transaction.clone());
+                Invocation { number, transaction, attempts: 0, awaited: None, is_doubtful: false }
+            });
+            let client = &mut self.clients[place];
+            invocation.is_doubtful |= invocation.awaited.is_some();
+            if invocation.attempts == if client.session == 0 { 1 } else { ATTEMPTS } {
+                world.count(if invocation.is_doubtful { "unknown outcomes" } else { "refusals" });
+                match invocation.is_doubtful {
+                    true => self.oracle.abandon(invocation.number),
+                    false => self.oracle.fail(invocation.number)?,
+                }
+                continue;
+            }
+            let voters: Vec<NodeId> = world.voters.iter().copied().collect();
+            let (sequence, deadline) = (invocation.number, world.now + DEADLINE);
+            let session =
+                SessionTag { session: client.session, sequence, acknowledged: sequence - 1 };
+            let node = self.random.one_of(&voters);
+            world.submit(node, self.counter, session, invocation.transaction.clone(), deadline);
+            (invocation.attempts, invocation.awaited) =
+                (invocation.attempts + 1, Some(self.counter));
+            (client.current, client.wake) = (Some(invocation), deadline + 100 * MS);
+        }
+        Ok(())
+    }
+
+    pub(super) fn observe(
+        &mut self,
+        observation: Observation,
+        world: &mut World,
+    ) -> Result<(), Broken> {
+        let (tag, outcome) = match observation {
+            Observation::Commit(group, index, tag) => {
+                return self.oracle.commit((group, index), tag.sequence);
+            }
+            Observation::Outcome(tag, outcome) => (tag, outcome),
+        };
+        let awaits =
+            |client: &&mut Client| client.current.as_ref().is_some_and(|i| i.awaited == Some(tag));
+        let Some(client) = self.clients.iter_mut().find(awaits) else { return Ok(()) };
+        let Some(invocation) = client.current.take() else { return Ok(()) };
+        client.wake = world.now + self.random.below(self.pause);
+        match outcome {
+            // Some answers are lost on their way to the client.
+            Outcome::Executed { result, replayed } if !self.random.chance(50) => {
+                world.count(if replayed { "answers replayed" } else { "transactions" });
+                let is_full_read =
+                    self.reads_everything && invocation.transaction == self.transaction();
+                self.full_reads += u64::from(is_full_read);
+                self.oracle.succeed(invocation.number, &result)
+            }
+            outcome => {
+                let is_doubtful =
+                    invocation.is_doubtful || !matches!(outcome, Outcome::NotApplied(_));
+                client.current = Some(Invocation { awaited: None, is_doubtful, ..invocation });
+                Ok(())
+            }
+        }
+    }
+
+    /// Makes the clients start no further operations.
+    pub(super) fn stop(&mut self) {
+        self.clients.clear();
+    }
+}

@@ -1,0 +1,225 @@
+//! An episode: random faults, and then a calm phase in which the cluster must recover.
+
+use super::clients::Clients;
+use super::oracle::Broken;
+use super::world::{ELECTION, Hardware, World};
+use super::{Outcome, Plan, Violation};
+use crate::raft::{Limits, NodeId};
+use crate::simulator::random::{Purpose, Random};
+use crate::simulator::{MS, SECOND, Time};
+
+/// How long the cluster may take for each step of its recovery.
+const RECOVERY: Time = 40 * SECOND;
+/// Splits stop at this many shards more than at the start.
+const SPLITS_MAX: usize = 6;
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Crash,
+    CrashSeveral,
+    Pause,
+    Isolate,
+    CutLinks,
+    Delay,
+    Split,
+    Move,
+    ChangeVoters,
+    ChangeDirector,
+}
+
+const FAULTS: [Fault; 10] = {
+    use Fault::*;
+    [
+        Crash,
+        CrashSeveral,
+        Pause,
+        Isolate,
+        CutLinks,
+        Delay,
+        Split,
+        Move,
+        ChangeVoters,
+        ChangeDirector,
+    ]
+};
+
+pub(super) struct Episode {
+    plan: Plan,
+    world: World,
+    clients: Clients,
+    random: Random,
+}
+
+impl Episode {
+    pub(super) fn new(plan: &Plan) -> Episode {
+        let stream = |purpose| Random::new(plan.seed, plan.episode, purpose);
+        let mut settings = stream(Purpose::Settings);
+        let hardware = Hardware {
+            latency: (100, settings.one_of(&[1, 5, 30]) * MS),
+            sync: (100, settings.one_of(&[1, 5, 30]) * MS),
+            losses_per_thousand: settings.one_of(&[0, 0, 5, 30]),
+            rate: None,
+            checkpoint_every: settings.one_of(&[20, 200, 2000]) as usize,
+            limits: Limits {
+                append_bytes: settings.one_of(&[500, 1 << 20]) as usize,
+                apply_entries: settings.one_of(&[2, 1024]) as usize,
+                tail_entries: settings.one_of(&[0, 10, 1000]),
+                ..Limits::default()
+            },
+        };
+        let world =
+            World::new(plan.nodes, plan.shards, hardware, plan.bugs, stream(Purpose::Timers));
+        let (clients, random) = (Clients::new(stream(Purpose::Clients)), stream(Purpose::Schedule));
+        Episode { plan: plan.clone(), world, clients, random }
+    }
+
+    pub(super) fn run(mut self) -> Outcome {
+        let broken = self.inject_faults().and_then(|()| self.recover()).err();
+        let World { now, counts, marks: (reached, triggered), .. } = self.world;
+        let violation = broken.map(|(promise, text)| Violation { promise, text, time: now });
+        Outcome { violation, counts, reached, triggered, simulated: now }
+    }
+
+    fn run_for(&mut self, time: Time) -> Result<(), Broken> {
+        let end = self.world.now + time;
+        while self.world.now < end {
+            for observation in self.world.run_until(end.min(self.clients.next_wake())) {
+                self.clients.observe(observation, &mut self.world)?;
+            }
+            self.clients.act(&mut self.world)?;
+        }
+        Ok(())
+    }
+
+    /// Injects a random half of the kinds of faults (swarm testing), a few at a time.
+    fn inject_faults(&mut self) -> Result<(), Broken> {
+        let faults: Vec<Fault> = FAULTS.into_iter().filter(|_| self.random.chance(600)).collect();
+        let longest = self.random.one_of(&[300, 1000, 3000]) * MS;
+        while self.world.now < self.plan.length {
+            if let Some(fault) = faults.get(self.random.below(faults.len() as u64) as usize) {
+                self.inject(*fault);
+            }
+            let pause = self.random.below(longest);
+            self.run_for(pause.min(self.plan.length - self.world.now))?;
+            if self.random.chance(500) {
+                self.heal();
+                let pause = self.random.below(2 * longest);
+                self.run_for(pause.min(self.plan.length - self.world.now))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn voter(&mut self) -> NodeId {
+        self.random.one_of(&self.world.voters.iter().copied().collect::<Vec<_>>())
+    }
+
+    fn inject(&mut self, fault: Fault) {
+        let (target, voters) = (self.voter(), self.world.voters.clone());
+        let world = &mut self.world;
+        let others = voters.iter().copied().filter(|other| *other != target);
+        match fault {
+            Fault::Crash | Fault::CrashSeveral => {
+                let share = if matches!(fault, Fault::Crash) { 0 } else { 700 };
+                for id in others.filter(|_| self.random.chance(share)).chain([target]) {
+                    world.crash(id);
+                    world.count("crashes");
+                }
+            }
+            Fault::Pause => {
+                let until = world.now + self.random.below(5 * ELECTION);
+                world.nodes.entry(target).or_default().paused_until = until;
+                world.count("pauses");
+            }
+            Fault::Isolate => {
+                world.cuts.extend(others.flat_map(|other| [(target, other), (other, target)]));
+                world.count("cuts");
+            }
+            Fault::CutLinks => {
+                let links = voters.iter().flat_map(|from| voters.iter().map(|to| (*from, *to)));
+                world.cuts.extend(links.filter(|_| self.random.chance(250)));
+                world.count("cuts");
+            }
+            Fault::Delay => drop(world.delays.insert(target, self.random.below(3 * ELECTION))),
+            Fault::Split if world.map.shards.len() < self.plan.shards as usize + SPLITS_MAX => {
+                let next = world.map.split(self.clients.key(), Vec::new(), &voters);
+                world.map = next.unwrap_or_else(|_| world.map.clone());
+            }
+            Fault::Split | Fault::Move => {
+                let next = world.map.relocate(&self.clients.key(), Vec::new(), &voters);
+                world.map = next.unwrap_or_else(|_| world.map.clone());
+            }
+            Fault::ChangeVoters if voters.len() as u64 > self.plan.nodes => {
+                let rest = others.collect();
+                if world.map.group_lost_with(&rest).is_none() {
+                    world.crash(target);
+                    world.voters = rest;
+                    world.count("changes of voters");
+                }
+            }
+            Fault::ChangeVoters => {
+                let new = world.nodes.keys().max().map_or(1, |last| last + 1);
+                world.voters.insert(new);
+                world.start(new);
+                world.count("changes of voters");
+            }
+            Fault::ChangeDirector => world.directors.insert(0, target),
+        }
+    }
+
+    fn heal(&mut self) {
+        let (voter, world) = (self.voter(), &mut self.world);
+        world.cuts.clear();
+        world.delays.clear();
+        world.directors.truncate(1);
+        if !world.directors.iter().all(|director| world.voters.contains(director)) {
+            world.directors = vec![voter];
+        }
+        world.voters.clone().into_iter().for_each(|id| world.start(id));
+    }
+
+    /// Lets the cluster recover without a node that it can spare, which may have been a coordinator.
+    fn recover(&mut self) -> Result<(), Broken> {
+        self.heal();
+        self.world.hardware.losses_per_thousand = 0;
+        let dead = self.voter();
+        let rest = self.world.voters.iter().copied().filter(|id| *id != dead).collect();
+        if self.world.map.group_lost_with(&rest).is_none() && self.world.voters.len() > 3 {
+            self.world.crash(dead);
+            self.world.directors = rest.into_iter().take(1).collect();
+        }
+        self.clients.reads_everything = true;
+        self.await_that("no client can read all keys", |episode| episode.clients.full_reads > 0)?;
+        self.clients.stop();
+        self.await_that("a handover does not end", |episode| episode.world.map.handover.is_none())?;
+        self.await_that("a transaction stays open", |episode| {
+            let hosts = episode.world.nodes.values().filter_map(|node| node.host.as_ref());
+            let mut replicas = hosts.flat_map(|host| host.replicas().values());
+            replicas.all(|replica| matches!(replica.machine.counts(), [_, 0, 0]))
+        })?;
+        self.await_that("the replicas of a shard differ", |Episode { world, .. }| {
+            world.map.shards.iter().all(|shard| {
+                let hosts = shard.nodes.iter().filter_map(|id| world.nodes.get(id)?.host.as_ref());
+                let machines: Vec<_> =
+                    hosts.map(|h| h.replicas().get(&shard.group).map(|r| &r.machine)).collect();
+                machines.iter().all(|machine| machine.is_some() && *machine == machines[0])
+            })
+        })
+    }
+
+    fn await_that(
+        &mut self,
+        failure: &str,
+        holds: impl Fn(&Episode) -> bool,
+    ) -> Result<(), Broken> {
+        let limit = self.world.now + RECOVERY;
+        while !holds(self) {
+            if self.world.now >= limit {
+                let text = format!("{failure}, {} s after the last fault", RECOVERY / SECOND);
+                return Err(("recovery", text));
+            }
+            self.run_for(100 * MS)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,83 @@
+//! Measures in simulated time how the writes grow with the number of groups.
+//!
+//! Each group has three nodes of its own. Every node can send 4 MB/s and write 4 MB/s, and clients
+//! send values of 1 KiB to any node, which routes them.
+
+use bytes::Bytes;
+
+use super::world::{Hardware, Observation, World};
+use crate::bug::Bugs;
+use crate::kv::{Operation, Transaction};
+use crate::raft::Limits;
+use crate::shard::{Outcome, SessionTag, founding_key};
+use crate::simulator::random::{Purpose, Random};
+use crate::simulator::{MS, SECOND, Time};
+
+const CLIENTS_PER_GROUP: u64 = 64;
+const WARM_UP: Time = SECOND;
+
+fn writes_per_second(groups: u32, measured: Time) -> f64 {
+    let hardware = Hardware {
+        latency: (200, 300),
+        sync: (MS, 2 * MS),
+        losses_per_thousand: 0,
+        rate: Some(4_000_000),
+        checkpoint_every: usize::MAX,
+        limits: Limits::default(),
+    };
+    let nodes = 3 * u64::from(groups);
+    let mut world =
+        World::new(nodes, groups, hardware, Bugs::NONE, Random::new(1, 0, Purpose::Timers));
+    let (value, mut sequence) = (Bytes::from(vec![7; 1024]), 0);
+    let mut write = |world: &mut World, client: u64| {
+        let start = founding_key(world.random.below(groups.into()) as u32, groups);
+        let key = [&start[..], &[b'0' + world.random.below(32) as u8]].concat().into();
+        let then = vec![Operation::Write { key, value: value.clone(), lease: 0 }];
+        sequence += 1;
+        let session = SessionTag { session: client, sequence, acknowledged: sequence - 1 };
+        let (node, deadline) = (1 + world.random.below(nodes), world.now + 5 * SECOND);
+        world.submit(
+            node,
+            client,
+            session,
+            Transaction { then, ..Transaction::default() },
+            deadline,
+        );
+    };
+    world.run_until(WARM_UP / 2);
+    (1..=CLIENTS_PER_GROUP * u64::from(groups)).for_each(|client| write(&mut world, client));
+    let mut writes = 0_u32;
+    while world.now < WARM_UP + measured {
+        for observation in world.run_until(WARM_UP + measured) {
+            if let Observation::Outcome(client, outcome) = observation {
+                assert!(matches!(outcome, Outcome::Executed { .. }), "{outcome:?}");
+                writes += u32::from(world.now >= WARM_UP);
+                write(&mut world, client);
+            }
+        }
+    }
+    f64::from(writes) * SECOND as f64 / measured as f64
+}
+
+fn assert_nearly_linear(counts: &[u32], measured: Time) {
+    let one = writes_per_second(1, measured);
+    assert!(one > 1500.0 && one < 2000.0, "the leader's link sends each value twice: {one}");
+    println!("1 group: {one:.0} writes/s");
+    for &groups in counts {
+        let writes = writes_per_second(groups, measured);
+        let share = writes / one / f64::from(groups);
+        println!("{groups} groups: {writes:.0} writes/s, {share:.2} of linear");
+        assert!(share >= 0.8);
+    }
+}
+
+#[test]
+fn four_groups_write_nearly_four_times_as_much() {
+    assert_nearly_linear(&[4], SECOND);
+}
+
+#[test]
+#[ignore = "simulates 192 nodes; the night runs it"]
+fn writes_grow_with_up_to_64_groups() {
+    assert_nearly_linear(&[4, 16, 64], 2 * SECOND);
+}
