@@ -18,7 +18,7 @@ macro_rules! args {
         impl From<Args> for node::Args {
             fn from(old: Args) -> Self {
                 let bugs = old.bugs.into_iter().map(Bugs::from).collect();
-                Self { $($field: old.$field,)* bugs, listen_metrics: None, cluster: None, shards: None }
+                Self { $($field: old.$field,)* bugs, listen_metrics: None, cluster: None, shards: None, relays: None }
             }
         }
 
