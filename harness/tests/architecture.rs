@@ -93,6 +93,13 @@ fn the_raft_core_is_pure() {
     forbid("cluster/src/simulator", &IO, &[], why);
     forbid("cluster/src/simulator", &CLOCK, &[], why);
     forbid("cluster/src/simulator", &["HashMap", "HashSet", "thread::", "unsafe {"], &[], why);
+    let why = "the layers are pure like the core, so that the simulator can run them";
+    for layer in ["cluster/src/relay", "cluster/src/shard"] {
+        forbid(layer, &IO, &[], why);
+        forbid(layer, &CLOCK, &[], why);
+        forbid(layer, &["HashMap", "HashSet", "thread::", "unsafe {"], &[], why);
+    }
+    forbid("cluster/src/raft", &["shard", "relay"], &[], "the core knows nothing of the layers");
 }
 
 #[test]

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::context::{Context, Time};
 use super::coordinator::Coordinator;
 use super::duties::{Duty, follow_up};
-use super::map::{GroupId, ShardMap};
+use super::map::{GroupId, Shard, ShardMap};
 use super::protocol::{CallId, Letter, Refusal, Request, Response, SessionTag, TransactionId};
 use crate::kv::{Transaction, TransactionResult};
 use crate::raft::NodeId;
@@ -158,6 +158,14 @@ impl Calls {
         known_leader: impl Fn(GroupId) -> Option<NodeId>,
         context: &mut Context,
     ) {
+        let leader_of = |shard: &Shard| {
+            let guessed = match self.guesses.get(&shard.group) {
+                Some(Guess::Is(node)) => Some(node),
+                Some(Guess::After(node)) => shard.nodes.iter().skip_while(|n| *n != node).nth(1),
+                None => None,
+            };
+            known_leader(shard.group).or(guessed.or(shard.nodes.first()).copied())
+        };
         for id in std::mem::take(&mut self.ready) {
             let Some(task) = self.tasks.get_mut(&id) else { continue };
             let (request, is_committing) = match &mut task.work {
@@ -174,13 +182,15 @@ impl Calls {
                 }
             };
             let Some(shard) = request.addressee(map) else { continue };
-            let guessed = match self.guesses.get(&shard.group) {
-                Some(Guess::Is(node)) => Some(node),
-                Some(Guess::After(node)) => shard.nodes.iter().skip_while(|n| *n != node).nth(1),
-                None => None,
-            };
-            let to = known_leader(shard.group).or(guessed.or(shard.nodes.first()).copied());
-            let Some(to) = to else { continue };
+            let Some(to) = leader_of(shard) else { continue };
+            if let (Work::Client { coordinator, .. }, Hindrance::Blocked(_)) =
+                (&task.work, task.hindrance)
+            {
+                for (shard, id) in coordinator.prepared_shards(map) {
+                    leader_of(shard)
+                        .inspect(|to| context.send(*to, Letter::Queueing(shard.group, id)));
+                }
+            }
             task.numbers.1 += 1;
             task.doubts.extend(is_committing.then_some(task.numbers.1));
             task.awaited = Some((shard.group, to));

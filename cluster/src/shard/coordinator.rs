@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use super::map::{End, ShardMap};
+use super::map::{End, Shard, ShardMap};
 use super::part::{Part, Vote};
 use super::protocol::{Commit, Request, Response, SessionTag, TransactionId};
 use crate::kv::{KeyRange, Transaction};
@@ -54,6 +54,14 @@ impl Coordinator {
     /// Checks whether a request of this attempt can make it take effect twice if it is sent twice.
     pub(super) fn can_take_effect_twice(&self) -> bool {
         !self.is_repeatable() && self.participants.is_empty()
+    }
+
+    /// Returns the shards that hold locks for this attempt, each with its id.
+    pub(super) fn prepared_shards<'a>(
+        &self,
+        map: &'a ShardMap,
+    ) -> impl Iterator<Item = (&'a Shard, TransactionId)> {
+        self.participants.iter().map(|end| (map.shard_before(end), self.id))
     }
 
     /// Returns the request to send according to `map`, and whether it differs from the last one.

@@ -101,6 +101,7 @@ impl Host {
             Letter::Reply(call, reply) => return self.calls.replied(from, call, reply, context),
             Letter::Raft(group, _)
             | Letter::Call(group, ..)
+            | Letter::Queueing(group, _)
             | Letter::Piece(group, _)
             | Letter::PieceTaken(group, ..) => group,
         };
@@ -113,6 +114,7 @@ impl Host {
             (Some(replica), Letter::PieceTaken(_, index, count)) => {
                 replica.piece_taken(from, (index, count), context);
             }
+            (Some(replica), Letter::Queueing(_, id)) => replica.keep_prepared(id, context),
             (None, Letter::Call(_, id, _)) => {
                 context.send(from, Letter::Reply(id, Err(Refusal::NotLeader(None))));
             }

@@ -79,10 +79,8 @@ impl Machine {
     pub(super) fn refusal(&self, request: &Request, bugs: &mut SeededBugs) -> Option<Refusal> {
         let serves = |part: &Part| self.range.as_ref().is_some_and(|range| part.is_in(range));
         let is_locked = |part: &Part| {
-            !self.prepared.is_empty() && {
-                let locks = part.locks();
-                self.prepared.values().any(|prepared| prepared.locks.conflict_with(&locks))
-            }
+            let held = self.prepared.values().map(|prepared| &prepared.locks);
+            !self.prepared.is_empty() && part.locks().conflict_with_any(held)
         };
         let (is_served, is_blocked) = match request {
             Request::Read(part) => {

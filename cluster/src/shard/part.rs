@@ -180,7 +180,10 @@ pub(crate) struct Locks {
 }
 
 impl Locks {
-    pub(super) fn conflict_with(&self, other: &Locks) -> bool {
+    pub(super) fn conflict_with_any<'a>(
+        &self,
+        others: impl IntoIterator<Item = &'a Locks>,
+    ) -> bool {
         let blocks = |writer: &Locks, other: &Locks| {
             let has_written_key = |range: &KeyRange| {
                 writer
@@ -193,7 +196,7 @@ impl Locks {
                 || !writer.writes.is_disjoint(&other.reads)
                 || other.ranges.iter().any(has_written_key)
         };
-        blocks(self, other) || blocks(other, self)
+        others.into_iter().any(|other| blocks(self, other) || blocks(other, self))
     }
 
     pub(super) fn only_writes(&self) -> Locks {

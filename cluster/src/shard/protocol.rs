@@ -102,6 +102,15 @@ impl Request {
         )
     }
 
+    /// Returns the part that the request would prepare or execute.
+    pub(super) fn part(&self) -> Option<&Part> {
+        match self {
+            Request::Read(part) | Request::Prepare { part, .. } => Some(part),
+            Request::Commit(commit) => Some(&commit.part),
+            _ => None,
+        }
+    }
+
     /// Returns the group that is responsible according to `map`.
     pub(super) fn addressee<'a>(&self, map: &'a ShardMap) -> Option<&'a Shard> {
         let before = |end: &End| Some(map.shard_before(end));
@@ -183,4 +192,7 @@ pub(crate) enum Letter {
     Piece(GroupId, Box<Piece>),
     /// Acknowledges a piece, by the last index of its snapshot and by its number.
     PieceTaken(GroupId, Index, u64),
+    /// Tells a participant that a transaction waits for a lock, and that its coordinator is alive.
+    /// Otherwise a long queue would abort the transactions in it, and grow with their retries.
+    Queueing(GroupId, TransactionId),
 }

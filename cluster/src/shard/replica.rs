@@ -10,6 +10,7 @@ use super::duties::Duty;
 use super::journal::{Record, SavedReplica};
 use super::machine::Machine;
 use super::map::{GroupId, Shard, ShardMap};
+use super::part::{Locks, Part};
 use super::pieces::{Piece, SnapshotReceiver, SnapshotSender};
 use super::protocol::{CallId, Letter, Refusal, Request, Response, TransactionId};
 use crate::bug::LayerBug;
@@ -36,6 +37,12 @@ struct Call {
 }
 
 impl Call {
+    /// Returns the locks that the call will hold once it is applied.
+    fn claim(&self) -> Option<Locks> {
+        let Request::Prepare { part, .. } = &self.request else { return None };
+        Some(part.locks())
+    }
+
     fn reply(&self, reply: Result<Response, Refusal>, context: &mut Context) {
         context.send(self.from, Letter::Reply(self.id, reply));
     }
@@ -162,17 +169,32 @@ impl Replica {
         overdue.filter_map(|(id, _)| self.machine.inquiry(*id, &mut context.bugs)).collect()
     }
 
+    /// Puts off the inquiry about a transaction.
+    pub(super) fn keep_prepared(&mut self, id: TransactionId, context: &Context) {
+        self.patience
+            .entry(id)
+            .and_modify(|until| *until = context.after_elections(PREPARED_ELECTIONS));
+    }
+
     /// Passes the queued calls to the core. Returns the commits that this leader has to deliver.
     pub(super) fn flush(&mut self, context: &mut Context) -> Vec<(Duty, Request)> {
         if self.raft.more_to_apply() {
             self.step(Event::ApplyMore, context);
         }
         let (mut reads, mut proposals) = (Vec::new(), Vec::new());
+        // Of the calls that wait for the same key, only one gets a log entry.
+        let proposed = self.appended.values().take_while(|_| !self.queued.is_empty());
+        let mut claimed: Vec<Locks> = proposed.filter_map(Call::claim).collect();
         for call in std::mem::take(&mut self.queued) {
+            let is_claimed =
+                |part: &Part| !claimed.is_empty() && part.locks().conflict_with_any(&claimed);
             let refusal = match self.leads() {
                 false => Some(Refusal::NotLeader(self.raft.leader())),
                 true if context.is_backlogged && !call.request.is_read() => {
                     Some(Refusal::Overloaded)
+                }
+                true if !call.request.is_read() && call.request.part().is_some_and(is_claimed) => {
+                    Some(Refusal::Blocked)
                 }
                 // The applied state may be old, but a refusal is always safe.
                 true => self.machine.refusal(&call.request, &mut context.bugs),
@@ -185,9 +207,8 @@ impl Replica {
             if call.request.is_read() {
                 reads.push(self.next_tag);
             } else {
-                if proposals.is_empty() {
-                    self.vote_early(&call, context);
-                }
+                self.vote_early(&call, &proposals, context);
+                claimed.extend(call.claim());
                 let command = postcard::to_stdvec(&call.request).unwrap_or_default().into();
                 proposals.push(Proposal { tag: self.next_tag, command });
             }
@@ -208,14 +229,19 @@ impl Replica {
     }
 
     /// Implements the bug `prepare-not-durable`: the leader votes before the prepare is in any log.
-    /// It does so only if no other entry comes first, so that the vote itself is right.
-    fn vote_early(&self, call: &Call, context: &mut Context) {
+    /// It takes the entries before the prepare into account, so that the vote itself is right.
+    fn vote_early(&self, call: &Call, proposals: &[Proposal], context: &mut Context) {
         if matches!(call.request, Request::Prepare { .. })
-            && self.raft.unapplied().is_empty()
             && context.bugs.apply(LayerBug::PrepareNotDurable, true)
         {
-            let reply = self.machine.clone().execute(&call.request, &mut context.bugs);
-            call.reply(reply, context);
+            let mut machine = self.machine.clone();
+            let proposed = proposals.iter().filter_map(|p| postcard::from_bytes(&p.command).ok());
+            for request in self.raft.unapplied().iter().filter_map(request_of).chain(proposed) {
+                machine.execute(&request, &mut context.bugs).ok();
+            }
+            if let Ok(vote) = machine.execute(&call.request, &mut context.bugs) {
+                call.reply(Ok(vote), context);
+            }
         }
     }
 
@@ -289,15 +315,14 @@ impl Replica {
         if !self.leads() {
             self.step_down(context);
         }
-        let Payload::Command(command) = &entry.payload else { return };
-        let Ok(request) = postcard::from_bytes::<Request>(command) else { return };
+        let Some(request) = request_of(entry) else { return };
         let reply = self.machine.execute(&request, &mut context.bugs);
         if let (Request::Commit(commit), Ok(Response::Executed(Some(_)))) = (&request, &reply)
             && context.settings.reports_commits
         {
             context.output.commits.push((self.group, entry.index, commit.session));
         }
-        if reply.is_ok() && !matches!(request, Request::Commit(_) | Request::Prepare { .. }) {
+        if !matches!((&request, &reply), (Request::Commit(_), _) | (_, Ok(Response::Voted(_)))) {
             self.queued.splice(..0, self.blocked.drain(..));
         }
         if let Some(call) = self.appended.remove(&entry.index) {
@@ -386,6 +411,11 @@ impl Replica {
             self.step(Event::SnapshotTaken(saved), context);
         }
     }
+}
+
+fn request_of(entry: &Entry) -> Option<Request> {
+    let Payload::Command(command) = &entry.payload else { return None };
+    postcard::from_bytes(command).ok()
 }
 
 /// Returns when a timer fires that is set now. The heartbeats of all groups fire together.

@@ -51,8 +51,9 @@ fn every_bug_of_the_shards_is_found() {
     ] {
         let mut outcomes =
             episodes(1, 5, 4, 6000, Bugs::NONE.with_layer(bug)).map(|p| simulate(&p));
-        let found = outcomes.find(|outcome| outcome.violation.is_some());
-        let found = found.unwrap_or_else(|| panic!("{bug} is not found"));
+        let found = (0..).zip(&mut outcomes).find(|(_, outcome)| outcome.violation.is_some());
+        let (episode, found) = found.unwrap_or_else(|| panic!("{bug} is not found"));
+        println!("{bug}: episode {episode}");
         assert!(found.triggered > 0, "{bug}: {found:?}");
         assert_ne!(found.violation.unwrap().promise, "recovery", "{bug}");
     }

@@ -8,6 +8,7 @@ mod kill;
 mod nodes;
 mod operations;
 mod relays;
+mod shards;
 mod starts;
 mod streams;
 
