@@ -57,6 +57,9 @@ pub(super) fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure
     for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
         generator.exclude(f);
     }
+    if plan.shards.is_some() {
+        generator.follow_writes();
+    }
     Ok(Arc::new(Mutex::new(generator)))
 }
 

@@ -3,10 +3,10 @@
 //! The command line and the builder for tests both fill in a [`Request`]. Its doc comments are the help of
 //! `harness run`, and its defaults are declared once, for both.
 
+use super::scaling::{CHOSEN_KEYS, SHARDED_CLIENTS, with_shards};
 use crate::systems::{Isolation, Selection};
 use crate::values::duration;
 use crate::values::seed::Seed;
-use clap::builder::ArgPredicate;
 use clap::{Args, FromArgMatches};
 use history::NodeId;
 use std::path::PathBuf;
@@ -51,8 +51,9 @@ pub struct Request {
     pub relays: Option<u32>,
     /// Number of concurrent clients, 1 to 1000
     ///
-    /// With the default, each node of a usual cluster has clients of its own
+    /// With the default, each node of a usual cluster has clients of its own. With shards, the default is 12.
     #[arg(long, value_name = "N", default_value = "20")]
+    #[arg(default_value_ifs = with_shards(SHARDED_CLIENTS))]
     pub clients: usize,
     /// Operations per second, of all clients together [default: 500; with shards 100]
     #[arg(long, value_name = "N")]
@@ -68,9 +69,9 @@ pub struct Request {
     pub bug: Option<String>,
     /// Number of keys in use at a time
     ///
-    /// With `--shards`, the default is two keys for each shard, and at least 8.
+    /// With shards, the default is three keys for each shard, and at least 8.
     #[arg(long, value_name = "N", default_value = "8")]
-    #[arg(default_value_if("shards", ArgPredicate::IsPresent, "0"))]
+    #[arg(default_value_ifs = with_shards(CHOSEN_KEYS))]
     pub keys: usize,
     /// Timeout of one attempt of an operation [default: 500ms; in rounds less]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]

@@ -88,7 +88,7 @@ impl Plan {
             // Clients must give up on a deposed leader early enough to write through the new leader.
             // With shards, a node finds the new leader by itself, and an attempt takes several rounds of consensus.
             let attempt =
-                if self.shards.is_some() { self.election * 3 } else { self.election * 5 / 3 };
+                if self.shards.is_some() { self.election * 5 } else { self.election * 5 / 3 };
             self.attempt = attempt.min(USUAL_ATTEMPT);
             self.deadline = self.attempt * ATTEMPTS;
         }

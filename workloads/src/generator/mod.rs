@@ -84,6 +84,10 @@ pub trait Generator: Send {
         let _ = f;
     }
 
+    /// Asks that clients which only read mostly read one key that was just written. A system with shards serves such a
+    /// read without a commit protocol, and may acknowledge a transaction before all its shards have applied it.
+    fn follow_writes(&mut self) {}
+
     /// Returns the operations that are invoked on each node at the end of the run. For workloads with keys, these
     /// read every key that was ever used, in the order of first use. Workloads without reads repeat one of their
     /// normal operations.

@@ -33,6 +33,9 @@ impl Nemesis {
         let (start, mut stop, mut is_stopped) = (Instant::now(), pin!(stop), false);
         let (mut played, mut last_id) = (PlayedSchedule::default(), 0);
         let (mut untested, mut queue) = (UntestedClasses::new(rounds), rounds.iter().cycle());
+        // Rounds with shards are longer and use fewer classes, so more classes remain.
+        let attempts_time =
+            if environment.shards().is_some() { work * 3 / 4 } else { work * 2 / 5 };
         while !is_stopped && played.unhealed.is_empty() {
             tokio::select! {
                 biased;
@@ -40,7 +43,7 @@ impl Nemesis {
                 () = environment.recovered() => {}
             }
             let left = work.saturating_sub(start.elapsed() + QUIET_END);
-            let attempt = (left < work * 2 / 5).then(|| untested.next_attempt(left)).flatten();
+            let attempt = (left < attempts_time).then(|| untested.next_attempt(left)).flatten();
             let next = attempt.or_else(|| {
                 let round = queue.by_ref().take(rounds.len()).find(|round| round.length() < left);
                 Some(round?.schedule.clone())

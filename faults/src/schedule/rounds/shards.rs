@@ -7,6 +7,7 @@ use super::{Round, RoundKind, draw, rounds};
 use crate::classes::registry;
 use crate::entry::Entry;
 use crate::fault::Capability;
+use crate::network::link::Heal;
 use crate::network::shape::PartitionShape::Isolate;
 use crate::random::Random;
 use crate::schedule::recipes::{After, NOW, Recipe, Start, Step, divide, step};
@@ -16,11 +17,20 @@ use std::time::Duration;
 
 /// The random stream of the rounds from [`RECIPES`].
 const SHARD_STREAM: u64 = 106;
+/// How many rounds from [`RECIPES`] come before each other round.
+const AIMED_ROUNDS: usize = 2;
 
 const FROM_REPLICAS: &str = r#"{"from":"replicas"}"#;
 const FROM_OTHER_NODES: &str = r#"{"from":"other-nodes"}"#;
 const FROM_MAP: &str = r#"{"from":"map"}"#;
-const ANSWERS: &str = r#"{"held":"answers"}"#;
+/// Cuts the leader of a shard off from its followers until they have replaced it.
+const LOSE_FOLLOWERS: Step = with(FROM_REPLICAS, divide(Isolate, Leader, NOW, (700, 700)));
+const LOSE_FOLLOWERS_AGAIN: Step = Step { when: After(150, 300), ..LOSE_FOLLOWERS };
+/// Holds all answers to clients for as long as a handover takes, and then resets their connections.
+const LOSE_ANSWERS: Step = Step {
+    heal: Some(Heal::Cut),
+    ..with(r#"{"held":"answers"}"#, step("client-cut", All, NOW, (2000, 2000)))
+};
 
 /// Returns a step that delays all messages, so that each round of consensus takes long enough to be hit. A transaction
 /// takes several rounds, and would time out under the delays of the other recipes.
@@ -39,6 +49,12 @@ static RECIPES: &[Recipe] = &[
         )],
     },
     Recipe {
+        name: "commits-stored-slowly",
+        about: "a transaction is acknowledged long before all its shards have stored the decision",
+        start: Start::End,
+        steps: &[with(r#"{"ms":80}"#, step("disk-slow", All, NOW, (1500, 1500)))],
+    },
+    Recipe {
         name: "prepared-leader-crashes",
         about: "the leader of a shard crashes between the prepare and the commit of a transaction",
         start: Start::End,
@@ -52,12 +68,15 @@ static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "prepare-not-replicated",
-        about: "the leader of a shard is still asked to prepare, but reaches none of its followers",
+        about: "one leader of a shard after the other is asked to prepare, but reaches none of its followers",
         start: Start::End,
         steps: &[
-            with(FROM_REPLICAS, divide(Isolate, Leader, NOW, (800, 800))),
-            with(FROM_REPLICAS, divide(Isolate, Leader, After(150, 250), (800, 800)))
-                .once_healed(0),
+            LOSE_FOLLOWERS,
+            LOSE_FOLLOWERS_AGAIN.once_healed(0),
+            LOSE_FOLLOWERS_AGAIN.once_healed(1),
+            LOSE_FOLLOWERS_AGAIN.once_healed(2),
+            LOSE_FOLLOWERS_AGAIN.once_healed(3),
+            LOSE_FOLLOWERS_AGAIN.once_healed(4),
         ],
     },
     Recipe {
@@ -107,24 +126,18 @@ static RECIPES: &[Recipe] = &[
         name: "retries-follow-keys",
         about: "clients repeat writes that were applied before their keys were handed over",
         start: Start::End,
-        steps: &[
-            with(ANSWERS, step("client-cut", All, NOW, (1500, 1500))),
-            step("move", Leader, After(200, 400), BRIEF),
-        ],
+        steps: &[LOSE_ANSWERS, step("move", Leader, After(200, 400), BRIEF)],
     },
     Recipe {
         name: "retries-straddle-split",
         about: "clients repeat writes that were applied before their shard was split",
         start: Start::End,
-        steps: &[
-            with(ANSWERS, step("client-cut", All, NOW, (1500, 1500))),
-            step("split", Leader, After(200, 400), BRIEF),
-        ],
+        steps: &[LOSE_ANSWERS, step("split", Leader, After(200, 400), BRIEF)],
     },
 ];
 
 impl Round {
-    /// Like [`rounds`], for a system with shards. Every second round aims at transactions across shards or at a
+    /// Like [`rounds`], for a system with shards. Two of three rounds aim at transactions across shards or at a
     /// handover. No round removes several members at once, because a shard would lose its majority for good.
     ///
     /// # Errors
@@ -143,14 +156,19 @@ impl Round {
         let mut random = Random::new(settings.seed, SHARD_STREAM);
         let (mut all, mut batch) = (Vec::new(), Vec::new());
         for other in others {
-            if batch.is_empty() {
-                batch.extend(RECIPES.iter().filter(|recipe| recipe.is_possible(has)));
-                random.shuffle(&mut batch);
+            if batch.len() < AIMED_ROUNDS {
+                let mut next =
+                    Vec::from_iter(RECIPES.iter().filter(|recipe| recipe.is_possible(has)));
+                random.shuffle(&mut next);
+                batch.extend(next);
             }
-            let builder = RoundBuilder::new(settings, &mut random);
-            all.extend(
-                batch.pop().map(|recipe| draw(RoundKind::Recipe(recipe), builder, election)),
-            );
+            for recipe in batch.drain(..AIMED_ROUNDS.min(batch.len())) {
+                all.push(draw(
+                    RoundKind::Recipe(recipe),
+                    RoundBuilder::new(settings, &mut random),
+                    election,
+                ));
+            }
             all.push(other);
         }
         Ok(all)

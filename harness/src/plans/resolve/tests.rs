@@ -405,7 +405,8 @@ fn shards_change_the_defaults_and_add_their_faults() {
     let has = |plan: &Plan, class: &str| plan.faults.iter().any(|one| one == class);
     assert!(has(&plan, "split") && has(&plan, "move") && !has(&plan, "restore"));
     assert!(plan.omitted.iter().any(|one| one.reason.contains("refuses backups")));
-    assert_eq!((plan.nodes, plan.keys, plan.rate_per_second), (5, 12, 100));
+    assert_eq!((plan.nodes, plan.keys, plan.rate_per_second), (5, 18, 100));
+    assert_eq!(resolve("--bug moved-range-serves").unwrap().clients, plan.clients);
     assert_eq!((plan.election.as_millis(), plan.lease_drift_ppm), (90, None));
     assert!(plan.rounds.iter().any(|round| round.name == "split-with-old-map"));
     assert_eq!(serde_json::from_value::<Plan>(json!(plan)).unwrap(), plan);

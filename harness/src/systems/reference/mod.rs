@@ -61,6 +61,9 @@ const SHORT_TAILS: [u64; 2] = [2, 0];
 /// The ratio of the segment size to the maximum message size. With small segments, a node then needs several appends or
 /// snapshot chunks to catch up, as it would with a large data set.
 const MESSAGES_PER_SEGMENT: u64 = 32;
+/// The least message size with shards. A handover takes a round of consensus for each quarter of it, and must fit into a
+/// round of faults.
+const SHARDED_MESSAGE_BYTES_MIN: u64 = 16 << 10;
 /// The upper limit of `--nodes`. A run has a proxy for each ordered pair of nodes.
 const MAX_NODES: u16 = 25;
 
@@ -109,9 +112,10 @@ impl System for Reference {
         flag("heartbeat", format!("{}ms", settings.heartbeat.as_millis()));
         flag("election", format!("{}ms", settings.election.as_millis()));
         flag("segment-size", settings.segment_bytes.to_string());
+        let least = if settings.layers.shards.is_some() { SHARDED_MESSAGE_BYTES_MIN } else { 256 };
         flag(
             "message-size",
-            (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(256, 1 << 20).to_string(),
+            (settings.segment_bytes / MESSAGES_PER_SEGMENT).clamp(least, 1 << 20).to_string(),
         );
         if let Some(entries) = settings.snapshot_every {
             flag("snapshot-every", entries.to_string());

@@ -4,7 +4,7 @@
 //! often go wrong around rows that were just inserted.
 
 use crate::generator::random::{Random, WorkerStreams};
-use crate::{Caller, Generator, Invocation, Settings};
+use crate::{Caller, Completion, Generator, Invocation, Settings};
 use history::NodeId;
 use serde_json::{Value, json};
 
@@ -15,6 +15,8 @@ const HIGH_RECOVERY_KEYS: u64 = 1_000_000_000_000;
 const MOST_STEPS: u64 = 4;
 /// The base-2 logarithm of the maximum number of writes to a key.
 const MOST_WRITES_LOG2: u64 = 6;
+/// With [`Generator::follow_writes`], one in so many transactions of a reader is an ordinary one.
+const ORDINARY_READ_ODDS: u64 = 4;
 /// How many keys a final read covers.
 const KEYS_PER_FINAL_READ: usize = 16;
 /// How many keys of `long-fork` are read together.
@@ -56,13 +58,16 @@ pub(super) struct MixedTransactions {
     active: Vec<(u64, u64)>,
     next_key: u64,
     last_value: u64,
+    /// The keys that the last acknowledged transaction wrote, if readers follow the writes.
+    last_written: Option<Vec<u64>>,
 }
 
 impl MixedTransactions {
     pub(super) fn new(settings: &Settings, write: &'static str) -> Self {
         let next_key = FIRST_KEY + settings.keys.max(1) as u64;
         let active = (FIRST_KEY..next_key).map(|key| (key, MOST_STEPS)).collect();
-        Self { write, streams: WorkerStreams::new(settings.seed), active, next_key, last_value: 0 }
+        let streams = WorkerStreams::new(settings.seed);
+        Self { write, streams, active, next_key, last_value: 0, last_written: None }
     }
 }
 
@@ -74,6 +79,12 @@ fn skewed(random: &mut Random, count: usize) -> usize {
 impl Generator for MixedTransactions {
     fn next(&mut self, caller: &Caller) -> Invocation {
         let random = self.streams.of(caller.worker);
+        if let Some(keys) =
+            self.last_written.as_ref().filter(|keys| caller.reads_only && !keys.is_empty())
+            && random.below(ORDINARY_READ_ODDS) > 0
+        {
+            return transaction(vec![read(keys[random.below(keys.len() as u64) as usize])]);
+        }
         let mut steps: Vec<Value> = Vec::new();
         for _ in 0..=random.below(MOST_STEPS) {
             let place = skewed(random, self.active.len());
@@ -96,6 +107,22 @@ impl Generator for MixedTransactions {
             }
         }
         transaction(steps)
+    }
+
+    fn complete(&mut self, _: &Caller, invocation: &Invocation, completion: &Completion) {
+        let (Some(last_written), Completion::Ok(_)) = (&mut self.last_written, completion) else {
+            return;
+        };
+        let writes =
+            invocation.value.as_array().into_iter().flatten().filter(|step| step[0] != "r");
+        let keys: Vec<u64> = writes.filter_map(|step| step[1].as_u64()).collect();
+        if !keys.is_empty() {
+            *last_written = keys;
+        }
+    }
+
+    fn follow_writes(&mut self) {
+        self.last_written.get_or_insert_default();
     }
 
     fn final_reads(&self) -> Vec<Invocation> {
@@ -141,6 +168,23 @@ impl Generator for LongForkTransactions {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn readers_follow_the_last_acknowledged_write_only_on_request() {
+        let settings = Settings { seed: 1, keys: 3, retire_operations: 300, retire_unknown: 10 };
+        let mut generator = MixedTransactions::new(&settings, "append");
+        let reader = Caller { worker: 0, reads_only: true };
+        let followers = |generator: &mut MixedTransactions| {
+            let write = |key: u64| transaction(vec![read(97), json!(["append", key, 1])]);
+            generator.complete(&reader, &write(99), &Completion::Ok(Value::Null));
+            generator.complete(&reader, &write(98), &Completion::Info { error: String::new() });
+            generator.complete(&reader, &transaction(vec![read(97)]), &Completion::Ok(Value::Null));
+            (0..100).filter(|_| generator.next(&reader).value == json!([read(99)])).count()
+        };
+        assert_eq!(followers(&mut generator), 0);
+        generator.follow_writes();
+        assert!((60..90).contains(&followers(&mut generator)));
+    }
 
     #[test]
     fn no_node_of_a_large_cluster_recovers_on_a_key_of_the_work() {

@@ -73,13 +73,15 @@ fn profile() -> Profile {
 /// Returns the workloads that show a bug of the shards, the most effective first. Empty for any other bug.
 pub(super) fn workloads_for(bug: LayerBug) -> &'static [&'static str] {
     match bug {
-        LayerBug::LockReleasedEarly => &["append", "rw-register"],
-        LayerBug::ReadPassesPrepare
-        | LayerBug::PrepareNotDurable
-        | LayerBug::ShardAbortsAlone
-        | LayerBug::HandoverSkipsLocks => &["append", "rw-register", "bank", "bank-overdraft"],
+        LayerBug::LockReleasedEarly | LayerBug::ReadPassesPrepare => &["append", "rw-register"],
+        LayerBug::PrepareNotDurable | LayerBug::ShardAbortsAlone | LayerBug::HandoverSkipsLocks => {
+            &["append", "rw-register", "bank", "bank-overdraft"]
+        }
         LayerBug::SplitDropsSessions => &["append", "kv", "register"],
-        LayerBug::MovedRangeServes | LayerBug::HandoverMissesChanges => {
+        LayerBug::MovedRangeServes => {
+            &["append", "rw-register", "kv", "register", "set", "counter"]
+        }
+        LayerBug::HandoverMissesChanges => {
             &["append", "rw-register", "bank", "bank-overdraft", "kv", "register", "set", "counter"]
         }
         _ => &[],
