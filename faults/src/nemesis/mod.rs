@@ -313,7 +313,7 @@ impl<'a> Player<'a> {
         if has_no_choice && fault.can_target_down_node() {
             down.clear();
         }
-        let leader = self.environment.leader();
+        let leader = self.leader_for(fault);
         let mut random = Random::new(entry.seed, TARGET_STREAM);
         let mut hit = self.hit.lock().unwrap_or_else(PoisonError::into_inner);
         let mut resolved = entry
@@ -346,6 +346,14 @@ impl<'a> Player<'a> {
             ActiveFault { receipt: receipt.clone(), down, only_stops, load, expected_end },
         );
         (receipt, is_skipped)
+    }
+
+    /// Returns the node that `leader` means. With shards, only the group that keeps the map transfers its leadership.
+    fn leader_for(&self, fault: &dyn Fault) -> Option<NodeId> {
+        match self.environment.shards() {
+            Some(shards) if fault.power() == Capability::Transfer => shards.map_leader(),
+            _ => self.environment.leader(),
+        }
     }
 
     /// Returns the state of the cluster, or `None` if the environment has no budget.

@@ -56,8 +56,8 @@ const SHORTEST_ATTEMPT: Duration = Duration::from_millis(5);
 pub struct ReferenceClient {
     nodes: Vec<(NodeId, SocketAddr)>,
     forward: bool,
-    /// Whether keys get a prefix that spreads them over the shards.
-    spreads_keys: bool,
+    /// Whether the client spreads its keys over shards, and repeats acknowledged writes.
+    has_shards: bool,
     consistency: Consistency,
     attempt: Duration,
     /// Whether to retry a write after a failed attempt.
@@ -128,7 +128,7 @@ impl ReferenceClient {
         Self {
             nodes,
             forward: pinned,
-            spreads_keys: false,
+            has_shards: false,
             consistency: match settings.lease_reads {
                 true => Consistency::Lease,
                 false => Consistency::Linearizable,
@@ -146,9 +146,10 @@ impl ReferenceClient {
         }
     }
 
-    /// Makes the client store each key under a prefix that spreads the keys over the shards.
-    pub(super) fn spreading_keys(self) -> Self {
-        Self { spreads_keys: true, ..self }
+    /// Makes the client store each key under a prefix that spreads the keys over the shards, and send some writes again
+    /// after they were acknowledged.
+    pub(super) fn for_shards(self) -> Self {
+        Self { has_shards: true, ..self }
     }
 
     /// Retries a request until it is answered or the deadline passes. `convert` extracts the result from the response.
@@ -157,7 +158,7 @@ impl ReferenceClient {
         mut operation: Operation,
         convert: impl Fn(proto::Response) -> Result<T, AttemptError>,
     ) -> Result<T, ClientError> {
-        if self.spreads_keys {
+        if self.has_shards {
             keys::spread_request(&mut operation);
         }
         let mut retry_timer = RetryTimer::until(self.deadline);
@@ -185,6 +186,9 @@ impl ReferenceClient {
                 if error.is_some_and(|error| error.row == answer::SESSION_EXPIRED) {
                     self.session = None;
                 }
+                if end.is_ok() && self.has_shards && request.sequence % 2 == 1 {
+                    self.repeat_later(request);
+                }
                 return end;
             }
             let Some(error) = error else { continue };
@@ -195,6 +199,18 @@ impl ReferenceClient {
             self.recover(&error, &mut retry_timer).await;
         }
         Err(attempt_log.final_error())
+    }
+
+    /// Sends an acknowledged write again after the time of one attempt, as if its answer had been lost. The cluster must
+    /// ignore it, even if another group holds the keys by then. Real retries seldom span a handover.
+    fn repeat_later(&mut self, request: Request) {
+        let limit = self.attempt;
+        let Ok(mut stub) = self.stub(limit) else { return };
+        tokio::spawn(async move {
+            tokio::time::sleep(limit).await;
+            // The answer belongs to no operation. A second effect shows in later reads.
+            let _ = tokio::time::timeout(limit, stub.execute(request)).await;
+        });
     }
 
     /// Returns the session with the next sequence number, and opens a session first if there is

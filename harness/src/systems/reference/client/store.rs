@@ -76,7 +76,7 @@ impl Store for ReferenceClient {
         let range = proto::Range { start: prefix.clone().into(), end, limit: 0, consistency };
         Box::pin(async move {
             let mut result = self.ask(Operation::Range(range), expect!(Range)).await?;
-            if self.spreads_keys {
+            if self.has_shards {
                 super::keys::gather(&mut result, &prefix);
             }
             if result.more {

@@ -40,7 +40,7 @@ impl System for ShardedReference {
     }
 
     fn client(&self, settings: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
-        Box::new(ReferenceClient::new(settings).spreading_keys())
+        Box::new(ReferenceClient::new(settings).for_shards())
     }
 
     fn probe(&self, spec: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {
