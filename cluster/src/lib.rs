@@ -11,6 +11,7 @@
 //! | [`bug`] | deliberate bugs that can be enabled, for the harness to find | none |
 //! | [`kv`] | the replicated state machine: the map and the session table | none |
 //! | `relay` | followers that pass entries on, and the reads of learners | none |
+//! | [`shard`] | an optional layer: a Raft group for each range of keys, and transactions across them | none |
 //! | [`simulator`] | whole clusters in simulated time, reproducible from a seed | none |
 //! | [`wal`] | the write-ahead log, with group commit and recovery | files |
 //! | [`snapshot`] | snapshot files, written locally or received from another node | files |
