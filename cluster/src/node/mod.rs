@@ -278,7 +278,8 @@ async fn run_beside(
             Err(ended.unwrap_or_else(|panic| NodeError::Server(panic.to_string())))
         }
     };
-    // The driver has answered all requests and closed the log. Leave time to send the answers.
+    // The driver has answered its requests and closed the log. Leave time to send the answers.
+    // Requests that still wait for the shards then get an unknown outcome.
     tokio::time::sleep(CLOSE_DELAY).await;
     tasks.shutdown().await;
     result

@@ -45,7 +45,7 @@ impl Settings {
 }
 
 /// What the driver must do.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Output {
     /// The letters for each node.
     pub(crate) letters: BTreeMap<NodeId, Vec<Letter>>,
@@ -58,6 +58,8 @@ pub(crate) struct Output {
     /// The log entries that have committed a transaction.
     pub(crate) commits: Vec<(GroupId, Index, SessionTag)>,
     pub(crate) marks: Vec<(LayerBug, Mark)>,
+    /// Values that may take long to free, so that another thread should drop them.
+    pub(crate) garbage: Vec<Box<dyn Send>>,
 }
 
 /// The enabled bugs, and their marks.

@@ -76,7 +76,11 @@ impl Host {
         let Some(map) = &self.map else { return };
         let own = map.groups().filter(|shard| shard.nodes.contains(&self.context.settings.id));
         let own: BTreeMap<_, _> = own.map(|shard| (shard.group, shard)).collect();
-        self.replicas.retain(|group, _| own.contains_key(group));
+        let (kept, gone): (BTreeMap<_, _>, _) = std::mem::take(&mut self.replicas)
+            .into_iter()
+            .partition(|(group, _)| own.contains_key(group));
+        self.replicas = kept;
+        self.context.output.garbage.push(Box::new(gone));
         for (group, shard) in own {
             let saved = saved.remove(&group).unwrap_or_default();
             let start = || Replica::start(shard, map, saved, &mut self.context);

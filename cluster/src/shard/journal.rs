@@ -15,7 +15,7 @@ use crate::raft::{Batch, Entry, HardState, Position, Snapshot};
 /// A change that must survive a crash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Record {
-    /// The node has started for this time.
+    /// The node has started. The number is higher than at all earlier starts.
     Boot(u64),
     /// The node has learned this map. It precedes the batches of the groups that it introduces.
     Map(ShardMap),
@@ -44,6 +44,12 @@ pub(super) struct SavedReplica {
 }
 
 impl Checkpoint {
+    /// Returns the state of an empty directory, whose starts are counted from `boot`. If a removed
+    /// node had the same ID, the shards refuse transactions until the count exceeds that node's.
+    pub(crate) fn first(boot: u64) -> Checkpoint {
+        Checkpoint { boot, ..Checkpoint::default() }
+    }
+
     /// Adds the next write of the journal.
     pub(crate) fn replay(&mut self, records: Vec<Record>) {
         self.position += 1;

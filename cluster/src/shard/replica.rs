@@ -186,19 +186,7 @@ impl Replica {
         let proposed = self.appended.values().take_while(|_| !self.queued.is_empty());
         let mut claimed: Vec<Locks> = proposed.filter_map(Call::claim).collect();
         for call in std::mem::take(&mut self.queued) {
-            let is_claimed =
-                |part: &Part| !claimed.is_empty() && part.locks().conflict_with_any(&claimed);
-            let refusal = match self.leads() {
-                false => Some(Refusal::NotLeader(self.raft.leader())),
-                true if context.is_backlogged && !call.request.is_read() => {
-                    Some(Refusal::Overloaded)
-                }
-                true if !call.request.is_read() && call.request.part().is_some_and(is_claimed) => {
-                    Some(Refusal::Blocked)
-                }
-                // The applied state may be old, but a refusal is always safe.
-                true => self.machine.refusal(&call.request, &mut context.bugs),
-            };
+            let refusal = self.refusal(&call.request, &claimed, context);
             if let Some(refusal) = refusal {
                 self.answer(call, Err(refusal), context);
                 continue;
@@ -221,6 +209,38 @@ impl Replica {
             self.step(Event::Read(reads), context);
         }
         self.machine.deliveries().take_while(|_| self.leads()).collect()
+    }
+
+    /// Returns why a request does not go to the core now. `claimed` are the locks of the prepares
+    /// that are not applied yet. The applied state may be old, but a refusal is always safe.
+    fn refusal(
+        &self,
+        request: &Request,
+        claimed: &[Locks],
+        context: &mut Context,
+    ) -> Option<Refusal> {
+        if !self.leads() {
+            return Some(Refusal::NotLeader(self.raft.leader()));
+        }
+        let refusal = self.machine.refusal(request, &mut context.bugs);
+        if refusal.is_some() || request.is_read() {
+            return refusal;
+        }
+        if context.is_backlogged {
+            return Some(Refusal::Overloaded);
+        }
+        let mut writers = Vec::new();
+        match request {
+            Request::Prepare { id, .. } if self.machine.prepared.contains_key(id) => return None,
+            // Readers share their locks, so a stream of them could keep a writer out for good.
+            Request::Prepare { part, .. } if part.is_read() => {
+                let waiting = self.blocked.iter().filter_map(|call| call.request.part());
+                writers.extend(waiting.filter(|part| !part.is_read()).map(Part::locks));
+            }
+            _ => {}
+        }
+        let part = request.part().filter(|_| claimed.len() + writers.len() > 0)?;
+        part.locks().conflict_with_any(claimed.iter().chain(&writers)).then_some(Refusal::Blocked)
     }
 
     /// Checks whether [`Replica::flush`] has more to do.
@@ -292,8 +312,13 @@ impl Replica {
                 }
                 Effect::SendSnapshot { to, .. } => lagging.push(to),
                 Effect::Restore(_) => {
-                    self.machine = self.receiver.take().map(|r| r.machine).unwrap_or_default();
+                    let received = self.receiver.take().map(|r| r.machine).unwrap_or_default();
+                    context
+                        .output
+                        .garbage
+                        .push(Box::new(std::mem::replace(&mut self.machine, received)));
                 }
+                Effect::Forgotten(entries) => context.output.garbage.push(Box::new(entries)),
                 Effect::Role { role: Role::Leader, term, .. } => {
                     context.output.elected.push((self.group, term));
                 }

@@ -30,6 +30,11 @@ impl Roster {
         Roster { own, addresses, cluster, heartbeat, lease_drift_ppm, heard: BTreeMap::new() }
     }
 
+    /// Checks whether a message of this member has arrived within the given time.
+    pub(super) fn has_heard(&self, id: NodeId, within: Duration) -> bool {
+        self.heard.get(&id).is_some_and(|heard| heard.elapsed() <= within)
+    }
+
     /// Records that a message has arrived. Ignores nodes that are not members.
     pub(super) fn hear(&mut self, from: NodeId, now: Instant, configuration: &Configuration) {
         if self.heard.insert(from, now).is_none() {

@@ -52,6 +52,11 @@ impl Driver {
             && raft.applied() >= raft.configured_at()
             && !raft.configuration().is_joint();
         link.proposed.take_if(|_| self.role != Role::Leader);
+        let last_index = raft.last().index;
+        link.view.send_if_modified(|view| {
+            view.last_index = last_index;
+            false
+        });
         let is_current = |view: &MapView| {
             (&view.stored, &view.voters, view.directs) == (&stored, voters, directs)
         };
@@ -60,7 +65,13 @@ impl Driver {
             let later =
                 |_| NodeError::Config("the map of the shards needs a later version".to_owned());
             let map = map.map_err(later)?;
-            link.view.send_replace(MapView { map, stored, voters: voters.clone(), directs });
+            link.view.send_replace(MapView {
+                map,
+                stored,
+                voters: voters.clone(),
+                directs,
+                last_index,
+            });
         }
         Ok(())
     }
@@ -73,6 +84,16 @@ impl Driver {
         match kind {
             RequestKind::Change(Change::Remove { id }) => drop(voters.remove(id)),
             RequestKind::Change(Change::Voters(next)) => voters.clone_from(next),
+            RequestKind::Change(Change::AddLearner { id, .. }) if !voters.contains(id) => {
+                let view = link.view.borrow();
+                view.map
+                    .iter()
+                    .flat_map(ShardMap::groups)
+                    .find(|shard| shard.nodes.contains(id))?;
+                let message =
+                    format!("a removed node {id} is still listed in a shard: use a new ID");
+                return Some(not_applied(Reason::InvalidChange, message));
+            }
             _ => {
                 let map = proposed_map(kind)?;
                 if map.group_lost_with(&voters).is_some() {
@@ -80,6 +101,17 @@ impl Driver {
                         Reason::ChangePending,
                         "the members have just changed",
                     ));
+                }
+                // A handover cannot be cancelled, so it must not begin with a dead target.
+                if let Some(handover) = map.handover.as_ref().filter(|h| !h.is_switched) {
+                    let (own, nodes) = (self.raft.id(), &handover.target.nodes);
+                    let is_silent =
+                        |id: &NodeId| *id != own && !self.roster.has_heard(*id, 2 * self.election);
+                    let silent: Vec<NodeId> = nodes.iter().copied().filter(is_silent).collect();
+                    if 2 * silent.len() >= nodes.len() {
+                        let message = format!("nodes {silent:?} do not answer: name other nodes");
+                        return Some(not_applied(Reason::ChangePending, message));
+                    }
                 }
                 link.proposed = Some(map);
                 return None;

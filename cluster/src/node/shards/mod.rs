@@ -23,13 +23,13 @@ use tokio::time::{Instant, sleep_until};
 use super::NodeError;
 use super::config::{Config, Options};
 use super::driver::shards::MapLink;
-use super::reply::{PendingRequest, Reply, ReplyTo};
+use super::reply::{PendingRequest, Reply, ReplyTo, not_applied};
 use super::server::layers::FRAME_QUEUE;
 use super::transport::Transport;
 use crate::bug_counters::BugCounters;
 use crate::log::{info, warning};
 use crate::proto::frame::Content;
-use crate::proto::{Frame, ReplicaStatus};
+use crate::proto::{Frame, Reason, ReplicaStatus};
 use crate::raft::{NodeId, Recovered, Role};
 use crate::shard::{Checkpoint, Host, Letter, Machine, Output, Settings, ShardMap, Time};
 use crate::wal::Disk;
@@ -148,10 +148,14 @@ impl Shards {
             if let Some(position) = driver.storage.newly_durable()? {
                 driver.host.confirm(position);
             }
-            stored.inspect(|checkpoint| driver.host.checkpoint_stored(checkpoint));
+            if let Some(checkpoint) = stored {
+                driver.host.checkpoint_stored(&checkpoint);
+                tokio::task::spawn_blocking(move || drop(checkpoint));
+            }
             frames.extend(std::iter::from_fn(|| self.frames.try_recv().ok()).take(FRAME_QUEUE));
             frames.drain(..).for_each(|(from, frame)| driver.receive(from, &frame));
-            requests.drain(..).for_each(|request| driver.submit(request));
+            let last_index = view.borrow().last_index;
+            requests.drain(..).for_each(|request| driver.submit(request, last_index));
             let is_tick = now >= next_tick;
             if is_tick {
                 next_tick = (now / tick + 1) * tick;
@@ -212,8 +216,18 @@ impl ShardDriver {
         }
     }
 
-    fn submit(&mut self, PendingRequest { kind, deadline, reply }: PendingRequest) {
+    /// Starts a request. A session number is an index in the ordinary log, which ends at `last_index`.
+    fn submit(
+        &mut self,
+        PendingRequest { kind, deadline, reply }: PendingRequest,
+        last_index: u64,
+    ) {
         match requests::transaction(kind) {
+            // Invented numbers could make a shard evict, and then refuse, all real sessions.
+            Ok((_, tag, _)) if tag.session > last_index => {
+                let message = "the session was never opened, or this node has not heard of it yet";
+                reply.send(Reply::error(0, not_applied(Reason::NotCaughtUp, message)));
+            }
             Ok((shape, session, transaction)) => {
                 self.last_tag += 1;
                 self.waiting.insert(self.last_tag, (shape, reply));
@@ -252,7 +266,7 @@ impl ShardDriver {
     }
 
     fn flush(&mut self) -> Result<(), NodeError> {
-        let (Output { letters, records, outcomes, elected, marks, .. }, position) =
+        let (Output { letters, records, outcomes, elected, marks, garbage, .. }, position) =
             self.host.flush();
         self.storage.append(position, &records)?;
         for (to, letters) in letters {
@@ -275,6 +289,9 @@ impl ShardDriver {
         }
         if let Some(counters) = &mut self.bug_counters {
             marks.into_iter().for_each(|(bug, mark)| counters.count_layer(bug, mark));
+        }
+        if !garbage.is_empty() {
+            tokio::task::spawn_blocking(move || drop(garbage));
         }
         self.storage.checkpoint_if_due(&self.host);
         Ok(())

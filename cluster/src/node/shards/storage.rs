@@ -13,13 +13,13 @@
 
 use std::io::{self, Read};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::advice::{MAKE_SPACE, REJOIN_WITH_SHARDS};
+use crate::advice::REJOIN_WITH_SHARDS;
 use crate::bug::Bugs;
 use crate::log::warning;
 use crate::node::NodeError;
@@ -40,6 +40,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// The pause after a checkpoint could not be written.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+const FREE_SPACE: &str = "Free some space, but delete nothing in the data directory";
+
 /// Checks whether a file of a data directory belongs to the shards.
 pub(crate) fn is_shard_file(name: &str) -> bool {
     name.starts_with(PREFIX)
@@ -51,6 +53,7 @@ pub(crate) struct Storage {
     wal: Wal,
     progress: watch::Receiver<Progress>,
     durable: u64,
+    is_full: bool,
     /// How many writes and bytes the journal has got since the last checkpoint, and the limits of both.
     written: (u64, u64),
     limits: (u64, u64),
@@ -96,7 +99,7 @@ impl Storage {
             let (file, message) = (format!("{place}/{PREFIX}{name}"), message.to_owned());
             NodeError::from(WalError::Damaged { file, offset: 0, message })
         };
-        let (mut recovered, mut checkpoint_bytes) = (Checkpoint::default(), 0);
+        let (mut recovered, mut checkpoint_bytes) = (Checkpoint::first(seconds_since_1970()), 0);
         if names.iter().any(|name| name == CHECKPOINT) {
             let bytes = disk.read(CHECKPOINT)?;
             checkpoint_bytes = bytes.len() as u64;
@@ -107,6 +110,8 @@ impl Storage {
         let covered = recovered.position.checked_sub(log.base.index);
         let rest = covered.and_then(|covered| log.entries.get(usize::try_from(covered).ok()?..));
         let rest = rest.ok_or_else(|| damaged(CHECKPOINT, "the journal does not continue it"))?;
+        let index = recovered.position;
+        let compact = (index > log.base.index).then_some(Position { term: 0, index });
         for entry in rest {
             let unreadable = || damaged("wal-*", "an entry was written by a later version");
             recovered.replay(records(entry).ok_or_else(unreadable)?);
@@ -117,6 +122,7 @@ impl Storage {
             progress: wal.progress(),
             wal,
             durable: 0,
+            is_full: false,
             written: (
                 rest.len() as u64,
                 rest.iter().map(|entry| entry.payload.size() as u64).sum(),
@@ -126,7 +132,7 @@ impl Storage {
             taken: None,
             writing: None,
             not_before: Instant::now(),
-            compact: None,
+            compact,
         };
         Ok(Some((storage, recovered)))
     }
@@ -136,13 +142,18 @@ impl Storage {
         self.wal.progress()
     }
 
+    /// Checks whether too many writes wait. A full disk alone refuses nothing: the writes then stall,
+    /// so that this node's groups elect other leaders.
     pub(super) fn is_backlogged(&self) -> bool {
-        self.wal.waiting() > BACKLOG_MAX || self.progress.borrow().full
+        self.wal.waiting() > BACKLOG_MAX
     }
 
     /// Returns the position up to which the journal is durable, if it has grown since the last call.
     pub(super) fn newly_durable(&mut self) -> Result<Option<u64>, NodeError> {
-        let Progress { durable, failed, .. } = &*self.progress.borrow();
+        let Progress { durable, failed, full } = &*self.progress.borrow();
+        if !std::mem::replace(&mut self.is_full, *full) && *full {
+            warning!("the disk is full: the journal of the shards cannot grow. {FREE_SPACE}");
+        }
         if let Some(message) = failed {
             return Err(NodeError::Storage(message.clone()));
         }
@@ -199,13 +210,17 @@ impl Storage {
                 Some(checkpoint)
             }
             Err(error) => {
-                warning!("the checkpoint of the shards cannot be written: {error}. {MAKE_SPACE}");
+                warning!("the checkpoint of the shards cannot be written: {error}. {FREE_SPACE}");
                 self.not_before = Instant::now() + RETRY_PAUSE;
                 self.written.1 = self.limits.1.max(self.checkpoint_bytes);
                 None
             }
         }
     }
+}
+
+fn seconds_since_1970() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |elapsed| elapsed.as_secs())
 }
 
 fn records(entry: &Entry) -> Option<Vec<Record>> {

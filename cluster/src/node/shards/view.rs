@@ -18,6 +18,8 @@ pub(crate) struct MapView {
     pub(crate) voters: Voters,
     /// Whether this node leads, has applied all earlier terms, and is not changing the members.
     pub(crate) directs: bool,
+    /// The last index in this node's log. A change of this field alone wakes no receiver.
+    pub(crate) last_index: u64,
 }
 
 impl MapView {

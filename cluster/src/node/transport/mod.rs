@@ -161,6 +161,7 @@ impl<M: Streamed> Transport<M> {
             }
             keep
         });
+        while self.tasks.try_join_next().is_some() {}
     }
 
     /// Returns the link to `to` at this address. Connects if necessary.

@@ -1,4 +1,4 @@
-//! Measures in simulated time how the writes grow with the number of groups.
+//! Measures in simulated time how the writes grow with the number of groups, and beside readers.
 //!
 //! Each group has three nodes of its own. Every node can send 4 MB/s and write 4 MB/s, and clients
 //! send values of 1 KiB to any node, which routes them.
@@ -16,18 +16,21 @@ use crate::simulator::{MS, SECOND, Time};
 const CLIENTS_PER_GROUP: u64 = 64;
 const WARM_UP: Time = SECOND;
 
-fn writes_per_second(groups: u32, measured: Time) -> f64 {
-    let hardware = Hardware {
+fn hardware() -> Hardware {
+    Hardware {
         latency: (200, 300),
         sync: (MS, 2 * MS),
         losses_per_thousand: 0,
         rate: Some(4_000_000),
         checkpoint_every: usize::MAX,
         limits: Limits::default(),
-    };
+    }
+}
+
+fn writes_per_second(groups: u32, measured: Time) -> f64 {
     let nodes = 3 * u64::from(groups);
     let mut world =
-        World::new(nodes, groups, hardware, Bugs::NONE, Random::new(1, 0, Purpose::Timers));
+        World::new(nodes, groups, hardware(), Bugs::NONE, Random::new(1, 0, Purpose::Timers));
     let (value, mut sequence) = (Bytes::from(vec![7; 1024]), 0);
     let mut write = |world: &mut World, client: u64| {
         let start = founding_key(world.random.below(groups.into()) as u32, groups);
@@ -69,6 +72,33 @@ fn assert_nearly_linear(counts: &[u32], measured: Time) {
         println!("{groups} groups: {writes:.0} writes/s, {share:.2} of linear");
         assert!(share >= 0.8);
     }
+}
+
+#[test]
+fn readers_across_shards_do_not_keep_a_writer_out() {
+    let random = Random::new(1, 0, Purpose::Timers);
+    let mut world = World::new(6, 2, hardware(), Bugs::NONE, random);
+    let submit = |world: &mut World, client: u64| {
+        let then = match client {
+            0 => vec![Operation::Delete("a".into())],
+            _ => vec![Operation::Read("a".into()), Operation::Read("z".into())],
+        };
+        let (transaction, deadline) =
+            (Transaction { then, ..Transaction::default() }, world.now + SECOND);
+        world.submit(1 + client % 6, client, SessionTag::default(), transaction, deadline);
+    };
+    world.run_until(WARM_UP);
+    (0..=20).for_each(|client| submit(&mut world, client));
+    let mut writes = 0;
+    while world.now < WARM_UP + SECOND / 2 {
+        for observation in world.run_until(WARM_UP + SECOND) {
+            if let Observation::Outcome(client, Outcome::Executed { .. }) = observation {
+                writes += u32::from(client == 0);
+                submit(&mut world, client);
+            }
+        }
+    }
+    assert!(writes >= 10, "{writes}");
 }
 
 #[test]

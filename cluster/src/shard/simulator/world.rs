@@ -259,7 +259,7 @@ impl World {
     }
 
     fn carry_out(&mut self, id: NodeId, output: Output) {
-        let Output { letters, records, outcomes, elected, commits, marks } = output;
+        let Output { letters, records, outcomes, elected, commits, marks, .. } = output;
         for (to, letters) in letters {
             // The constant stands for the headers of TCP, HTTP/2 and gRPC.
             let sending = self.duration_of(100 + self.size_of(&letters));

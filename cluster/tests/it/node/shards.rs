@@ -183,6 +183,27 @@ async fn the_shards_follow_the_members_and_keep_their_majorities() {
     assert_eq!(Patient::new(&nodes, 4).await.everything().await, ["c=x", "z=x"]);
 }
 
+#[tokio::test]
+async fn a_handover_does_not_begin_with_nodes_that_do_not_answer() {
+    let mut nodes = start(5, 1);
+    Patient::new(&nodes, 1).await.append_to_both("x").await;
+    [4, 5].into_iter().for_each(|id| nodes.stop(id));
+    // A node counts as silent after two election timeouts.
+    sleep(Duration::from_secs(1)).await;
+    eventually("the refusal", async || {
+        let split = SplitRequest { at: "b".into(), nodes: vec![1, 4, 5], deadline_ms: 0 };
+        let answer = service(&nodes, nodes.leader().await).await.split(split).await.unwrap();
+        answer
+            .into_inner()
+            .error
+            .expect("it is refused")
+            .message
+            .contains("4, 5] do not")
+            .then_some(())
+    })
+    .await;
+}
+
 /// Returns why a node does not start on this directory.
 async fn start_error(data: &Path, shards: u32) -> String {
     let config = Config::new(1, data);
@@ -205,6 +226,9 @@ async fn what_cannot_work_with_shards_is_refused() {
         client.execute(lease).await,
         Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::Malformed, 0)
     );
+    let invented = Request { session: 1 << 40, sequence: 1, ..write("a", "1") };
+    let refused = Answer::Error(ErrorCode::DefinitelyNotApplied, Reason::NotCaughtUp, 0);
+    assert_eq!(client.execute(invented).await, refused);
     let mut watch = client.kv.watch(WatchRequest::default()).await.unwrap().into_inner();
     assert!(watch.message().await.unwrap().unwrap().error.unwrap().message.contains("no watches"));
 
