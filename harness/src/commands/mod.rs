@@ -64,7 +64,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Nightly(args) => nightly::execute(&args),
         Command::Merge(args) => merge::execute(&args),
         Command::Hunt(args) => hunt::execute(&args),
-        Command::Simulate(args) => simulate::execute(&args),
+        Command::Simulate(args) => simulate::execute_layered(&args),
         Command::Report(args) => report::execute(&args),
         Command::Logs(args) => logs::execute(&args),
         Command::Serve(args) => serve::execute(&args),

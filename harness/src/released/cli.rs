@@ -108,6 +108,18 @@ macro_rules! verb {
     };
 }
 
+impl From<SimulateArgs> for cli::LayeredSimulateArgs {
+    fn from(base: SimulateArgs) -> Self {
+        Self { base, relays: None }
+    }
+}
+
+impl From<cli::LayeredSimulateArgs> for SimulateArgs {
+    fn from(new: cli::LayeredSimulateArgs) -> Self {
+        new.base
+    }
+}
+
 verb! {
     Check(CheckArgs),
     List(ListArgs),

@@ -33,6 +33,24 @@ fn a_broken_promise_is_invalid_and_shrinks_to_a_few_actions() {
     }
 }
 
+#[test]
+fn relays_change_the_run_and_their_bug_is_found() {
+    let (place, words) = (Place::new(), "simulate --seed 1 --nodes 5 --seconds 60");
+    let [direct, relayed] =
+        ["", " --relays 2"].map(|flag| place.harness(&format!("{words}{flag}")));
+    assert!(
+        relayed.code != 1 && relayed.stdout.contains("kept at every step"),
+        "{}",
+        relayed.stdout
+    );
+    assert_ne!(direct.stdout, relayed.stdout.replace(" --relays 2", ""));
+    let words = format!("{words} --relays 2 --bug relay-acks-for-others");
+    let left = place.harness(&words);
+    for part in ["INVALID", "durable quorum", "passed on by", &words] {
+        assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
+    }
+}
+
 /// Ten simulated seconds are too short for all required events to occur.
 #[test]
 fn a_run_without_all_its_witnesses_is_unknown() {
@@ -66,6 +84,7 @@ fn nothing_is_simulated_that_makes_no_sense() {
         ("--seed 1 --bug watch-skips-gap", "in an operation that no simulated client uses"),
         ("--seed 1 --bug enospc-ack", "which no simulated node has: nothing would be found"),
         ("--seed 1 --bug snapshot-in-place", "--snapshot-every 50 --bug snapshot-in-place"),
+        ("--seed 1 --relays 4", "5 nodes can have at most 3"),
         ("", "--seed"),
     ] {
         let left = place.harness(&format!("simulate {words}"));

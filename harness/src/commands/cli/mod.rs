@@ -66,7 +66,7 @@ pub(crate) enum Command {
     /// Measure how often and how fast the seeded bugs are found
     Hunt(HuntArgs),
     /// Simulate the reference cluster with faults, reproducibly from a seed
-    Simulate(SimulateArgs),
+    Simulate(LayeredSimulateArgs),
     /// Write the page of a run or history, or export it
     Report(ReportArgs),
     /// Print the logs of a run, merged with its faults, roles and operations
@@ -304,6 +304,16 @@ pub struct SimulateArgs {
     /// The flags that control the output.
     #[command(flatten)]
     pub output: OutputArgs,
+}
+
+/// `harness simulate`, with the flags that the released [`SimulateArgs`] cannot get.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct LayeredSimulateArgs {
+    #[command(flatten)]
+    pub(crate) base: SimulateArgs,
+    /// Let each leader send its entries through this many followers; `harness help scaling`
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) relays: Option<u32>,
 }
 
 /// What can be listed.

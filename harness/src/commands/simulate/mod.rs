@@ -12,12 +12,12 @@
 
 pub mod episode;
 
-use crate::commands::cli::SimulateArgs;
+use crate::commands::cli::{LayeredSimulateArgs, SimulateArgs};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, summary};
 use crate::records::event::Event;
-use crate::systems::reference::simulate::{Episode, ShrunkEpisode, Simulation, shrink};
+use crate::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation, shrink};
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
 use crate::verdicts::{Check, Mark, Seconds, Verdict, VerdictDocument};
@@ -41,6 +41,15 @@ const REQUIRED_EVENTS: [&str; 7] = [
 /// # Errors
 /// When an argument is out of range, or when the result cannot be printed.
 pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
+    simulate(args, Layers::default())
+}
+
+/// Like [`execute`], with the layers that the flags ask for.
+pub(crate) fn execute_layered(args: &LayeredSimulateArgs) -> Result<Exit, Failure> {
+    simulate(&args.base, Layers { relays: args.relays })
+}
+
+fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
     let simulation = Simulation {
         seed: args.seed.0,
         nodes: args.nodes,
@@ -50,7 +59,7 @@ pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
     simulation.check_bug_is_simulated()?;
     let mut sum = Totals::default();
     let progress = Progress::start(args.output.quiet, sum.progress(&simulation));
-    let episodes = simulation.episodes()?;
+    let episodes = simulation.episodes_with(layers)?;
     for episode in episodes {
         let episode = episode?;
         sum.add(&episode)?;
@@ -71,7 +80,7 @@ pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
     let text = if args.output.json {
         summary::json(&VerdictDocument { seconds: Seconds::default(), ..document })?
     } else {
-        let again = repeat_command(&simulation);
+        let again = repeat_command(&simulation, layers);
         episode::render(&document, smallest.as_ref(), &again, &Style::stdout())
     };
     terminal::to_stdout(&text)?;
@@ -79,10 +88,11 @@ pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
 }
 
 /// Returns the command that repeats a simulation.
-fn repeat_command(simulation: &Simulation) -> String {
+fn repeat_command(simulation: &Simulation, layers: Layers) -> String {
     let Simulation { seed, nodes, seconds, bug } = simulation;
     let bug = bug.as_ref().map_or(String::new(), |bug| format!(" --bug {bug}"));
-    format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}{bug}")
+    let relays = layers.relays.map_or(String::new(), |relays| format!(" --relays {relays}"));
+    format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}{relays}{bug}")
 }
 
 fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {

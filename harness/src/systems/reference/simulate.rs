@@ -5,7 +5,7 @@
 //! invariant, the result names the invariant and the time, with a description.
 
 use crate::values::exit::Failure;
-use cluster::bug::{Bug, Bugs};
+use cluster::bug::{Bug, Bugs, LayerBug};
 use cluster::simulator::{self, Call, ClientEvent, Facts, Outcome, Plan, SECOND};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use serde_json::{Value, json};
@@ -29,10 +29,18 @@ pub struct Simulation {
     pub bug: Option<String>,
 }
 
+/// The layers that the simulated nodes run around the Raft core.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Layers {
+    /// The number of relays of each leader.
+    pub(crate) relays: Option<u32>,
+}
+
 /// The result of one simulated cluster.
 #[derive(Debug)]
 pub struct Episode {
     plan: Plan,
+    layers: simulator::Layers,
     /// The number of the episode, from 0.
     pub number: u64,
     /// The violated Raft invariant, if any, with a description and the simulated time of the
@@ -68,6 +76,14 @@ impl Simulation {
     /// # Errors
     /// The bug does not exist, or a number is out of range.
     pub fn episodes(&self) -> Result<impl Iterator<Item = Result<Episode, Failure>>, Failure> {
+        self.episodes_with(Layers::default())
+    }
+
+    /// Like [`Simulation::episodes`], with layers around the Raft core.
+    pub(crate) fn episodes_with(
+        &self,
+        Layers { relays }: Layers,
+    ) -> Result<impl Iterator<Item = Result<Episode, Failure>>, Failure> {
         let bugs = self.bugs()?;
         if !(3..=simulator::NODES_MAX).contains(&self.nodes) {
             let text = format!("{} nodes in `--nodes`: the simulator plays 3 to 7", self.nodes);
@@ -78,8 +94,15 @@ impl Simulation {
             let text = format!("{} in `--seconds` is too short", self.seconds);
             return Err(Failure::usage(text).hint(format!("give it at least {shortest}")));
         }
+        if let Some(relays) = relays.filter(|relays| u64::from(*relays) > self.nodes - 2) {
+            let text = format!("{relays} in `--relays` leaves no follower to pass entries on to");
+            let hint = format!("{} nodes can have at most {}", self.nodes, self.nodes - 2);
+            return Err(Failure::usage(text).hint(hint));
+        }
+        let mut layers = simulator::Layers::default();
+        layers.relays = relays.unwrap_or(0);
         let plans = simulator::episodes(self.seed, self.nodes, self.seconds, bugs);
-        Ok(plans.map(|plan| episode(plan.clone(), &simulator::simulate(&plan))))
+        Ok(plans.map(move |plan| episode(plan, layers)))
     }
 
     /// Rejects bugs that cannot be simulated. These bugs are in code that works with real files, so
@@ -89,7 +112,7 @@ impl Simulation {
     /// The selected bug cannot be simulated.
     pub fn check_bug_is_simulated(&self) -> Result<(), Failure> {
         let name = self.bug.as_deref().unwrap_or_default();
-        if self.bugs()?.layers().next().is_some() {
+        if self.bugs()?.layers().any(|bug| bug != LayerBug::RelayAcksForOthers) {
             let text = format!("`{name}` is in a layer that no simulated node has");
             let hint = format!("real processes have it: `harness hunt --bugs {name}`");
             return Err(Failure::usage(text).hint(hint));
@@ -136,7 +159,7 @@ pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Opt
         (Some(_), None) | (None, Some(_)) => false,
         (None, None) => translate(&outcome.history).is_ok_and(&mut invalid),
     };
-    let (small, outcome) = simulator::shrink(&plan, MAX_SHRINK_RUNS, still)?;
+    let (small, outcome) = simulator::shrink_with(&plan, failed.layers, MAX_SHRINK_RUNS, still)?;
     let describe = |(time, action): &simulator::Timed| {
         format!("{:>8.3} s  {action}", *time as f64 / SECOND as f64)
     };
@@ -148,13 +171,15 @@ pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Opt
     })
 }
 
-fn episode(plan: Plan, outcome: &Outcome) -> Result<Episode, Failure> {
+fn episode(plan: Plan, layers: simulator::Layers) -> Result<Episode, Failure> {
+    let outcome = simulator::simulate_with(&plan, layers);
     let broken = outcome.violation.as_ref().map(|violation| {
         let time = Duration::from_micros(violation.time);
         (violation.promise.to_string(), violation.text.clone(), time)
     });
     Ok(Episode {
         number: plan.episode,
+        layers,
         broken,
         history: translate(&outcome.history)?,
         event_counts: event_counts(&outcome.facts),
