@@ -27,9 +27,9 @@ const VALUE_SIZE: usize = 256;
 const CONNECTIONS: usize = 32;
 /// The unmeasured warm-up at the start of each window, while connections, caches and batch sizes
 /// settle.
-const WARM_UP: Duration = Duration::from_secs(1);
+pub(crate) const WARM_UP: Duration = Duration::from_secs(1);
 /// The pause after a failed operation.
-const FAILURE_PAUSE: Duration = Duration::from_millis(10);
+pub(crate) const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 
 /// The kind of load and its concurrency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,10 +116,10 @@ impl Meter {
 
 /// A pseudorandom sequence of keys, the same for every cluster.
 #[derive(Clone)]
-struct Keys(u64);
+pub(crate) struct Keys(pub(crate) u64);
 
 impl Keys {
-    fn next(&mut self) -> Bytes {
+    pub(crate) fn next(&mut self) -> Bytes {
         // Knuth's MMIX generator. Its high bits are random enough to spread the load.
         self.0 =
             self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -131,7 +131,7 @@ fn key(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-fn value() -> Bytes {
+pub(crate) fn value() -> Bytes {
     Bytes::from_static(&[0x5a; VALUE_SIZE])
 }
 

@@ -19,6 +19,9 @@
 //! of a core during a window, the window is marked "disturbed". Its rates and latencies then mean
 //! little, but the CPU time per operation can still be compared.
 //!
+//! The rows `relays` and `shards` start larger clusters of their own, without etcd. Their nodes
+//! reach each other through proxies in this process, which count bytes and limit rates (`links`).
+//!
 //! If `etcd` is not installed, only this cluster is measured. The exit code is 1 if the measurement
 //! failed.
 
@@ -27,11 +30,15 @@ mod client;
 mod cpu;
 mod etcd;
 mod failover;
+mod links;
 mod load;
 mod metrics;
 mod processes;
+mod relays;
 mod rows;
+mod shards;
 mod table;
+mod writers;
 
 use std::process::ExitCode;
 use std::time::Duration;

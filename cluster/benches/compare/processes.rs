@@ -1,4 +1,4 @@
-//! Starts and stops clusters of three processes, for this cluster and for etcd.
+//! Starts and stops clusters of processes, for this cluster and for etcd.
 //!
 //! Every child process is another instance of this program. A child either runs a node or execs
 //! etcd. Before it execs etcd, the child asks the kernel to kill it when the parent dies. No
@@ -6,7 +6,7 @@
 
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Child, ChildStderr, Command, Stdio};
@@ -21,6 +21,7 @@ use tempfile::TempDir;
 
 use crate::Result;
 use crate::client::{Client, System, connect};
+use crate::links::Links;
 
 /// The first argument of a child process that runs a node of this cluster.
 pub(crate) const NODE: &str = "--serve-node";
@@ -35,10 +36,37 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// How often to check whether a cluster is ready.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A cluster of three processes.
+/// The size and the settings of a cluster. Only the default applies to etcd.
+#[derive(Clone, Copy)]
+pub(crate) struct Layout {
+    pub(crate) nodes: usize,
+    pub(crate) relays: u32,
+    pub(crate) shards: u32,
+    pub(crate) election: Duration,
+    pub(crate) has_metrics: bool,
+    /// Whether the nodes reach each other through [`Links`].
+    pub(crate) has_links: bool,
+}
+
+impl Default for Layout {
+    fn default() -> Layout {
+        Layout {
+            nodes: 3,
+            relays: 0,
+            shards: 0,
+            election: ELECTION,
+            has_metrics: false,
+            has_links: false,
+        }
+    }
+}
+
+/// A cluster with a process for each node.
 pub(crate) struct Cluster {
     pub(crate) system: System,
     pub(crate) members: Vec<Member>,
+    layout: Layout,
+    links: Option<Links>,
     // The directory is declared after the members, so that it is removed after they have stopped.
     directory: TempDir,
 }
@@ -88,32 +116,45 @@ impl Member {
 impl Cluster {
     /// Starts a cluster in the temporary directory and waits until it has a leader.
     pub(crate) async fn start(system: System) -> Result<Cluster> {
-        Cluster::launch(system, false).await
+        Cluster::launch(system, Layout::default()).await
     }
 
     /// Starts this cluster with `--listen-metrics`, and waits until it has a leader.
     pub(crate) async fn start_with_metrics() -> Result<Cluster> {
-        Cluster::launch(System::Ours, true).await
+        Cluster::start_with(Layout { has_metrics: true, ..Layout::default() }).await
     }
 
-    async fn launch(system: System, has_metrics: bool) -> Result<Cluster> {
+    /// Starts this cluster with another layout, and waits until it has a leader.
+    pub(crate) async fn start_with(layout: Layout) -> Result<Cluster> {
+        Cluster::launch(System::Ours, layout).await
+    }
+
+    /// Returns the links between the nodes.
+    pub(crate) fn links(&self) -> Result<&Links> {
+        Ok(self.links.as_ref().ok_or("the nodes of this cluster connect directly")?)
+    }
+
+    async fn launch(system: System, layout: Layout) -> Result<Cluster> {
         // Keep all listeners open until every address is known, so that all ports are different.
         let mut ports = Vec::new();
-        for _ in 0..9 {
-            ports.push(TcpListener::bind("127.0.0.1:0")?);
+        for _ in 0..3 * layout.nodes {
+            ports.push(TcpListener::bind((own_ip(), 0))?);
         }
         let addresses: Vec<_> =
             ports.iter().map(TcpListener::local_addr).collect::<Result<_, _>>()?;
+        let peers: Vec<_> = addresses.iter().copied().step_by(3).collect();
+        let links = if layout.has_links { Some(Links::start(&peers).await?) } else { None };
         drop(ports);
         let member = |own: &[SocketAddr]| Member {
             peer: own[0],
             client: own[1],
-            metrics: has_metrics.then_some(own[2]),
+            metrics: layout.has_metrics.then_some(own[2]),
             child: None,
             campaigns: Arc::default(),
         };
         let members = addresses.chunks(3).map(member).collect();
-        let mut cluster = Cluster { system, members, directory: tempfile::tempdir()? };
+        let mut cluster =
+            Cluster { system, members, layout, links, directory: tempfile::tempdir()? };
         for place in 0..cluster.members.len() {
             cluster.start_member(place)?;
         }
@@ -150,8 +191,15 @@ impl Cluster {
         let metrics = member.metrics.map(|address| address.to_string()).unwrap_or_default();
         let own =
             own.into_iter().chain([member.peer.to_string(), member.client.to_string(), metrics]);
-        let others = self.members.iter().enumerate().filter(|(other, _)| *other != place);
-        own.chain(others.map(|(other, member)| format!("{}={}", other + 1, member.peer))).collect()
+        let Layout { relays, shards, election, .. } = self.layout;
+        let own =
+            own.chain([relays.to_string(), shards.to_string(), election.as_millis().to_string()]);
+        let address = |other: usize| match &self.links {
+            Some(links) => links.address(place, other),
+            None => self.members[other].peer,
+        };
+        let others = (0..self.members.len()).filter(|other| *other != place);
+        own.chain(others.map(|other| format!("{}={}", other + 1, address(other)))).collect()
     }
 
     fn etcd_arguments(&self, place: usize) -> Vec<String> {
@@ -214,6 +262,13 @@ impl Cluster {
     }
 }
 
+/// Returns the loopback address of all nodes. Connections come from 127.0.0.1, so they cannot take
+/// the port of a node that is not running yet.
+fn own_ip() -> Ipv4Addr {
+    let [.., high, low] = std::process::id().to_be_bytes();
+    Ipv4Addr::new(127, 1, high, low)
+}
+
 /// Writes the output of a member to its log file, and records when it campaigned.
 fn watch_log(output: ChildStderr, mut log: File, needle: &str, campaigns: &Mutex<Vec<Instant>>) {
     for line in BufReader::new(output).lines().map_while(Result::ok) {
@@ -228,12 +283,15 @@ fn watch_log(output: ChildStderr, mut log: File, needle: &str, campaigns: &Mutex
 
 /// Runs a node of this cluster until it ends.
 pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
-    let [id, data, peer, client, metrics, peers @ ..] = arguments else {
-        return Err("a node needs id, data directory, three addresses and peers".into());
+    let [id, data, peer, client, metrics, relays, shards, election_ms, peers @ ..] = arguments
+    else {
+        return Err(
+            "a node needs id, data directory, three addresses, three settings and peers".into()
+        );
     };
     let mut config = Config::new(id.parse()?, PathBuf::from(data));
     (config.listen_peer, config.listen_client) = (peer.parse()?, client.parse()?);
-    (config.heartbeat, config.election) = (HEARTBEAT, ELECTION);
+    (config.heartbeat, config.election) = (HEARTBEAT, Duration::from_millis(election_ms.parse()?));
     config.parent_death_signal = true;
     for peer in peers {
         let (id, address) = peer.split_once('=').ok_or("a peer is ID=ADDRESS")?;
@@ -241,6 +299,7 @@ pub(crate) fn serve_node(arguments: &[String]) -> Result<()> {
     }
     let mut options = node::Options::default();
     options.listen_metrics = (!metrics.is_empty()).then(|| metrics.parse()).transpose()?;
+    (options.relays, options.shards) = (relays.parse()?, shards.parse()?);
     Ok(node::run_with(config, options)?)
 }
 

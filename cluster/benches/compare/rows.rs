@@ -10,8 +10,8 @@ use crate::table::{Line, median, print_line};
 use crate::{Options, Result};
 
 /// The names of the rows.
-pub(crate) const ROWS: [&str; 7] =
-    ["writes", "session", "latency", "reads", "metrics", "backup", "failover"];
+pub(crate) const ROWS: [&str; 9] =
+    ["writes", "session", "latency", "reads", "metrics", "backup", "failover", "relays", "shards"];
 
 /// The CPU usage allowed for other programs, in cores. Above this, the measured rates and latencies
 /// mean little.
@@ -94,6 +94,8 @@ pub(crate) async fn measure(row: &str, pair: &mut Pair, options: &Options) -> Re
         "latency" => latency(pair, options).await,
         "reads" => reads(pair, options).await,
         "backup" => crate::backup::measure(options).await,
+        "relays" => crate::relays::measure(options).await,
+        "shards" => crate::shards::measure(options).await,
         "metrics" => crate::metrics::measure(options).await,
         _ => failover(pair, options).await,
     }

@@ -13,6 +13,11 @@ pub(crate) struct Line {
 }
 
 impl Line {
+    /// Creates a line without a value of etcd.
+    pub(crate) fn alone(what: String, ours: f64, unit: &'static str) -> Line {
+        Line { what, ours, etcd: None, unit }
+    }
+
     fn ratio(&self) -> Option<f64> {
         self.etcd.map(|etcd| self.ours / etcd)
     }
