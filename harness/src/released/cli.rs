@@ -110,7 +110,7 @@ macro_rules! verb {
 
 impl From<SimulateArgs> for cli::LayeredSimulateArgs {
     fn from(base: SimulateArgs) -> Self {
-        Self { base, relays: None }
+        Self { base, relays: None, shards: None }
     }
 }
 

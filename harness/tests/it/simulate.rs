@@ -46,8 +46,21 @@ fn relays_change_the_run_and_their_bug_is_found() {
     assert_ne!(direct.stdout, relayed.stdout.replace(" --relays 2", ""));
     let words = format!("{words} --relays 2 --bug relay-acks-for-others");
     let left = place.harness(&words);
-    for part in ["INVALID", "durable quorum", "passed on by", &words] {
+    for part in ["INVALID", "durable quorum", "passed on by", "--relays 2"] {
         assert!(left.stdout.contains(part), "{part}: {}", left.stdout);
+    }
+}
+
+#[test]
+fn shards_are_valid_with_all_their_events_and_a_bug_brings_its_own_shards() {
+    let place = Place::new();
+    for (flags, code, said) in [
+        ("--seconds 600 --shards 3", 0, "splits and moves"),
+        ("--seconds 6000 --bug read-passes-prepare", 1, "--shards 4"),
+    ] {
+        let left = place.harness(&format!("simulate --seed 1 {flags}"));
+        let text = left.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(left.code == code && text.contains(said), "{flags}: {}", left.stdout);
     }
 }
 
@@ -85,6 +98,9 @@ fn nothing_is_simulated_that_makes_no_sense() {
         ("--seed 1 --bug enospc-ack", "which no simulated node has: nothing would be found"),
         ("--seed 1 --bug snapshot-in-place", "--snapshot-every 50 --bug snapshot-in-place"),
         ("--seed 1 --relays 4", "5 nodes can have at most 3"),
+        ("--seed 1 --shards 0", "give it 1 to"),
+        ("--seed 1 --shards 2 --relays 1", "cannot be simulated with shards"),
+        ("--seed 1 --shards 2 --bug double-vote", "is no bug of the shards"),
         ("", "--seed"),
     ] {
         let left = place.harness(&format!("simulate {words}"));

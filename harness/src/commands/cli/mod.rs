@@ -314,6 +314,9 @@ pub(crate) struct LayeredSimulateArgs {
     /// Let each leader send its entries through this many followers; `harness help scaling`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) relays: Option<u32>,
+    /// Simulate a cluster with this many shards, with transactions, splits and moves
+    #[arg(long, value_name = "N")]
+    pub(crate) shards: Option<u32>,
 }
 
 /// What can be listed.

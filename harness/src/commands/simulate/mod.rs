@@ -5,7 +5,7 @@
 //! every disk, found no broken invariant. *Linearizable*: the clients' history is judged like one from a file.
 //! *Coverage*: a simulation in which nothing went wrong proves little, so the verdict is unknown if one of the
 //! required events did not occur. Each cluster of the simulation is judged separately, and the first invalid one ends
-//! the simulation.
+//! the simulation. With shards, the oracle checks the answers too, so there is no history to judge.
 //!
 //! Two things still use the real clock. The time limit of a search can turn a verdict into unknown, but never into
 //! anything else. The progress on stderr is not part of the result.
@@ -36,6 +36,10 @@ const REQUIRED_EVENTS: [&str; 7] = [
     "changes of members",
 ];
 
+/// The events that must occur in a simulation with shards.
+const REQUIRED_WITH_SHARDS: [&str; 5] =
+    ["transactions", "answers replayed", "crashes", "splits and moves", "snapshots received"];
+
 /// Runs the simulation, judges it and prints the result.
 ///
 /// # Errors
@@ -46,7 +50,7 @@ pub fn execute(args: &SimulateArgs) -> Result<Exit, Failure> {
 
 /// Like [`execute`], with the layers that the flags ask for.
 pub(crate) fn execute_layered(args: &LayeredSimulateArgs) -> Result<Exit, Failure> {
-    simulate(&args.base, Layers { relays: args.relays })
+    simulate(&args.base, Layers { relays: args.relays, shards: args.shards })
 }
 
 fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
@@ -57,7 +61,8 @@ fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
         bug: args.bug.clone(),
     };
     simulation.check_bug_is_simulated()?;
-    let mut sum = Totals::default();
+    let layers = simulation.complete(layers)?;
+    let mut sum = Totals { has_shards: layers.shards.is_some(), ..Totals::default() };
     let progress = Progress::start(args.output.quiet, sum.progress(&simulation));
     let episodes = simulation.episodes_with(layers)?;
     for episode in episodes {
@@ -91,8 +96,9 @@ fn simulate(args: &SimulateArgs, layers: Layers) -> Result<Exit, Failure> {
 fn repeat_command(simulation: &Simulation, layers: Layers) -> String {
     let Simulation { seed, nodes, seconds, bug } = simulation;
     let bug = bug.as_ref().map_or(String::new(), |bug| format!(" --bug {bug}"));
-    let relays = layers.relays.map_or(String::new(), |relays| format!(" --relays {relays}"));
-    format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}{relays}{bug}")
+    let flag = |name, value: Option<u32>| value.map_or(String::new(), |n| format!(" --{name} {n}"));
+    let layers = flag("relays", layers.relays) + &flag("shards", layers.shards);
+    format!("harness simulate --seed {seed} --nodes {nodes} --seconds {seconds}{layers}{bug}")
 }
 
 fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
@@ -112,6 +118,7 @@ fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Fa
 /// The combined results of all clusters so far.
 #[derive(Debug, Default)]
 struct Totals {
+    has_shards: bool,
     /// The limits for judging each history.
     options: CheckOptions,
     document: Option<VerdictDocument>,
@@ -130,7 +137,6 @@ struct Totals {
 impl Totals {
     fn add(&mut self, episode: &Episode) -> Result<(), Failure> {
         let Episode { number, broken, history, event_counts, marks, simulated, .. } = episode;
-        let mut judged = judge(history.clone(), &self.options)?;
         for (name, count) in event_counts {
             *self.event_counts.entry(name).or_default() += count;
         }
@@ -138,16 +144,20 @@ impl Totals {
         self.marks.triggered += marks.1;
         self.simulated += *simulated;
         self.judged.0 += 1;
-        let check = judged.checks.remove(0);
-        self.judged.1 += check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
-        if check.verdict > self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict) {
-            self.worst = Some(check.fact("episode", *number));
-        }
         if let Some((promise, text, time)) = broken {
             let message =
                 format!("{promise}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
             let check = Check::new("promises", Verdict::Invalid, message);
             self.promises = Some(check.fact("episode", *number).fact("promise", promise.clone()));
+        }
+        if self.has_shards {
+            return Ok(());
+        }
+        let mut judged = judge(history.clone(), &self.options)?;
+        let check = judged.checks.remove(0);
+        self.judged.1 += check.facts.get("keys").and_then(serde_json::Value::as_u64).unwrap_or(0);
+        if check.verdict > self.worst.as_ref().map_or(Verdict::Valid, |worst| worst.verdict) {
+            self.worst = Some(check.fact("episode", *number));
         }
         match &mut self.document {
             None => self.document = Some(judged),
@@ -189,17 +199,30 @@ impl Totals {
             let text = format!("{keys} keys in {histories} histories");
             valid("linearizable", text).fact("keys", keys).fact("histories", histories)
         });
-        let mut promises = promises
-            .unwrap_or_else(|| valid("promises", "kept at every step, on every disk".to_owned()));
+        let kept = match self.has_shards {
+            true => "every answer agrees with one order of the transactions, and no lock is left",
+            false => "kept at every step, on every disk",
+        };
+        let mut promises = promises.unwrap_or_else(|| valid("promises", kept.to_owned()));
         if let Some(ShrunkEpisode { actions, .. }) = &self.smallest {
             promises = promises.fact("actions", actions.clone());
         }
         let mut document = document.unwrap_or_else(|| VerdictDocument::provisional("simulate"));
-        document.checks = vec![linearizable, promises, coverage];
+        let linearizable = (!self.has_shards).then_some(linearizable);
+        document.checks = linearizable.into_iter().chain([promises, coverage]).collect();
+        if self.has_shards {
+            let count = |name| event_counts.get(name).copied().unwrap_or(0);
+            let counts = document.counts.entry("txn".to_owned()).or_default();
+            counts.ok = count("transactions") + count("answers replayed");
+            (counts.fail, counts.info) = (count("refusals"), count("unknown outcomes"));
+        }
         document.verdict = VerdictDocument::worst(&document.checks);
         document.provisional = false;
-        document.coverage.leader_changes =
-            event_counts.get(REQUIRED_EVENTS[0]).copied().unwrap_or(0);
+        document.coverage.leader_changes = event_counts
+            .get(REQUIRED_EVENTS[0])
+            .or(event_counts.get("elections"))
+            .copied()
+            .unwrap_or(0);
         if let Some(bug) = &simulation.bug {
             document.coverage.marks.insert(bug.clone(), marks);
         }
@@ -207,10 +230,12 @@ impl Totals {
         (document, self.smallest)
     }
 
-    /// Checks that all events in [`REQUIRED_EVENTS`] occurred.
+    /// Checks that all required events occurred.
     fn coverage(&self) -> Check {
-        let missing: Vec<&str> = REQUIRED_EVENTS
-            .into_iter()
+        let required = if self.has_shards { &REQUIRED_WITH_SHARDS[..] } else { &REQUIRED_EVENTS };
+        let missing: Vec<&str> = required
+            .iter()
+            .copied()
             .filter(|name| self.event_counts.get(name).copied().unwrap_or(0) == 0)
             .collect();
         let mut check = if missing.is_empty() {

@@ -2,10 +2,12 @@
 //!
 //! This module does not check histories: it converts the simulator's history to an ordinary
 //! [`History`], which the caller checks. If the simulator itself finds a violation of a Raft
-//! invariant, the result names the invariant and the time, with a description.
+//! invariant, the result names the invariant and the time, with a description. The simulator of
+//! shards checks the answers itself, so its episodes have an empty history.
 
 use crate::values::exit::Failure;
 use cluster::bug::{Bug, Bugs, LayerBug};
+use cluster::shard::{SHARDS_MAX, simulator as shard_simulator};
 use cluster::simulator::{self, Call, ClientEvent, Facts, Outcome, Plan, SECOND};
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
 use serde_json::{Value, json};
@@ -15,6 +17,8 @@ use std::time::Duration;
 const MAX_SHRINK_RUNS: usize = 100;
 /// How many of a failing episode's final steps to show.
 const TRACE_STEPS: usize = 15;
+/// The number of shards if a bug needs them and no flag says how many.
+const SHARDS_OF_BUGS: u32 = 4;
 
 /// The settings of a simulation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,13 +38,15 @@ pub struct Simulation {
 pub(crate) struct Layers {
     /// The number of relays of each leader.
     pub(crate) relays: Option<u32>,
+    /// The number of shards with which each cluster starts.
+    pub(crate) shards: Option<u32>,
 }
 
 /// The result of one simulated cluster.
 #[derive(Debug)]
 pub struct Episode {
-    plan: Plan,
-    layers: simulator::Layers,
+    /// What repeats the episode; `None` with shards, whose episodes cannot be shrunk.
+    replay: Option<(Plan, simulator::Layers)>,
     /// The number of the episode, from 0.
     pub number: u64,
     /// The violated Raft invariant, if any, with a description and the simulated time of the
@@ -76,14 +82,44 @@ impl Simulation {
     /// # Errors
     /// The bug does not exist, or a number is out of range.
     pub fn episodes(&self) -> Result<impl Iterator<Item = Result<Episode, Failure>>, Failure> {
-        self.episodes_with(Layers::default())
+        self.episodes_with(self.complete(Layers::default())?)
+    }
+
+    /// Adds the shards that the bug needs to the layers, and checks the layers.
+    ///
+    /// # Errors
+    /// A number is out of range, or the layers do not go with each other or with the bug.
+    pub(crate) fn complete(&self, Layers { relays, shards }: Layers) -> Result<Layers, Failure> {
+        let needs_shards = self.bugs()?.layers().any(is_in_shards);
+        let shards = shards.or(needs_shards.then_some(SHARDS_OF_BUGS));
+        let most = self.nodes.max(3) - 2;
+        let (text, hint) = match (relays, shards, &self.bug) {
+            (Some(_), Some(_), _) => (
+                "`--relays` cannot be simulated with shards".to_owned(),
+                "the groups of shards use no relays; leave `--relays` out".to_owned(),
+            ),
+            (Some(relays), ..) if u64::from(relays) > most => (
+                format!("{relays} in `--relays` leaves no follower to pass entries on to"),
+                format!("{} nodes can have at most {most}", self.nodes),
+            ),
+            (_, Some(shards), _) if !(1..=SHARDS_MAX).contains(&shards) => (
+                format!("{shards} in `--shards` is out of range"),
+                format!("give it 1 to {SHARDS_MAX}"),
+            ),
+            (_, Some(_), Some(bug)) if !needs_shards => (
+                format!("`{bug}` is no bug of the shards: nothing would be found with `--shards`"),
+                "leave `--shards` out".to_owned(),
+            ),
+            _ => return Ok(Layers { relays, shards }),
+        };
+        Err(Failure::usage(text).hint(hint))
     }
 
     /// Like [`Simulation::episodes`], with layers around the Raft core.
     pub(crate) fn episodes_with(
         &self,
-        Layers { relays }: Layers,
-    ) -> Result<impl Iterator<Item = Result<Episode, Failure>>, Failure> {
+        Layers { relays, shards }: Layers,
+    ) -> Result<Box<dyn Iterator<Item = Result<Episode, Failure>> + Send + Sync>, Failure> {
         let bugs = self.bugs()?;
         if !(3..=simulator::NODES_MAX).contains(&self.nodes) {
             let text = format!("{} nodes in `--nodes`: the simulator plays 3 to 7", self.nodes);
@@ -94,15 +130,15 @@ impl Simulation {
             let text = format!("{} in `--seconds` is too short", self.seconds);
             return Err(Failure::usage(text).hint(format!("give it at least {shortest}")));
         }
-        if let Some(relays) = relays.filter(|relays| u64::from(*relays) > self.nodes - 2) {
-            let text = format!("{relays} in `--relays` leaves no follower to pass entries on to");
-            let hint = format!("{} nodes can have at most {}", self.nodes, self.nodes - 2);
-            return Err(Failure::usage(text).hint(hint));
+        if let Some(shards) = shards {
+            let plans =
+                shard_simulator::episodes(self.seed, self.nodes, shards, self.seconds, bugs);
+            return Ok(Box::new(plans.map(|plan| episode_with_shards(&plan))));
         }
         let mut layers = simulator::Layers::default();
         layers.relays = relays.unwrap_or(0);
         let plans = simulator::episodes(self.seed, self.nodes, self.seconds, bugs);
-        Ok(plans.map(move |plan| episode(plan, layers)))
+        Ok(Box::new(plans.map(move |plan| episode(plan, layers))))
     }
 
     /// Rejects bugs that cannot be simulated. These bugs are in code that works with real files, so
@@ -112,7 +148,11 @@ impl Simulation {
     /// The selected bug cannot be simulated.
     pub fn check_bug_is_simulated(&self) -> Result<(), Failure> {
         let name = self.bug.as_deref().unwrap_or_default();
-        if self.bugs()?.layers().any(|bug| bug != LayerBug::RelayAcksForOthers) {
+        if self
+            .bugs()?
+            .layers()
+            .any(|bug| bug != LayerBug::RelayAcksForOthers && !is_in_shards(bug))
+        {
             let text = format!("`{name}` is in a layer that no simulated node has");
             let hint = format!("real processes have it: `harness hunt --bugs {name}`");
             return Err(Failure::usage(text).hint(hint));
@@ -149,23 +189,28 @@ impl Simulation {
     }
 }
 
+fn is_in_shards(bug: LayerBug) -> bool {
+    !super::shards::workloads_for(bug).is_empty()
+}
+
 /// Shrinks a failing episode to the actions needed to reproduce the same failure: a violation of
 /// the same invariant, or else a history for which `invalid` returns true.
 pub fn shrink(failed: &Episode, mut invalid: impl FnMut(History) -> bool) -> Option<ShrunkEpisode> {
-    let plan = Plan { trace: TRACE_STEPS, ..failed.plan.clone() };
+    let (plan, layers) = failed.replay.clone()?;
+    let plan = Plan { trace: TRACE_STEPS, ..plan };
     let promise = failed.broken.as_ref().map(|(promise, ..)| promise);
     let still = |outcome: &Outcome| match (promise, &outcome.violation) {
         (Some(promise), Some(violation)) => *promise == violation.promise.to_string(),
         (Some(_), None) | (None, Some(_)) => false,
         (None, None) => translate(&outcome.history).is_ok_and(&mut invalid),
     };
-    let (small, outcome) = simulator::shrink_with(&plan, failed.layers, MAX_SHRINK_RUNS, still)?;
+    let (small, outcome) = simulator::shrink_with(&plan, layers, MAX_SHRINK_RUNS, still)?;
     let describe = |(time, action): &simulator::Timed| {
         format!("{:>8.3} s  {action}", *time as f64 / SECOND as f64)
     };
     Some(ShrunkEpisode {
         actions: small.actions.iter().flatten().map(describe).collect(),
-        of: failed.plan.actions.as_ref().map_or(0, Vec::len),
+        of: plan.actions.as_ref().map_or(0, Vec::len),
         broken: outcome.broken,
         steps: outcome.trace,
     })
@@ -179,13 +224,28 @@ fn episode(plan: Plan, layers: simulator::Layers) -> Result<Episode, Failure> {
     });
     Ok(Episode {
         number: plan.episode,
-        layers,
         broken,
         history: translate(&outcome.history)?,
         event_counts: event_counts(&outcome.facts),
         marks: (outcome.reached, outcome.triggered),
         simulated: Duration::from_micros(outcome.simulated),
-        plan: Plan { actions: Some(outcome.actions.clone()), ..plan },
+        replay: Some((Plan { actions: Some(outcome.actions), ..plan }, layers)),
+    })
+}
+
+fn episode_with_shards(plan: &shard_simulator::Plan) -> Result<Episode, Failure> {
+    let outcome = shard_simulator::simulate(plan);
+    let broken = outcome.violation.map(|violation| {
+        (violation.promise.to_owned(), violation.text, Duration::from_micros(violation.time))
+    });
+    Ok(Episode {
+        number: plan.episode,
+        broken,
+        history: translate(&[])?,
+        event_counts: outcome.counts.into_iter().collect(),
+        marks: (outcome.reached, outcome.triggered),
+        simulated: Duration::from_micros(outcome.simulated),
+        replay: None,
     })
 }
 
