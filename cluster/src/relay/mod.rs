@@ -98,11 +98,22 @@ pub(crate) struct Relays {
     now: Micros,
     router: Router,
     forwarder: Forwarder,
-    /// The leader and the relay of the last append, if it came through a relay.
-    return_path: Option<(NodeId, NodeId)>,
+    /// Set if the last append came through a relay.
+    return_path: Option<ReturnPath>,
+    /// The last index of the last append that came directly.
+    direct_last: Index,
     learner_reads: LearnerReads,
     remote_reads: RemoteReads,
     outputs: Vec<Output>,
+}
+
+/// The way by which an append has come, and by which its answer returns.
+#[derive(Clone, Copy, Debug)]
+struct ReturnPath {
+    leader: NodeId,
+    relay: NodeId,
+    /// The last index of the append.
+    last: Index,
 }
 
 impl Relays {
@@ -117,6 +128,7 @@ impl Relays {
             router: Router::new(id, relays, election),
             forwarder: Forwarder::new(id, acks_for_others),
             return_path: None,
+            direct_last: 0,
             learner_reads: LearnerReads::new(first_request, election),
             remote_reads: RemoteReads::default(),
             outputs: Vec::new(),
@@ -130,8 +142,8 @@ impl Relays {
 
     /// Records a message that has arrived directly. The core must get the message next.
     pub(crate) fn observe(&mut self, message: &Message) {
-        if matches!(message.body, Body::Append { .. }) {
-            self.return_path = None;
+        if let Some(last) = last_appended(message) {
+            (self.return_path, self.direct_last) = (None, last);
         }
         self.router.observe(message, true, self.now);
     }
@@ -162,14 +174,18 @@ impl Relays {
 
     /// Sends a message through a relay, or returns it if it goes directly.
     fn route(&mut self, message: Message) -> Option<Message> {
-        match (&message.body, self.return_path) {
-            (Body::Append { .. }, _) => self.router.route(message, self.now, &mut self.outputs),
-            (_, Some((leader, relay))) if leader == message.to && answers_append(&message) => {
-                self.outputs.push(Output::Send(relay, Packet::Answers(vec![message])));
-                None
-            }
-            _ => Some(message),
+        if matches!(message.body, Body::Append { .. }) {
+            return self.router.route(message, self.now, &mut self.outputs);
         }
+        let path = self.return_path.filter(|path| path.leader == message.to);
+        let path = path.filter(|path| match message.body {
+            // A direct append or a snapshot is acknowledged directly, because its relay may have failed.
+            Body::AppendAccepted { matched } => self.direct_last < matched && matched <= path.last,
+            _ => answers_append(&message),
+        });
+        let Some(ReturnPath { relay, .. }) = path else { return Some(message) };
+        self.outputs.push(Output::Send(relay, Packet::Answers(vec![message])));
+        None
     }
 
     /// Handles a packet from the node `from`, and returns the events for the core.
@@ -181,8 +197,8 @@ impl Relays {
                 self.return_path.take_if(|_| !messages.is_empty());
             }
             Packet::Append(message) => {
-                if message.to == self.id && matches!(message.body, Body::Append { .. }) {
-                    self.return_path = Some((message.from, from));
+                if let Some(last) = last_appended(&message).filter(|_| message.to == self.id) {
+                    self.return_path = Some(ReturnPath { leader: message.from, relay: from, last });
                     messages.push(message);
                 }
             }
@@ -207,9 +223,9 @@ impl Relays {
     }
 
     /// Starts linearizable reads on a learner that follows `leader`. Each tag is returned in an
-    /// [`Output::Read`] within an election timeout.
-    pub(crate) fn read(&mut self, tags: Vec<u64>, leader: NodeId) {
-        self.learner_reads.start(tags, leader, self.now, &mut self.outputs);
+    /// [`Output::Read`] within `patience` or an election timeout, whichever is shorter.
+    pub(crate) fn read(&mut self, tags: Vec<u64>, leader: NodeId, patience: Micros) {
+        self.learner_reads.start(tags, leader, self.now, patience, &mut self.outputs);
     }
 
     /// Returns the time by which [`Relays::flush`] must be called, even if nothing happens.
@@ -225,6 +241,12 @@ impl Relays {
         self.learner_reads.flush(applied, self.now, &mut self.outputs);
         std::mem::take(&mut self.outputs)
     }
+}
+
+/// Returns the last index of an append, or `None` for another message.
+fn last_appended(message: &Message) -> Option<Index> {
+    let Body::Append { base, entries, .. } = &message.body else { return None };
+    Some(base.index.saturating_add(entries.len() as Index))
 }
 
 fn answers_append(message: &Message) -> bool {

@@ -8,8 +8,9 @@
 //! Reads that arrive together share a request. A read never joins an earlier request, because the
 //! leader may have answered that request before the read began.
 //!
-//! If the read is not ready within an election timeout, the learner refuses it like any node that
-//! does not lead. The read can then go to the leader.
+//! If the read is not ready in time, the learner refuses it like any node that does not lead. The
+//! read can then go to the leader. The learner refuses the following reads at once, but continues
+//! to ask for their read indexes, until one of these is applied in time.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -27,6 +28,8 @@ const REMOTE_TAG: u64 = 1 << 63;
 pub(super) struct LearnerReads {
     next_request: u64,
     timeout: Micros,
+    /// Whether the last request that has ended was too slow.
+    is_lagging: bool,
     /// Oldest first.
     waiting: VecDeque<ReadBatch>,
 }
@@ -43,7 +46,12 @@ struct ReadBatch {
 
 impl LearnerReads {
     pub(super) fn new(first_request: u64, timeout: Micros) -> LearnerReads {
-        LearnerReads { next_request: first_request, timeout, waiting: VecDeque::new() }
+        LearnerReads {
+            next_request: first_request,
+            timeout,
+            is_lagging: false,
+            waiting: VecDeque::new(),
+        }
     }
 
     /// Asks the leader for the read index of these reads.
@@ -52,13 +60,19 @@ impl LearnerReads {
         tags: Vec<u64>,
         leader: NodeId,
         now: Micros,
+        patience: Micros,
         outputs: &mut Vec<Output>,
     ) {
-        let (request, deadline) = (self.next_request, now + self.timeout);
+        let patience = if self.is_lagging { self.timeout } else { patience.min(self.timeout) };
+        let (request, deadline) = (self.next_request, now + patience);
         self.next_request = request.wrapping_add(1);
-        let batch = ReadBatch { request, tags, leader, deadline, index: None };
+        let mut batch = ReadBatch { request, tags, leader, deadline, index: None };
         if self.waiting.len() >= REQUESTS_MAX {
             return batch.refuse(outputs);
+        }
+        if self.is_lagging {
+            batch.refuse(outputs);
+            batch.tags.clear();
         }
         self.waiting.push_back(batch);
         outputs.push(Output::Send(leader, Packet::ReadIndexRequest { request }));
@@ -82,7 +96,7 @@ impl LearnerReads {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Micros> {
-        self.waiting.front().map(|batch| batch.deadline)
+        self.waiting.iter().map(|batch| batch.deadline).min()
     }
 
     /// Releases the reads whose index is applied, and refuses those that have waited too long.
@@ -92,8 +106,12 @@ impl LearnerReads {
                 Some(index) if index <= applied => {
                     let ready = |&tag| Output::Read(Effect::ReadReady { tag, index });
                     outputs.extend(batch.tags.iter().map(ready));
+                    self.is_lagging = false;
                 }
-                _ if now >= batch.deadline => batch.refuse(outputs),
+                _ if now >= batch.deadline => {
+                    batch.refuse(outputs);
+                    self.is_lagging = true;
+                }
                 _ => return true,
             }
             false

@@ -6,7 +6,7 @@
 //! | what the leader sees | what it does |
 //! |---|---|
 //! | the core repeats an append, because a follower answers heartbeats and has acknowledged nothing for two of them | sends the append directly, and replaces the relay that lost it |
-//! | appends to one follower are lost twice in a row | sends to that follower directly for a while |
+//! | twice in a row, an append is lost between a relay and one follower | sends to that follower directly for a while, unless direct appends are lost too |
 //! | half of a group takes more than half an election timeout to acknowledge | replaces the relay |
 //! | a follower has sent nothing directly for an election timeout | sends to it directly, and does not use it as a relay |
 //! | a follower needs entries that the relay has discarded | sends them directly |
@@ -70,6 +70,8 @@ struct Follower {
     has_answered_heartbeat: bool,
     /// The last index of the last append.
     sent: Index,
+    /// The highest index that the follower has acknowledged.
+    matched: Index,
     /// The unanswered appends that went through a relay, oldest first. The core limits their number.
     in_flight: VecDeque<RelayedAppend>,
     /// When a relay last lost an append, unless relays have worked since.
@@ -130,6 +132,7 @@ impl Router {
         }
         follower.has_answered_heartbeat = matches!(message.body, Body::HeartbeatAnswer { .. });
         if let Body::AppendAccepted { matched } = message.body {
+            follower.matched = follower.matched.max(matched);
             let before = follower.in_flight.len();
             follower.in_flight.retain(|append| append.last > matched);
             if follower.in_flight.len() < before {
@@ -199,14 +202,22 @@ impl Group {
             return follower.uses_relays(now)
                 && (self.relay.is_none() || !self.window.has_passed(base));
         }
-        if let Some(RelayedAppend { relay, .. }) = oldest {
-            if follower.lost_at.replace(now).is_some() {
-                follower.direct_until = now + DIRECT_TIMEOUTS * election;
-            }
-            if self.relay == Some(relay) {
-                self.send_bundle(outputs);
-                self.relay = None;
-            }
+        let Some(RelayedAppend { relay, last, .. }) = oldest else {
+            // A direct append was lost, so the relays are not the cause.
+            (follower.lost_at, follower.direct_until) = (None, 0);
+            return false;
+        };
+        // If the relay has not acknowledged either, direct appends to this follower would not help.
+        let has_reached_relay = self.followers.get(&relay).is_some_and(|one| one.matched >= last);
+        if (has_reached_relay || relay == append.to)
+            && let Some(follower) = self.followers.get_mut(&append.to)
+            && follower.lost_at.replace(now).is_some()
+        {
+            follower.direct_until = now + DIRECT_TIMEOUTS * election;
+        }
+        if self.relay == Some(relay) {
+            self.send_bundle(outputs);
+            self.relay = None;
         }
         false
     }

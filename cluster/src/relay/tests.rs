@@ -234,6 +234,22 @@ fn a_slow_link_at_the_leader_does_not_end_the_relaying() {
     assert!(cluster.chosen.len() <= 2, "{:?}", cluster.chosen);
 }
 
+/// Answers are so late that the core repeats appends, although no relay is at fault.
+#[test]
+fn relaying_goes_on_after_the_whole_cluster_was_slow() {
+    let mut cluster = Cluster::new(9, 1);
+    cluster.write(100);
+    for _ in 0..3 {
+        cluster.delay = |from, _| Some(if from == 1 { 205 } else { 1 });
+        cluster.write(300);
+        cluster.delay = |_, _| Some(1);
+        cluster.write(200);
+    }
+    cluster.write(300);
+    assert!(cluster.chosen.len() > 2, "{:?}", cluster.chosen);
+    assert_eq!(cluster.copies(), 1);
+}
+
 #[test]
 fn only_the_bug_commits_without_the_answers_of_the_group() {
     for bugs in [Bugs::NONE, Bugs::NONE.with_layer(LayerBug::RelayAcksForOthers)] {
@@ -298,7 +314,7 @@ fn a_learner_reads_once_it_has_applied_the_read_index() {
     cluster.write(5);
     cluster.idle(20);
     cluster.delay = |_, _| Some(1);
-    cluster.layer(4).read(vec![8, 9], 1);
+    cluster.layer(4).read(vec![8, 9], 1, Micros::MAX);
     cluster.idle(50);
     assert_eq!(cluster.reads, [], "the learner lacks the entries");
     cluster.idle(200);
@@ -310,11 +326,11 @@ fn a_learner_refuses_a_read_that_no_quorum_confirms() {
     let refused =
         |id| Effect::ReadFailed { tag: 8, reason: Rejection::NotLeader { leader: Some(id) } };
     let mut cluster = with_learner();
-    cluster.layer(4).read(vec![8], 2);
+    cluster.layer(4).read(vec![8], 2, Micros::MAX);
     cluster.idle(5);
     assert_eq!(std::mem::take(&mut cluster.reads), [refused(2)], "node 2 does not lead");
     cluster.delay = |from, to| (from + to == 5).then_some(1);
-    cluster.layer(4).read(vec![8], 1);
+    cluster.layer(4).read(vec![8], 1, Micros::MAX);
     assert_eq!(cluster.layer(4).next_deadline(), Some((25 + ELECTION_MS) * 1000));
     cluster.idle(ELECTION_MS);
     assert_eq!(cluster.reads, [refused(1)]);
@@ -323,9 +339,43 @@ fn a_learner_refuses_a_read_that_no_quorum_confirms() {
 #[test]
 fn the_answer_to_an_earlier_request_releases_no_later_read() {
     let mut learner = layer(4, 0, Bugs::NONE);
-    learner.read(vec![1], 1);
-    learner.read(vec![2], 1);
+    learner.read(vec![1], 1, Micros::MAX);
+    learner.read(vec![2], 1, Micros::MAX);
     assert_eq!(learner.flush(9).len(), 2);
     learner.receive(1, Packet::ReadIndexAnswer { request: 7, index: Some(3) });
     assert_eq!(learner.flush(9), [Output::Read(Effect::ReadReady { tag: 1, index: 3 })]);
+}
+
+#[test]
+fn a_lagging_learner_refuses_reads_at_once_until_it_has_caught_up() {
+    let mut learner = layer(4, 0, Bugs::NONE);
+    let reason = Rejection::NotLeader { leader: Some(1) };
+    let refusal = |tag| Output::Read(Effect::ReadFailed { tag, reason });
+    let request = |request| Output::Send(1, Packet::ReadIndexRequest { request });
+    learner.read(vec![1], 1, 50);
+    learner.set_clock(50);
+    assert_eq!(learner.flush(0), [request(7), refusal(1)]);
+    learner.read(vec![2], 1, 50);
+    assert_eq!(learner.flush(0), [refusal(2), request(8)]);
+    learner.receive(1, Packet::ReadIndexAnswer { request: 8, index: Some(3) });
+    assert_eq!(learner.flush(3), []);
+    learner.read(vec![3], 1, 50);
+    assert_eq!(learner.flush(3), [request(9)]);
+}
+
+#[test]
+fn only_what_came_through_a_relay_is_acknowledged_through_it() {
+    let append = |index: Index| {
+        let base = Position { term: 1, index: index - 1 };
+        let body = Body::Append { base, entries: vec![entry(1, index)], commit: 0 };
+        Message { from: 1, to: 3, term: 1, body }
+    };
+    let mut follower = layer(3, 0, Bugs::NONE);
+    follower.observe(&append(5));
+    follower.receive(2, Packet::Append(append(6)));
+    // Only a snapshot can have brought index 9.
+    for (matched, is_direct) in [(5, true), (6, false), (9, true)] {
+        let answer = Message { from: 3, to: 1, term: 1, body: Body::AppendAccepted { matched } };
+        assert_eq!(follower.intercept(Effect::Send(answer)).is_some(), is_direct, "{matched}");
+    }
 }

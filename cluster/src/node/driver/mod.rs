@@ -360,7 +360,7 @@ impl Driver {
         if reads.len() + by_lease.len() > 0
             && let Some(leader) = self.leader_of_learner()
         {
-            self.relays.layer.read([reads, by_lease].concat(), leader);
+            self.read_on_learner([reads, by_lease].concat(), leader);
             return Ok(());
         }
         if !reads.is_empty() {

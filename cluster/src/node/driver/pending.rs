@@ -92,6 +92,11 @@ impl PendingRequests {
         self.waiting(tag).map(|waiting| &waiting.request.kind)
     }
 
+    /// Returns the deadline of a request.
+    pub(super) fn deadline(&self, tag: u64) -> Option<Instant> {
+        self.waiting(tag).map(|waiting| waiting.request.deadline)
+    }
+
     /// Removes a request.
     pub(super) fn take(&mut self, tag: u64) -> Option<PendingRequest> {
         self.waiting(tag)?;

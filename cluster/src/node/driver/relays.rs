@@ -109,6 +109,13 @@ impl Driver {
         self.raft.leader().filter(|leader| is_learner && *leader != self.raft.id())
     }
 
+    /// Starts reads on a learner. Leaves half of their time for forwarding them if they fail here.
+    pub(super) fn read_on_learner(&mut self, tags: Vec<u64>, leader: NodeId) {
+        let deadline = tags.iter().filter_map(|tag| self.responder.deadline(*tag)).min();
+        let left = deadline.map_or(Duration::ZERO, |deadline| deadline - Instant::now());
+        self.relays.layer.read(tags, leader, micros(left / 2));
+    }
+
     /// Carries out what the layer has accumulated in this iteration of the event loop.
     pub(super) fn flush_relays(&mut self) {
         for output in self.relays.layer.flush(self.raft.applied()) {

@@ -54,6 +54,11 @@ impl Responder {
         self.pending.count()
     }
 
+    /// Returns the deadline of a waiting request.
+    pub(crate) fn deadline(&self, tag: u64) -> Option<Instant> {
+        self.pending.deadline(tag)
+    }
+
     /// Returns when to next check for expired requests.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
         self.pending.next_deadline()

@@ -58,7 +58,7 @@ impl World {
 
     pub(super) fn read_on_learner(&mut self, id: NodeId, tag: u64, leader: NodeId) {
         if let Some(relays) = self.relays(id) {
-            relays.read(vec![tag], leader);
+            relays.read(vec![tag], leader, ELECTION_TIMEOUT);
         }
         self.flush_relays(id);
     }
