@@ -25,9 +25,10 @@ enum Fault {
     Move,
     ChangeVoters,
     ChangeDirector,
+    SplitBehindOneNode,
 }
 
-const FAULTS: [Fault; 10] = {
+const FAULTS: [Fault; 11] = {
     use Fault::*;
     [
         Crash,
@@ -40,6 +41,7 @@ const FAULTS: [Fault; 10] = {
         Move,
         ChangeVoters,
         ChangeDirector,
+        SplitBehindOneNode,
     ]
 };
 
@@ -163,6 +165,10 @@ impl Episode {
                 world.start(new);
                 world.count("changes of voters");
             }
+            Fault::SplitBehindOneNode => {
+                world.lagging.insert(target);
+                self.inject(Fault::Split);
+            }
             Fault::ChangeDirector => world.directors.insert(0, target),
         }
     }
@@ -171,6 +177,7 @@ impl Episode {
         let (voter, world) = (self.voter(), &mut self.world);
         world.cuts.clear();
         world.delays.clear();
+        world.lagging.clear();
         world.directors.truncate(1);
         if !world.directors.iter().all(|director| world.voters.contains(director)) {
             world.directors = vec![voter];

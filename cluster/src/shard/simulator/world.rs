@@ -73,6 +73,8 @@ pub(super) struct World {
     pub(super) voters: Voters,
     /// The nodes that believe that they lead the ordinary group. The map spreads from the first.
     pub(super) directors: Vec<NodeId>,
+    /// The nodes whose replica of the ordinary group lags, so that they learn no new map.
+    pub(super) lagging: BTreeSet<NodeId>,
     pub(super) counts: BTreeMap<&'static str, u64>,
     /// How often a bug was reached, and triggered.
     pub(super) marks: (u64, u64),
@@ -102,6 +104,7 @@ impl World {
             map: ShardMap::founding(shards, &voters),
             voters,
             directors: vec![1],
+            lagging: BTreeSet::new(),
             counts: BTreeMap::new(),
             marks: (0, 0),
             random,
@@ -231,7 +234,7 @@ impl World {
     fn tick(&mut self, id: NodeId, host: &mut Host) {
         let hears_leader =
             self.directors.first().is_some_and(|leader| !self.cuts.contains(&(*leader, id)));
-        if hears_leader && self.random.chance(250) {
+        if hears_leader && !self.lagging.contains(&id) && self.random.chance(250) {
             host.learn(&self.map);
         }
         host.tick();
