@@ -74,7 +74,9 @@ pub(super) async fn complete(
     loop {
         let after = shards.map();
         if after.has_completed(started.group) {
-            return Ok(prove(&started, &after));
+            let mut proof = prove(&started, &after);
+            proof.evidence["keys"] = json!(shards.keys(started.group));
+            return Ok(proof);
         } else if Instant::now() >= end {
             let group = started.group;
             return Err(EnvironmentError(format!("the handover to group {group} did not end")));

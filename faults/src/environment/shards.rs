@@ -16,6 +16,9 @@ pub trait Shards: Send + Sync {
     /// Returns the shard that a fault of `node` aims at: a busy one, and if possible one that the node leads.
     fn shard_of(&self, node: NodeId) -> Option<Shard>;
 
+    /// Returns how many keys a group holds, as last observed.
+    fn keys(&self, group: u64) -> Option<u64>;
+
     /// Starts to hand the upper part of a shard over to a new group on `nodes`, and returns that group. `seed` chooses
     /// the first key of the part. If `nodes` is empty or cannot be used, the system chooses.
     fn split<'a>(&'a self, shard: &'a Shard, nodes: &'a [NodeId], seed: u64) -> TryFuture<'a, u64>;

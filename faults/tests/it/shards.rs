@@ -48,6 +48,10 @@ impl Shards for FakeShards {
         Some(founding(""))
     }
 
+    fn keys(&self, _: u64) -> Option<u64> {
+        Some(7)
+    }
+
     fn split<'a>(
         &'a self,
         _: &'a Shard,
@@ -86,6 +90,7 @@ async fn a_handover_lasts_until_the_map_has_changed_and_avoids_its_target() {
         assert!(new.is_some_and(|nodes| nodes.len() == 8 && !nodes.contains("n2")), "{receipt:?}");
         let count = |when: &str| receipt.evidence[when]["shards"].as_array().unwrap().len();
         assert_eq!((count("before"), count("after")), (1, shards));
+        assert_eq!(receipt.evidence["keys"], 7);
     }
 }
 

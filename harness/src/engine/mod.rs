@@ -12,7 +12,7 @@
 //! 3. All faults are healed, and the system has to recover within its limit (`settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`final_reads`), and every node is asked for digests of
-//!    its own state (`replicas`, and `shards` if there are any).
+//!    its own state (`replicas`), and for those of its shards.
 //! 5. The nodes stop (`stop`). Only then are the files judged, as `harness check` would judge them (`judge`).
 //!
 //! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`promises`).
@@ -35,7 +35,6 @@ mod opening;
 mod promises;
 mod replicas;
 mod settle;
-mod shards;
 mod signals;
 pub mod stall;
 mod start;

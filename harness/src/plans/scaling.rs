@@ -15,7 +15,7 @@ const KEYS_PER_SHARD: usize = 3;
 /// The default of `--clients` with shards. More clients mostly wait for each other's locks until they time out.
 pub(super) const SHARDED_CLIENTS: &str = "12";
 /// The value of `--keys` that [`complete`] replaces by a number for each shard.
-pub(super) const CHOSEN_KEYS: &str = "0";
+pub(super) const CHOSEN_KEYS: &str = "4294967295";
 
 /// Returns the conditions under which a flag has the default `value`: with `--shards`, or with a bug that implies it.
 pub(super) fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
@@ -40,7 +40,8 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
             return Err(Failure::usage(message).hint("leave `--shards` out"));
         }
         request.shards = request.shards.or(needed.shards);
-        request.relays = request.relays.or(needed.relays);
+        let most = request.nodes.map_or(u32::MAX, most_relays).max(1);
+        request.relays = request.relays.or(needed.relays.map(|relays| relays.min(most)));
     }
     if request.shards.is_some() || request.relays.is_some() {
         let nodes =
@@ -50,7 +51,7 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
     }
     if let Some(shards) = request.shards {
         request.rate.get_or_insert(SHARDED_RATE);
-        if request.keys == 0 {
+        if request.keys.to_string() == CHOSEN_KEYS {
             request.keys = Request::default().keys.max(KEYS_PER_SHARD * shards as usize);
         }
         if request.lease_drift.is_some() {
@@ -60,6 +61,11 @@ pub(super) fn complete(request: &Request, system: &dyn System) -> Result<Request
         }
     }
     Ok(request)
+}
+
+/// Returns the upper limit of `--relays`. There must be a leader, and a follower that is no relay.
+fn most_relays(nodes: u16) -> u32 {
+    nodes.saturating_sub(2).into()
 }
 
 /// Returns the system as it behaves with these layers.
@@ -96,7 +102,10 @@ impl Plan {
     /// Checks that the workload, the faults and the number of nodes fit the layers.
     pub(super) fn check_layers(&self) -> Result<(), Failure> {
         if let Some(relays) = self.relays {
-            check_range("--relays", relays.into(), &(1..=u64::from(self.nodes).max(2) - 1))?;
+            if most_relays(self.nodes) == 0 {
+                return Err(Failure::usage("`--relays` needs at least 3 nodes"));
+            }
+            check_range("--relays", relays.into(), &(1..=most_relays(self.nodes).into()))?;
         }
         let scaling = self.system()?.profile().scaling.filter(|_| self.shards.is_some());
         let mut refused = scaling.iter().flat_map(|scaling| scaling.unsharded_workloads);

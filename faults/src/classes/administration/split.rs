@@ -47,6 +47,11 @@ impl Fault for Split {
         Load::Nodes(0)
     }
 
+    /// The later handover waits for the earlier one.
+    fn several_at_once(&self) -> bool {
+        true
+    }
+
     fn heal_time(&self) -> Duration {
         handover::USUAL_TIME
     }

@@ -19,6 +19,8 @@ use std::time::Duration;
 const SHARD_STREAM: u64 = 106;
 /// How many rounds from [`RECIPES`] come before each other round.
 const AIMED_ROUNDS: usize = 2;
+/// The number of nodes of a shard.
+const REPLICAS: usize = 3;
 
 const FROM_REPLICAS: &str = r#"{"from":"replicas"}"#;
 const FROM_OTHER_NODES: &str = r#"{"from":"other-nodes"}"#;
@@ -106,11 +108,13 @@ static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "split-with-old-map",
-        about: "a node misses the new map, and goes on asking the group that has given the keys away",
+        about: "nodes miss the new maps, and go on asking the groups that have given keys away",
         start: Start::End,
         steps: &[
-            with(FROM_MAP, divide(Isolate, Follower, NOW, (3000, 3000))),
+            with(FROM_MAP, divide(Isolate, Follower, NOW, (5000, 5000))),
+            with(FROM_MAP, divide(Isolate, Follower, NOW, (5000, 5000))),
             step("split", Leader, After(5, 5), BRIEF),
+            step("split", Follower, After(1200, 1200), BRIEF),
         ],
     },
     Recipe {
@@ -153,12 +157,15 @@ impl Round {
         let mut others = rounds(settings, election)?;
         others.retain(|round| !round.schedule.entries.iter().any(removes_several));
         let has = |class: &str| settings.classes.iter().any(|one| one == class);
+        let is_possible = |recipe: &&Recipe| {
+            let needs_other_nodes = recipe.steps.iter().any(|step| step.how == FROM_OTHER_NODES);
+            recipe.is_possible(has) && (settings.nodes > REPLICAS || !needs_other_nodes)
+        };
         let mut random = Random::new(settings.seed, SHARD_STREAM);
         let (mut all, mut batch) = (Vec::new(), Vec::new());
         for other in others {
             if batch.len() < AIMED_ROUNDS {
-                let mut next =
-                    Vec::from_iter(RECIPES.iter().filter(|recipe| recipe.is_possible(has)));
+                let mut next = Vec::from_iter(RECIPES.iter().filter(is_possible));
                 random.shuffle(&mut next);
                 batch.extend(next);
             }
@@ -182,7 +189,7 @@ mod tests {
     #[test]
     fn every_recipe_is_whole_and_members_leave_one_at_a_time() {
         let classes: Vec<&str> = registry::all().iter().map(|fault| fault.name()).collect();
-        for nodes in 3..=7 {
+        for nodes in 4..=7 {
             let settings = Settings::new(&classes, nodes, Duration::from_secs(30), 1);
             let drawn = Round::with_shards(&settings, Duration::from_millis(90)).unwrap();
             for recipe in RECIPES {

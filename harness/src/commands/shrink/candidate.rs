@@ -203,8 +203,9 @@ impl Candidate {
     }
 
     pub(super) fn fewer_nodes(&self) -> Vec<Self> {
-        let relays = self.fixed.value("relays").and_then(|relays| relays.parse().ok()).unwrap_or(0);
-        let sizes = [1, 3, 5].into_iter().filter(|nodes| relays < *nodes && *nodes < self.nodes);
+        let relays = self.fixed.value("relays").and_then(|relays| relays.parse::<u16>().ok());
+        let least = relays.map_or(1, |relays| relays + 2);
+        let sizes = [1, 3, 5].into_iter().filter(|nodes| (least..self.nodes).contains(nodes));
         sizes.map(|nodes| Self { nodes, ..self.clone() }).collect()
     }
 }

@@ -5,7 +5,7 @@ mod signs;
 
 use crate::deployment::RunObserver;
 use crate::engine::observer::ClusterView;
-use crate::engine::shards::ShardObserver;
+use crate::engine::observer::shards::ShardObserver;
 use crate::records::event::{Event, Sink};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::systems::NodeStatus;
@@ -134,11 +134,12 @@ impl NemesisHooks {
         }
         let statuses = || nodes.iter().map(|node| self.view.status(*node));
         let (before, since) = (self.successes(), self.recorder.now());
-        // A workload may have no reads, or only reads.
-        let has_served = |now: [u64; 2]| {
-            now != before
-                && now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
+        // A workload may have no reads, or only reads. With shards, writes may queue behind the locks of reads for long,
+        // so the leaders of the shards stand in for them.
+        let has_both = |now: [u64; 2]| {
+            now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
         };
+        let has_served = |now| now != before && (self.shards.is_some() || has_both(now));
         while !has_served(self.successes()) {
             tokio::time::sleep(RECOVERY_POLL).await;
         }

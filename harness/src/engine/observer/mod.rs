@@ -6,9 +6,11 @@
 //!
 //! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
 //! nodes claim to lead, the one with the highest term counts, and among equal terms the newest claim. No check of the clients' history uses any of this.
-//! If nodes report their exact Raft state, `safety` looks for contradictions in it.
+//! If nodes report their exact Raft state, `safety` looks for contradictions in it. `shards` observes the groups of a
+//! cluster with shards.
 
 mod safety;
+pub(super) mod shards;
 
 use crate::records::Observed;
 use crate::records::recorder::Journal;

@@ -424,6 +424,7 @@ fn a_bug_of_a_layer_turns_the_layer_on() {
     assert_eq!(layers("--workload append --bug prepare-not-durable"), Ok((Some(4), None, 5)));
     assert_eq!(layers("--bug moved-range-serves --shards 2"), Ok((Some(2), None, 5)));
     assert_eq!(layers("--bug relay-acks-for-others"), Ok((None, Some(2), 5)));
+    assert_eq!(layers("--bug relay-acks-for-others --nodes 3"), Ok((None, Some(1), 3)));
     assert_eq!(layers("--relays 4"), Ok((None, Some(4), 9)));
     assert_eq!(layers("--relays 4 --nodes 25 --faults all"), Ok((None, Some(4), 25)));
 }
@@ -432,7 +433,9 @@ fn a_bug_of_a_layer_turns_the_layer_on() {
 fn what_cannot_work_with_shards_or_relays_is_refused_with_the_reason() {
     for (words, reason) in [
         ("--shards 0", "`--shards 0` is out of range: 1 to 256"),
-        ("--relays 5 --nodes 5", "`--relays 5` is out of range: 1 to 4"),
+        ("--relays 4 --nodes 5", "`--relays 4` is out of range: 1 to 3"),
+        ("--relays 1 --nodes 2", "needs at least 3 nodes"),
+        ("--shards 4 --keys 0", "`--keys 0` is out of range"),
         ("--shards 4 --workload lock", "refuses leases and locks"),
         ("--shards 4 --workload watch", "refuses watches"),
         ("--shards 4 --faults restore", "refuses backups"),

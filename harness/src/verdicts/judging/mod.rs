@@ -222,7 +222,9 @@ pub(crate) fn judge_run(
             &mut document.checks,
             records.as_deref().unwrap_or_default(),
         );
-        document.checks.push(super::replicas::shards::shards(&records, plan.nodes));
+        let mut check = super::replicas::shards::shards(&records, plan.nodes);
+        check.warnings.extend(super::replicas::shards::map_only_warning(plan));
+        document.checks.push(check);
     }
     let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
     document.checks.extend(earlier.filter(|c| c.name == RUN && c.verdict == Verdict::Error));

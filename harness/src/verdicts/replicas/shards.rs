@@ -4,6 +4,7 @@
 //! version must be equal. After the clients have stopped, all handovers and transactions must end. A late end is no
 //! violation, because a busy machine may explain it, but the verdict is then unknown.
 
+use crate::plans::Plan;
 use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
 use crate::verdicts::{Check, Verdict};
 use faults::ShardMap;
@@ -12,6 +13,7 @@ use std::collections::BTreeMap;
 
 /// How many terms and digests of a group are kept for comparison.
 const KEPT: usize = 256;
+const NOT_PREPARED: &str = "no fault began while a transaction across shards was prepared, so their commit protocol was hardly tested";
 
 /// Compares the lines of `shards.jsonl` with the earlier ones.
 #[derive(Default)]
@@ -81,7 +83,8 @@ pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, no
         Err(why) => return check(Verdict::Unknown, format!("shards.jsonl was not used: {why}")),
     };
     let mut comparison = ShardComparison::default();
-    let (mut end, mut while_prepared, mut while_in_transit) = (None, 0_u64, 0_u64);
+    let (mut end, mut has_faults) = (None, false);
+    let (mut while_prepared, mut while_in_transit) = (0_u64, 0_u64);
     for ShardRecord { time, what } in records {
         if let Some(text) = comparison.add(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
@@ -90,6 +93,7 @@ pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, no
         match what {
             ShardEvent::End { unfinished } => end = Some(unfinished),
             ShardEvent::Fault { prepared, in_transit, .. } => {
+                has_faults = true;
                 while_prepared += u64::from(*prepared > 0);
                 while_in_transit += u64::from(*in_transit);
             }
@@ -112,17 +116,29 @@ pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, no
                 count(handovers, "handover"),
                 count(elections, "later election"),
                 count(agreements, "equal digest"),
+                count(while_prepared, "fault") + " between prepare and commit",
             ];
             (Verdict::Valid, counts.join(" · "))
         }
     };
-    check(verdict, message)
+    let mut check = check(verdict, message);
+    check.warnings.extend((has_faults && while_prepared == 0).then(|| NOT_PREPARED.to_owned()));
+    check
         .fact("groups", groups.len())
         .fact("handovers", handovers)
         .fact("later_elections", elections)
         .fact("equal_digests", agreements)
         .fact("faults_while_prepared", while_prepared)
         .fact("faults_while_in_transit", while_in_transit)
+}
+
+/// Returns a warning about the parts of a run that never reach a shard.
+pub(in crate::verdicts) fn map_only_warning(plan: &Plan) -> Option<String> {
+    let faults = plan.faults.iter().map(String::as_str);
+    let faults = faults.filter(|class| matches!(*class, "snapshot" | "transfer"));
+    let parts: Vec<&str> = faults.chain(plan.relays.map(|_| "--relays")).collect();
+    (!parts.is_empty())
+        .then(|| format!("`{}` concerned only the group that keeps the map", parts.join("`, `")))
 }
 
 fn count(number: u64, noun: &str) -> String {
@@ -152,7 +168,7 @@ mod tests {
         let with = |last| judged(&[&apart[..], &[last, END]].concat());
         assert_eq!(
             with(holding(2, 1, 9, 7)),
-            "valid: 2 groups · 1 handover · 1 later election · 1 equal digest"
+            "valid: 2 groups · 1 handover · 1 later election · 1 equal digest · 0 faults between prepare and commit"
         );
         assert!(with(holding(1, 1, 9, 7)).starts_with("unknown: no two replicas"));
         assert!(
@@ -173,6 +189,15 @@ mod tests {
         assert!(judged(&[follower]).starts_with("invalid: n3 and n1 both led term 1 of group 2"));
         let other = ShardEvent::Map { node: NodeId(2), map: ShardMap::new(4, Vec::new(), None) };
         assert!(judged(&[other]).starts_with("invalid: n1 and n2 reported different maps"));
+    }
+
+    #[test]
+    fn faults_that_met_no_prepared_transaction_are_a_warning() {
+        let warnings = |prepared| {
+            let fault = ShardEvent::Fault { id: 1, prepared, in_transit: false };
+            shards(&Ok(timed([fault])), 3).warnings.len()
+        };
+        assert_eq!([warnings(0), warnings(1)], [1, 0]);
     }
 
     #[test]

@@ -60,6 +60,10 @@ impl Shards for ShardObserver {
         lock(&self.view).shard_of(node).cloned()
     }
 
+    fn keys(&self, group: u64) -> Option<u64> {
+        lock(&self.view).keys(group)
+    }
+
     fn split<'a>(
         &'a self,
         shard: &'a Shard,

@@ -7,7 +7,7 @@
 mod handovers;
 mod view;
 
-use super::observer::ClusterView;
+use super::ClusterView;
 use crate::deployment::Deployment;
 use crate::records::RunFolder;
 use crate::records::recorder::{JsonLines, Recorder};
@@ -35,7 +35,7 @@ const DIGEST_PERIOD: Duration = Duration::from_millis(500);
 const DIGEST_AGE_DIVISOR: u32 = 100;
 
 /// The shards of a running cluster.
-pub(super) struct ShardObserver {
+pub(in crate::engine) struct ShardObserver {
     deployment: Deployment,
     calls: ShardCalls,
     cluster: Arc<ClusterView>,
@@ -48,7 +48,7 @@ pub(super) struct ShardObserver {
 
 impl ShardObserver {
     /// Starts to poll the nodes, until [`Self::stop`]. Returns `None` if the system has no shards.
-    pub(super) fn start(
+    pub(in crate::engine) fn start(
         deployment: &Deployment,
         folder: &RunFolder,
         cluster: &Arc<ClusterView>,
@@ -57,7 +57,7 @@ impl ShardObserver {
     ) -> Result<Option<Arc<Self>>, Failure> {
         let Some(calls) = deployment.under_test().profile().shards else { return Ok(None) };
         let path = folder.shards();
-        let lines = JsonLines::start(super::start::create(&path)?, &ShardsHeader::CURRENT)
+        let lines = JsonLines::start(crate::engine::start::create(&path)?, &ShardsHeader::CURRENT)
             .map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
         let observer = Arc::new(Self {
             deployment: deployment.clone(),
@@ -76,46 +76,46 @@ impl ShardObserver {
     }
 
     /// Stops polling.
-    pub(super) fn stop(&self) {
+    pub(in crate::engine) fn stop(&self) {
         lock(&self.tasks).abort_all();
     }
 
     /// Returns the first write error, if any.
-    pub(super) fn failure(&self) -> Option<String> {
+    pub(in crate::engine) fn failure(&self) -> Option<String> {
         self.lines.failure()
     }
 
     /// Returns the leader of the shard that faults aim at, or `None` if they aim at the group that keeps the map.
-    pub(super) fn focused_leader(&self) -> Option<NodeId> {
+    pub(in crate::engine) fn focused_leader(&self) -> Option<NodeId> {
         lock(&self.view).focused_leader()
     }
 
     /// Returns how often a shard has changed its leader while faults aimed at it.
-    pub(super) fn leader_changes(&self) -> u64 {
+    pub(in crate::engine) fn leader_changes(&self) -> u64 {
         lock(&self.view).leader_changes()
     }
 
     /// Chooses the group that the next faults aim at.
-    pub(super) fn refocus(&self) {
+    pub(in crate::engine) fn refocus(&self) {
         lock(&self.view).refocus();
     }
 
     /// Records what the shards were doing when a fault began.
-    pub(super) fn note_fault(&self, id: u64) {
+    pub(in crate::engine) fn note_fault(&self, id: u64) {
         let view = lock(&self.view);
         let (prepared, in_transit) = (view.prepared(), view.map().in_transit.is_some());
         self.write(ShardEvent::Fault { id, prepared, in_transit });
     }
 
     /// Waits until every shard has a leader that its replicas follow.
-    pub(super) async fn await_leaders(&self) {
+    pub(in crate::engine) async fn await_leaders(&self) {
         while !lock(&self.view).has_leaders() {
             sleep(PERIOD / 3).await;
         }
     }
 
     /// Waits for at most `limit` until the shards are at rest, and records their last digests.
-    pub(super) async fn conclude(&self, limit: Duration) {
+    pub(in crate::engine) async fn conclude(&self, limit: Duration) {
         self.stop();
         let end = Instant::now() + limit;
         let unfinished = loop {

@@ -131,13 +131,19 @@ impl ShardView {
         self.activity.values_mut().for_each(|activity| *activity /= 4);
     }
 
-    /// Prefers a shard that the node leads, then one of which it has a replica, then the focus, then a busy one.
+    /// Returns the highest number of keys that a replica of the group reports.
+    pub(super) fn keys(&self, group: u64) -> Option<u64> {
+        self.replicas.get(&group)?.values().map(|replica| replica.keys).max()
+    }
+
+    /// Prefers a shard of the node, then one with keys, then one that the node leads, then the focus, then a busy one.
     pub(super) fn shard_of(&self, node: NodeId) -> Option<&Shard> {
         self.map.shards.iter().max_by_key(|shard| {
             let leads = self.leader(shard.group).is_some_and(|(leader, _)| leader == node);
             (
-                leads,
                 shard.nodes.contains(&node),
+                self.keys(shard.group) > Some(0),
+                leads,
                 self.focused() == Some(shard),
                 self.activity(shard),
             )
@@ -229,6 +235,8 @@ mod tests {
         assert_eq!(Vec::from_iter(leaders.keys().copied()), [None, Some(NodeId(2))]);
         assert!(leaders[&Some(NodeId(2))] > 60, "{leaders:?}");
         assert_eq!((view.prepared(), view.shard_of(NodeId(1)).unwrap().group), (500, 1));
+        answer(&mut view, 1, |replica| replica.keys = u64::from(!replica.leads));
+        assert_eq!(view.shard_of(NodeId(1)).unwrap().group, 2, "group 1 has no keys");
         view.focus = Some("m".to_owned());
         answer(&mut view, 1, |replica| replica.term = 3);
         answer(&mut view, 2, |replica| replica.term = 3);
