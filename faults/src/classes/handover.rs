@@ -35,7 +35,7 @@ pub(super) struct StartedHandover {
 pub(super) struct HandoverChoice<'a> {
     pub(super) shards: &'a dyn Shards,
     pub(super) source: Shard,
-    /// Running nodes for the new group, without the target of the fault. Empty if there are too few.
+    /// Running nodes for the new group, if possible without the target of the fault. Empty if there are too few.
     pub(super) nodes: Vec<NodeId>,
     pub(super) random: Random,
 }
@@ -46,15 +46,20 @@ pub(super) fn draft(random: &mut Random) -> Draft {
     Draft { target, shape: None, heal: None, duration, load: Load::Nodes(0), how: Value::Null }
 }
 
-pub(super) fn choose<'a>(context: &Context<'a>) -> Result<HandoverChoice<'a>, EnvironmentError> {
+pub(super) async fn choose<'a>(
+    context: &Context<'a>,
+) -> Result<HandoverChoice<'a>, EnvironmentError> {
     context.require_nodes()?;
     let failed = |why: &str| EnvironmentError(why.to_owned());
     let shards = context.environment.shards().ok_or_else(|| failed("there are no shards"))?;
     let source = shards.shard_of(context.nodes[0]).ok_or_else(|| failed("no map was seen"))?;
     let mut random = Random::new(context.entry.seed, HANDOVER_STREAM);
     let (mut nodes, dead) = (context.environment.nodes(), context.environment.dead_nodes());
-    nodes.retain(|node| *node != context.nodes[0] && !dead.contains(node));
+    nodes.retain(|node| !dead.contains(node));
     random.shuffle(&mut nodes);
+    // A new leader that is cut off would stall the handover until the heal, and no node would keep an old map.
+    let cut = context.wiring.cut_nodes().await;
+    nodes.sort_by_key(|node| (cut.contains(node), *node == context.nodes[0]));
     let nodes = nodes.get(..source.nodes.len()).unwrap_or_default().to_vec();
     Ok(HandoverChoice { shards, source, nodes, random })
 }

@@ -2,8 +2,9 @@
 
 use crate::environment::{AppliedPlan, Network};
 use crate::error::EnvironmentError;
-use crate::network::link::NetworkPlan;
-use std::collections::BTreeMap;
+use crate::network::link::{LinkMode, NetworkPlan};
+use history::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The network plans of all active faults. Each fault adds its own plan and later removes it. The network always
 /// follows the combination of the current plans.
@@ -38,6 +39,13 @@ impl ActivePlans {
         let mut plans = self.0.lock().await;
         plans.remove(&id);
         network.apply(combined(&plans)).await
+    }
+
+    /// Returns the nodes at both ends of all held links.
+    pub(crate) async fn cut_nodes(&self) -> BTreeSet<NodeId> {
+        let rules = combined(&*self.0.lock().await).rules;
+        let held = rules.into_iter().filter(|(_, rule)| rule.mode == LinkMode::Hold);
+        held.flat_map(|(link, _)| [link.from, link.to]).collect()
     }
 }
 

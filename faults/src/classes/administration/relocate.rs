@@ -62,7 +62,7 @@ impl Fault for Move {
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
-            let HandoverChoice { shards, source, nodes, .. } = handover::choose(context)?;
+            let HandoverChoice { shards, source, nodes, .. } = handover::choose(context).await?;
             let before = shards.map();
             let group = shards.relocate(&source, &nodes).await?;
             Ok(json!(StartedHandover { before, group }))

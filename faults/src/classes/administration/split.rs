@@ -62,7 +62,8 @@ impl Fault for Split {
 
     fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
         Box::pin(async move {
-            let HandoverChoice { shards, source, nodes, mut random } = handover::choose(context)?;
+            let HandoverChoice { shards, source, nodes, mut random } =
+                handover::choose(context).await?;
             let before = shards.map();
             let group = shards.split(&source, &nodes, random.draw()).await?;
             Ok(json!(StartedHandover { before, group }))

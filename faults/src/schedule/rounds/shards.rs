@@ -108,12 +108,11 @@ static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "split-with-old-map",
-        about: "nodes miss the new maps, and go on asking the groups that have given keys away",
+        about: "a node misses the new maps, and goes on asking the groups that have given keys away",
         start: Start::End,
         steps: &[
-            with(FROM_MAP, divide(Isolate, Follower, NOW, (5000, 5000))),
-            with(FROM_MAP, divide(Isolate, Follower, NOW, (5000, 5000))),
-            step("split", Leader, After(5, 5), BRIEF),
+            with(FROM_MAP, divide(Isolate, Follower, NOW, (7000, 7000))),
+            step("split", Leader, After(20, 20), BRIEF),
             step("split", Follower, After(1200, 1200), BRIEF),
         ],
     },
@@ -123,7 +122,7 @@ static RECIPES: &[Recipe] = &[
         start: Start::End,
         steps: &[
             with(FROM_MAP, divide(Isolate, Follower, NOW, (2200, 2200))),
-            step("move", Leader, After(5, 5), BRIEF),
+            step("move", Leader, After(20, 20), BRIEF),
         ],
     },
     Recipe {

@@ -28,6 +28,9 @@ const DAMAGE_STREAM: u64 = 1;
 pub(super) enum Reach {
     /// In files that the node no longer writes to, and not near their ends. There, damage looks like a torn write.
     AtRest,
+    /// Like `AtRest`, for a node with a second log. The files whose names begin with this prefix belong to that log, and
+    /// each log has live files of its own.
+    AtRestBeside(&'static str),
     /// In any file, at any byte.
     Anywhere,
 }
@@ -139,6 +142,17 @@ fn candidates(folder: &Path, reach: Reach, random: &mut Random) -> Result<Vec<Pa
     let mut files: Vec<_> = files.map(|(path, file)| (file.modified().ok(), path)).collect();
     files.sort();
     let mut older: Vec<PathBuf> = files.into_iter().map(|(_, path)| path).collect();
+    if let Reach::AtRestBeside(prefix) = reach {
+        let is_second = |path: &PathBuf| {
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix))
+        };
+        let mut logs =
+            <[Vec<PathBuf>; 2]>::from(older.into_iter().partition::<Vec<_>, _>(is_second));
+        logs.iter_mut().for_each(|log| log.truncate(log.len().saturating_sub(LIVE_FILES)));
+        let mut older = logs.concat();
+        random.shuffle(&mut older);
+        return Ok(older);
+    }
     let mut live = older.split_off(older.len().saturating_sub(LIVE_FILES));
     random.shuffle(&mut older);
     if reach == Reach::AtRest {
@@ -151,7 +165,7 @@ fn candidates(folder: &Path, reach: Reach, random: &mut Random) -> Result<Vec<Pa
 fn choose_offset(content: &[u8], reach: Reach, random: &mut Random) -> Option<usize> {
     let extent = content.iter().rposition(|byte| *byte != 0)? + 1;
     let (end, block) = match reach {
-        Reach::AtRest => (extent - MARGIN_BYTES.min(extent / 2), 1),
+        Reach::AtRest | Reach::AtRestBeside(_) => (extent - MARGIN_BYTES.min(extent / 2), 1),
         Reach::Anywhere => (extent, BLOCK_BYTES),
     };
     let blocks = content[..end].chunks(block).enumerate();
@@ -198,6 +212,21 @@ mod tests {
             offsets.insert(flipped.offset);
         }
         assert_eq!(offsets, BTreeSet::from([0, 1, 2, 3]));
+    }
+
+    #[test]
+    fn a_busy_log_does_not_make_the_live_files_of_an_idle_one_look_old() {
+        let folder = tempfile::tempdir().unwrap();
+        for (second, name) in (0..).zip(["a1", "a2", "a3", "a4", "b1", "b2", "b3", "b4"]) {
+            let path = folder.path().join(name);
+            fs::write(&path, [1; 8]).unwrap();
+            let time = std::time::UNIX_EPOCH + std::time::Duration::from_secs(second);
+            File::open(path).unwrap().set_modified(time).unwrap();
+        }
+        let chosen = |seed| {
+            Place::choose(folder.path(), Reach::AtRestBeside("b"), seed).unwrap().unwrap().name
+        };
+        assert_eq!(Vec::from_iter((0..30).map(chosen).collect::<BTreeSet<_>>()), ["a1", "b1"]);
     }
 
     #[test]

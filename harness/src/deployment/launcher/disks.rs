@@ -76,7 +76,8 @@ impl DiskSet {
 
     /// Lets damage hit any byte, if the system claims to survive that.
     fn for_claims(self, claims: &FaultProfile) -> Self {
-        let reach = if claims.survives_damage_anywhere { Reach::Anywhere } else { Reach::AtRest };
+        let at_rest = claims.second_log.map_or(Reach::AtRest, Reach::AtRestBeside);
+        let reach = if claims.survives_damage_anywhere { Reach::Anywhere } else { at_rest };
         Self { reach, ..self }
     }
 

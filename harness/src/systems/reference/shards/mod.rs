@@ -61,6 +61,7 @@ fn profile() -> Profile {
     let (heartbeat, election) = (Duration::from_millis(30), Duration::from_millis(90));
     profile.nodes.fastest_timing = Some(Timing { heartbeat, election });
     profile.clients.has_leases = false;
+    profile.faults.second_log = Some("shards-");
     profile.faults.impossible.push(("restore", "a cluster with shards refuses backups"));
     profile.shards = Some(ShardCalls {
         reader: calls::reader,
