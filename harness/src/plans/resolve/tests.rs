@@ -434,7 +434,7 @@ fn what_cannot_work_with_shards_or_relays_is_refused_with_the_reason() {
     for (words, reason) in [
         ("--shards 0", "`--shards 0` is out of range: 1 to 256"),
         ("--relays 4 --nodes 5", "`--relays 4` is out of range: 1 to 3"),
-        ("--relays 1 --nodes 2", "needs at least 3 nodes"),
+        ("--relays 1 --nodes 2 --faults none", "needs at least 3 nodes"),
         ("--shards 4 --keys 0", "`--keys 0` is out of range"),
         ("--shards 4 --workload lock", "refuses leases and locks"),
         ("--shards 4 --workload watch", "refuses watches"),
