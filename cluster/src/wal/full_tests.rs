@@ -69,6 +69,10 @@ fn a_disk_is_full_before_the_segment_is() {
         ticket += 1;
         append(&wal, batch(ticket, vec![entry(ticket, 1, "0123456789")]));
         assert!(ticket < 60, "nobody has noticed");
+        if ticket >= 50 {
+            // The thread that prepares the next segment may not have run yet.
+            sleep(Duration::from_millis(500));
+        }
     }
     for _ in 0..10 {
         ticket += 1;

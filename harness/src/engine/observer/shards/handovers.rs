@@ -24,7 +24,13 @@ impl ShardObserver {
         let members = nodes.iter().map(|node| self.deployment.member(*node)).collect();
         let mut request = HandoverRequest { is_split, key, members };
         let end = Instant::now() + START_LIMIT;
+        let (before, mut doubt) = (self.map(), None);
         loop {
+            // A leader that was deposed cannot say whether its request took effect, but the map shows it.
+            let started = doubt.as_ref().and_then(|_| new_group(&before, &self.map(), &request));
+            if let Some(group) = started {
+                return Ok(group);
+            }
             let answer = match self.map_leader().and_then(|node| self.deployment.address(node)) {
                 Some(address) => (self.calls.hand_over)(address, request.clone(), CALL_LIMIT).await,
                 None => Err(HandoverError::Busy("no node leads".to_owned())),
@@ -36,15 +42,34 @@ impl ShardObserver {
                     request.members.clear();
                 }
                 Err(HandoverError::Busy(_)) if Instant::now() < end => sleep(PERIOD / 3).await,
-                Err(HandoverError::Busy(why) | HandoverError::Refused(why)) => {
+                Err(HandoverError::Unknown(why)) if Instant::now() < end => {
+                    doubt = Some(why);
+                    sleep(PERIOD).await;
+                }
+                Err(HandoverError::Busy(why) | HandoverError::Refused(why)) if doubt.is_none() => {
                     return Err(EnvironmentError(format!("the handover was refused: {why}")));
                 }
-                Err(HandoverError::Unknown(why)) => {
+                Err(
+                    HandoverError::Busy(why)
+                    | HandoverError::Refused(why)
+                    | HandoverError::Unknown(why),
+                ) => {
+                    let why = doubt.unwrap_or(why);
                     return Err(EnvironmentError(format!("the handover may have started: {why}")));
                 }
             }
         }
     }
+}
+
+/// Returns the group to which the keys of a request have been handed since the map was `before`.
+fn new_group(before: &ShardMap, now: &ShardMap, request: &HandoverRequest) -> Option<u64> {
+    let newest = before.shards.iter().chain(&before.in_transit).map(|shard| shard.group).max();
+    let start = if request.is_split { &request.key } else { &before.shard_at(&request.key)?.start };
+    let mut groups = now.shards.iter().chain(&now.in_transit);
+    groups
+        .find(|shard| Some(shard.group) > newest && shard.start == *start)
+        .map(|shard| shard.group)
 }
 
 impl Shards for ShardObserver {
@@ -86,5 +111,27 @@ impl Shards for ShardObserver {
         nodes: &'a [NodeId],
     ) -> BoxFuture<'a, Result<u64, EnvironmentError>> {
         Box::pin(self.hand_over(false, shard.start.clone(), nodes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_handover_without_an_answer_is_recognized_by_its_keys() {
+        let shard = |group, start, end| Shard::new(group, start, end, vec![NodeId(1)]);
+        let shards = vec![shard(1, "", "m"), shard(2, "m", "")];
+        let before = ShardMap::new(1, shards.clone(), None);
+        let now = ShardMap::new(2, shards, Some(shard(3, "t", "")));
+        let request = |is_split, key: &str| HandoverRequest {
+            is_split,
+            key: key.to_owned(),
+            members: Vec::new(),
+        };
+        assert_eq!(new_group(&before, &now, &request(true, "t")), Some(3));
+        assert_eq!(new_group(&now, &now, &request(true, "t")), None);
+        assert_eq!(new_group(&before, &now, &request(false, "t")), None);
+        assert_eq!(new_group(&before, &before, &request(false, "m")), None);
     }
 }
