@@ -100,9 +100,10 @@ pub(crate) enum CallError {
 
 /// Reads the view of the node at `address`.
 pub(crate) async fn view(address: SocketAddr, limit: Duration) -> Result<NodeView, String> {
-    let mut client = MembersClient::new(channel::lazy(address, limit));
+    let channel = channel::lazy(address, limit);
+    let mut client = MembersClient::new(channel.clone());
     let response = call(limit, client.list(ListMembersRequest {})).await?;
-    let shards = super::shards::calls::list(address, limit).await?;
+    let shards = super::shards::calls::list_over(channel, false, limit).await?;
     let shards = shards.map(|listed| listed.shards.len().max(1));
     Ok(NodeView { shards, ..node_view(response, address.ip()) })
 }

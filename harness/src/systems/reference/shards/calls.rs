@@ -29,7 +29,8 @@ pub(crate) async fn list(
     list_over(channel::lazy(address, limit), false, limit).await
 }
 
-async fn list_over(
+/// Like [`list`], over an existing connection.
+pub(in crate::systems::reference) async fn list_over(
     channel: Channel,
     digests: bool,
     limit: Duration,
