@@ -28,6 +28,9 @@ pub(super) struct Coordinator {
 
 impl Coordinator {
     pub(super) fn new(id: TransactionId, session: SessionTag, transaction: Transaction) -> Self {
+        // A read may be aborted while its commit is on the way. The answer of that commit was not
+        // protected by locks, so it must not be stored for a retry.
+        let session = if transaction.is_read() { SessionTag::default() } else { session };
         Coordinator::of_part(id, session, Part::whole(transaction))
     }
 

@@ -92,6 +92,15 @@ fn a_value_or_a_result_that_is_too_large_aborts_in_all_shards() {
 }
 
 #[test]
+fn the_answer_to_a_read_is_never_stored() {
+    let mut groups = Groups::new();
+    for _ in 0..2 {
+        let response = groups.run(7, 1, transaction([read("a"), read("z")]));
+        assert!(matches!(response, Response::Executed(Some(_))), "{response:?}");
+    }
+}
+
+#[test]
 fn a_session_that_was_evicted_is_not_mistaken_for_a_new_one() {
     let mut groups = Groups::new();
     let mut run = |session, sequence| {
