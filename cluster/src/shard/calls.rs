@@ -203,7 +203,7 @@ impl Calls {
         }
     }
 
-    /// Ends the tasks whose deadline comes before the next tick, and retries those that are due.
+    /// Ends the tasks that would expire before the next tick, and retries the tasks that are due.
     pub(super) fn tick(&mut self, context: &mut Context) {
         let next_tick = context.now + context.settings.tick();
         let expired = self.tasks.iter().filter(|(_, task)| task.deadline < next_tick);

@@ -220,7 +220,7 @@ impl Vote {
         Vote { holds: true, revision: 0, results: [Some(BTreeMap::new()), Some(BTreeMap::new())] }
     }
 
-    /// Adds the vote of `part`, whose keys follow those of the earlier parts.
+    /// Adds the vote of `part`. Parts must be added in the order of their keys.
     pub(super) fn join(&mut self, vote: Vote, part: &Part) {
         self.holds &= vote.holds;
         self.revision = self.revision.max(vote.revision);

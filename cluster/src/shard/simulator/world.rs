@@ -73,7 +73,7 @@ pub(super) struct World {
     pub(super) voters: Voters,
     /// The nodes that believe that they lead the ordinary group. The map spreads from the first.
     pub(super) directors: Vec<NodeId>,
-    /// The nodes whose replica of the ordinary group lags, so that they learn no new map.
+    /// The nodes that lag in the ordinary group, and therefore learn no new map.
     pub(super) lagging: BTreeSet<NodeId>,
     pub(super) counts: BTreeMap<&'static str, u64>,
     /// How often a bug was reached, and triggered.
