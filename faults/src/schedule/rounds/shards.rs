@@ -118,11 +118,12 @@ static RECIPES: &[Recipe] = &[
     },
     Recipe {
         name: "move-with-old-map",
-        about: "a node misses the new map, and goes on asking a group that has moved",
+        about: "a node misses the new maps, and goes on asking the groups that have moved",
         start: Start::End,
         steps: &[
-            with(FROM_MAP, divide(Isolate, Follower, NOW, (2200, 2200))),
+            with(FROM_MAP, divide(Isolate, Follower, NOW, (5500, 5500))),
             step("move", Leader, After(20, 20), BRIEF),
+            step("move", Follower, After(1500, 1500), BRIEF),
         ],
     },
     Recipe {
