@@ -76,7 +76,7 @@ pub(super) async fn execute(
     args: ShardsArgs,
 ) -> Result<Exit, Failure> {
     endpoints.require_reference("shards")?;
-    let listings = Listings::read(endpoints).await?;
+    let listings = Listings::await_map(endpoints).await?;
     let (is_split, args) = match args.command.unwrap_or(ShardsCommand::List) {
         ShardsCommand::List => return listings.print(printer),
         ShardsCommand::Split(args) => (true, args),
@@ -148,6 +148,19 @@ async fn start(
 }
 
 impl Listings {
+    /// Reads the listings. A cluster that has just been founded gets the time of one operation to agree on its map.
+    async fn await_map(endpoints: &Endpoints) -> Result<Self, Failure> {
+        let deadline = Instant::now() + endpoints.timeout;
+        loop {
+            match Self::read(endpoints).await {
+                Err(failure) if failure.exit != Exit::Usage && Instant::now() < deadline => {
+                    sleep(POLL).await
+                }
+                read => return read,
+            }
+        }
+    }
+
     async fn read(endpoints: &Endpoints) -> Result<Self, Failure> {
         let (survey, limit) = (Survey::take(endpoints).await, endpoints.attempt());
         let addresses = survey.views.iter().map(|(address, _): &(SocketAddr, _)| *address);
