@@ -9,6 +9,7 @@
 pub use crate::released::namespace::*;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
+use nix::libc;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::Mode;
@@ -48,6 +49,15 @@ impl IdMaps {
         mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)
     }
 
+    /// Lets this process, and every program that it starts, create and enter namespaces and mount disks. Unless it may do
+    /// so already, it enters a user namespace for that, so it must have only one thread. It gains no rights outside.
+    ///
+    /// # Errors
+    /// If the kernel does not allow it.
+    pub fn gain_capabilities(&self) -> nix::Result<()> {
+        if self.unshare(CloneFlags::CLONE_NEWUTS)? { keep_capabilities() } else { Ok(()) }
+    }
+
     /// Moves the calling thread into new namespaces of these kinds. If the thread lacks the permission, it also enters
     /// a new user namespace, which grants the permission. Returns whether the thread entered a user namespace. Makes
     /// only system calls, so it can be used between fork and exec.
@@ -69,6 +79,38 @@ impl Default for IdMaps {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Makes the capabilities that namespaces and mounts need survive `exec`, which otherwise takes them from all but root.
+/// Makes only system calls.
+///
+/// # Errors
+/// If this process lacks them.
+pub fn keep_capabilities() -> nix::Result<()> {
+    // From `linux/capability.h`: CAP_NET_ADMIN, CAP_NET_RAW, CAP_SYS_PTRACE (for `/proc/PID/fd`) and CAP_SYS_ADMIN.
+    const KEPT: [libc::c_ulong; 4] = [12, 13, 19, 21];
+    const VERSION: u32 = 0x2008_0522;
+    // Each set has 32 capabilities in three words: the effective, the permitted and the inheritable ones.
+    let (mut header, mut sets) = ([VERSION, 0], [[0_u32; 3]; 2]);
+    // SAFETY: the arrays have the layout that this version of the calls reads and writes.
+    unsafe {
+        Errno::result(libc::syscall(libc::SYS_capget, header.as_mut_ptr(), sets.as_mut_ptr()))?;
+        sets[0][2] = KEPT.iter().map(|number| 1 << number).sum();
+        Errno::result(libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr()))?;
+    }
+    KEPT.into_iter().try_for_each(|number| set_ambient(libc::PR_CAP_AMBIENT_RAISE, number))
+}
+
+/// Undoes [`keep_capabilities`]. Makes only system calls.
+pub(crate) fn forget_capabilities() -> nix::Result<()> {
+    set_ambient(libc::PR_CAP_AMBIENT_CLEAR_ALL, 0)
+}
+
+fn set_ambient(action: libc::c_int, capability: libc::c_ulong) -> nix::Result<()> {
+    let (action, unused) = (action as libc::c_ulong, 0 as libc::c_ulong);
+    // SAFETY: all arguments are plain numbers.
+    Errno::result(unsafe { libc::prctl(libc::PR_CAP_AMBIENT, action, capability, unused, unused) })
+        .map(drop)
 }
 
 pub(crate) fn set(file: &str, text: &str) -> nix::Result<()> {

@@ -23,7 +23,7 @@ mod names;
 mod netlink;
 mod rights;
 
-use crate::disk::namespace::IdMaps;
+use crate::disk::namespace::{IdMaps, forget_capabilities};
 pub use crate::released::netns::*;
 use history::NodeId;
 use holder::{Holder, Resource};
@@ -321,7 +321,8 @@ impl NamespaceHandle {
         }
         setns(self.net.as_ref(), CloneFlags::CLONE_NEWNET)?;
         self.names.iter().for_each(|names| names.adopt());
-        Ok(())
+        // The program must not be able to leave the namespace, or to change its devices.
+        forget_capabilities()
     }
 
     /// Returns the descriptors of the user namespace (if there is one) and of the network namespace, in the order in

@@ -155,6 +155,42 @@ fn without_fuse_the_run_is_refused_with_a_hint() {
     assert!(left.stderr.contains("/dev/fuse"), "{left:?}");
 }
 
+/// Root gives an ordinary user a `/dev/fuse` that it may open, in a mount namespace of this test.
+#[test]
+fn an_ordinary_user_gets_disk_faults() {
+    use nix::sys::stat::{Mode, SFlag, makedev, mknod};
+    use std::os::unix::{fs::PermissionsExt, process::CommandExt};
+    if !there_are_disks() || !nix::unistd::geteuid().is_root() {
+        return;
+    }
+    let run = std::thread::spawn(|| {
+        IdMaps::new().enter().unwrap();
+        let (place, none) = (Place::new(), None::<&str>);
+        let (here, open) = (place.directory.path(), std::fs::Permissions::from_mode(0o777));
+        mount(Some("tmpfs"), here, Some("tmpfs"), MsFlags::empty(), Some("mode=777")).unwrap();
+        mknod(&here.join("fuse"), SFlag::S_IFCHR, Mode::empty(), makedev(10, 229)).unwrap();
+        std::fs::set_permissions(here.join("fuse"), open).unwrap();
+        mount(Some(&here.join("fuse")), "/dev/fuse", none, MsFlags::MS_BIND, none).unwrap();
+        // Another process copies, because a thread that forks meanwhile would keep the file open for writing.
+        Command::new("cp").arg(env!("CARGO_BIN_EXE_harness")).arg(here).status().unwrap();
+        place.file(
+            "schedule.json",
+            schedule(&[entry(1, "disk-slow", 200, "all", json!({"ms": 5}))]),
+        );
+        let mut command = Command::new(here.join("harness"));
+        command.args("run --nodes 3 --rate 50 --time 2s --schedule schedule.json".split(' '));
+        let left = command.current_dir(here).uid(65_534).gid(65_534).output().unwrap();
+        nix::mount::umount2(here, nix::mount::MntFlags::MNT_DETACH).unwrap();
+        crate::command::Left::of(left)
+    });
+    let left = run.join().unwrap();
+    if left.code == 254 && left.stderr.contains("FUSE cannot be mounted here") {
+        return writeln!(std::io::stderr().lock(), "skipped: only root has user namespaces here")
+            .unwrap();
+    }
+    assert!(matches!(left.code, 0 | 2), "{left:?}");
+}
+
 /// The two stores differ only in one call, and both get a power loss of all nodes.
 #[test]
 fn a_durable_store_is_accused_only_if_it_does_not_sync() {

@@ -119,6 +119,8 @@ pub(super) fn start_disks(socket: &OwnedFd) -> Result<i32, String> {
     command.arg0(own_name()).arg("disk").arg(format!("--socket-fd={fd}"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let prepare = move || {
+        // Without root, the right to mount would end with the exec. If it cannot be kept, the first mount says so.
+        let _ = faults::disk::namespace::keep_capabilities();
         die_with_supervisor(supervisor)?;
         // SAFETY: a plain system call on an open descriptor: the caller keeps it until the spawn
         // has returned.
