@@ -10,7 +10,7 @@ use h2::client::SendRequest;
 use h2::{Ping, client, server};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -33,9 +33,14 @@ const MAX_RESETS: usize = 4096;
 type CallerConnection = server::Connection<TcpStream, Bytes>;
 type TargetConnection = client::Connection<TcpStream, Bytes>;
 
+async fn dial(relay: &RelayLink) -> std::io::Result<TcpStream> {
+    let Some(namespace) = &relay.namespace else { return TcpStream::connect(relay.upstream).await };
+    TcpSocket::from_std_stream(namespace.stream_socket()?.into()).connect(relay.upstream).await
+}
+
 /// Relays one connection until either side closes it.
 pub(super) async fn relay_connection(relay: Arc<RelayLink>, down: TcpStream) {
-    let connecting = timeout(CONNECT_LIMIT, TcpStream::connect(relay.upstream)).await;
+    let connecting = timeout(CONNECT_LIMIT, dial(&relay)).await;
     let Ok(Ok(up)) = connecting else { return };
     let prompt = down.set_nodelay(true).and_then(|()| up.set_nodelay(true));
     let Ok(Ok(Some((sender, up, down)))) = timeout(HANDSHAKE_LIMIT, handshake(up, down)).await

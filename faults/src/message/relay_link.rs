@@ -5,6 +5,7 @@
 
 use super::active::{ActiveRule, ActiveRules};
 use super::http2;
+use crate::netns::NodeNamespace;
 use crate::network::link::Link;
 use crate::random::Random;
 use bytes::Bytes;
@@ -39,6 +40,8 @@ pub(super) struct RelayLink {
     pub(super) link: Link,
     /// The address that the relay connects to.
     pub(super) upstream: SocketAddr,
+    /// The network of that address, unless it is that of this process.
+    pub(super) namespace: Option<Arc<NodeNamespace>>,
     pub(super) rules: Arc<ActiveRules>,
     requests: AtomicU64,
     replies: AtomicU64,
@@ -71,6 +74,7 @@ impl RelayLink {
         Self {
             link,
             upstream,
+            namespace: None,
             rules,
             requests: AtomicU64::new(1),
             replies: AtomicU64::new(1),

@@ -6,9 +6,11 @@ use super::connection;
 use super::relay_link::RelayLink;
 use super::rule::{MessageCounts, MessageRule};
 use crate::join::join_thread;
+use crate::netns::{Namespaces, NodeNamespace, address};
 use crate::network::link::Link;
+use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -41,13 +43,36 @@ impl Relays {
     /// # Errors
     /// If a port cannot be opened or the thread cannot be started.
     pub fn start(upstreams: &BTreeMap<Link, SocketAddr>) -> std::io::Result<Self> {
+        Self::open(upstreams, None, || TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
+    }
+
+    /// Like [`start`](Self::start), with the ports and the upstreams on a `host` of a packet network.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start), or if the namespaces are gone.
+    pub fn start_on(
+        upstreams: &BTreeMap<Link, SocketAddr>,
+        namespaces: &Namespaces,
+        host: NodeId,
+    ) -> std::io::Result<Self> {
+        let listen = || namespaces.listen(host, SocketAddrV4::new(address(host), 0));
+        Self::open(upstreams, namespaces.namespace(host), listen)
+    }
+
+    fn open(
+        upstreams: &BTreeMap<Link, SocketAddr>,
+        namespace: Option<&Arc<NodeNamespace>>,
+        listen: impl Fn() -> std::io::Result<TcpListener>,
+    ) -> std::io::Result<Self> {
         let rules = Arc::new(ActiveRules::default());
         let (mut addresses, mut ports) = (BTreeMap::new(), Vec::new());
         for (&link, &upstream) in upstreams {
-            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+            let port = listen()?;
             port.set_nonblocking(true)?;
             addresses.insert(link, port.local_addr()?);
-            ports.push((Arc::new(RelayLink::new(link, upstream, Arc::clone(&rules))), port));
+            let mut relay = RelayLink::new(link, upstream, Arc::clone(&rules));
+            relay.namespace = namespace.cloned();
+            ports.push((Arc::new(relay), port));
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();

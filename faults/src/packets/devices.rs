@@ -7,6 +7,7 @@
 use super::DEVICE_NAME;
 use super::ethernet::{Devices, mac_of};
 use super::frame::Mac;
+use super::parts::trunk;
 use super::socket::{PacketSocket, SLOT_BYTES};
 use super::table::{Port, Table};
 use crate::netns::{Device, LOOPBACK, NamespaceError, NamespaceHandle, Namespaces, address};
@@ -29,13 +30,14 @@ const FIRST_UPLINK: u32 = 100_000;
 /// Connects every host that has a namespace, and gives it its addresses.
 pub(super) fn connect(namespaces: &Namespaces, table: &Table) -> Result<(), NamespaceError> {
     let (switch, inside) = (namespaces.netlink(SWITCH)?, handle(namespaces, SWITCH)?);
+    let mtu = if table.spread.is_some() { trunk::MTU } else { MTU };
     let own = table.interfaces.values().filter(|one| matches!(one.port, Port::Host(_)));
     for host in BTreeSet::from_iter(own.map(|one| one.host)) {
         let (own, far, port) =
             (namespaces.netlink(host)?, handle(namespaces, host)?, Port::Host(host));
         let [inside, far] = [&inside, &far].map(|handle| handle.descriptors().1);
-        let near = Device { index: index(port), name: &name(port), mtu: MTU, namespace: inside };
-        let far = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu: MTU, namespace: far };
+        let near = Device { index: index(port), name: &name(port), mtu, namespace: inside };
+        let far = Device { index: HOST_DEVICE, name: DEVICE_NAME, mtu, namespace: far };
         let add_addresses = |()| {
             (table.behind(port))
                 .try_for_each(|(at, subnet)| own.add_address(HOST_DEVICE, at, subnet.prefix))
@@ -65,11 +67,13 @@ pub(super) fn port(device: u32) -> Option<Port> {
     Some(Port::Host(NodeId(device.checked_sub(FIRST_HOST)?.try_into().ok()?)))
 }
 
-/// Returns the index of a port's device in the namespace of the switch.
+/// Returns the index of a port's device in the namespace of the switch. The trunk is no device, and gets an index that
+/// none has.
 pub(super) fn index(port: Port) -> u32 {
     match port {
         Port::Host(host) => FIRST_HOST + u32::from(host.0),
         Port::Uplink(number) => FIRST_UPLINK + number as u32,
+        Port::Trunk(_) => 0,
     }
 }
 

@@ -3,12 +3,12 @@
 use super::lane::{Parcel, QUEUE_LIMIT_BYTES};
 use crate::network::link::Link;
 use crate::random::Random;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// What happens to the packets that chance picks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Disturbance {
     /// The packet never arrives.
@@ -20,7 +20,7 @@ pub enum Disturbance {
 }
 
 /// What a disturbance did on one link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PacketCounts {
     /// The packets that were sent over the link.

@@ -1,5 +1,5 @@
 //! Connects the switch, which knows only IP addresses, to its devices: says who has sent a frame, and finds the hardware
-//! address of its receiver. Does no I/O and reads no clock.
+//! address of its receiver. Reads no clock. Frames for other machines go to the trunk.
 //!
 //! Our own hosts have a device each, a fixed hardware address, and no ARP. Containers share an uplink and use ARP:
 //!
@@ -9,6 +9,7 @@
 //!   restarted containers, and a container that stops answering is gone. The switch therefore needs no events of the engine.
 
 use super::frame::{self, Arp, Mac};
+use super::parts::trunk::{Label, Trunk};
 use super::switch::{Ports, Sent};
 use super::table::{Port, Table};
 use crate::netns::address;
@@ -53,6 +54,7 @@ struct Neighbour {
 #[derive(Debug)]
 pub(super) struct Ethernet<D> {
     pub(super) devices: D,
+    pub(super) trunk: Option<Trunk>,
     table: Arc<Table>,
     containers: BTreeMap<Ipv4Addr, Neighbour>,
     next_round: Instant,
@@ -65,7 +67,7 @@ impl<D: Devices> Ethernet<D> {
             .filter(|(_, one)| matches!(one.port, Port::Uplink(_)))
             .map(|(address, one)| (*address, unknown(one.port)))
             .collect();
-        Self { devices, table, containers, next_round: now }
+        Self { devices, trunk: None, table, containers, next_round: now }
     }
 
     /// Takes a frame that has arrived on a port. Returns the address of its sender, if the switch should carry it.
@@ -127,11 +129,19 @@ impl<D: Devices> Ports for Ethernet<D> {
         let mac = match port {
             Port::Host(host) => Some(mac_of(address(host))),
             Port::Uplink(_) => self.containers.get(&to).and_then(|one| one.mac),
+            Port::Trunk(part) => return self.send_to_part(part, Label::Deliver { to }, frame),
         };
         match mac.map(|mac| self.devices.send(port, mac, frame)) {
             Some(true) => Sent::Delivered,
             Some(false) => Sent::NoRoom,
             None => Sent::NoReceiver,
+        }
+    }
+
+    fn send_to_part(&mut self, part: u16, label: Label, frame: &[u8]) -> Sent {
+        match self.trunk.as_mut().map(|trunk| trunk.send(part, label, frame)) {
+            Some(true) => Sent::Delivered,
+            Some(false) | None => Sent::NoRoom,
         }
     }
 }

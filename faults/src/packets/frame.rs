@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 /// The size of the virtio header.
 pub(super) const VIRTIO_BYTES: usize = 10;
 /// Where the IP header begins.
-const IP_START: usize = VIRTIO_BYTES + 14;
+pub(super) const IP_START: usize = VIRTIO_BYTES + 14;
 const IPV4: [u8; 2] = [0x08, 0x00];
 const ARP: [u8; 2] = [0x08, 0x06];
 /// How an ARP packet for IPv4 over Ethernet begins. The next byte is its operation.

@@ -9,7 +9,8 @@
 //!  clients  eth0 ──┘
 //! ```
 //!
-//! Nodes may also be containers, which [`Uplinks`] connect to the same switch.
+//! Nodes may also be containers, which [`Uplinks`] connect to the same switch. Or they run on other machines, each of
+//! which has a switch of its own; `parts` explains that.
 //!
 //! Read `switch` first: it decides what happens to a packet. `table` says who has which address, `lane` holds and delays
 //! packets, `disturbance` loses, repeats and reorders them, and `connections` tracks TCP. `ethernet` finds hardware
@@ -33,6 +34,7 @@ mod disturbance;
 mod ethernet;
 mod frame;
 mod lane;
+mod parts;
 mod socket;
 mod switch;
 mod table;
@@ -43,6 +45,7 @@ mod traffic;
 pub use capture::{CAPTURE_LIMIT_BYTES, CaptureTotals};
 pub use containers::{Container, Uplinks, add_uplinks};
 pub use disturbance::{Disturbance, PacketCounts, Packets};
+pub use parts::{Layout, MAIN_PART, OtherParts, PartReply, PartRequest, Reception};
 pub use table::Subnet;
 pub use traffic::{Bucket, LinkTraffic};
 
@@ -55,7 +58,9 @@ use devices::SWITCH;
 use ethernet::Ethernet;
 use history::NodeId;
 use nix::poll::{PollFd, PollFlags, ppoll};
-use serde::Serialize;
+use parts::Request;
+use parts::trunk::{DATAGRAM_BYTES, Trunk};
+use serde::{Deserialize, Serialize};
 use socket::{PacketSocket, Ring};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -70,7 +75,7 @@ use table::Table;
 
 /// The host on which clients run. Its address is `10.77.255.1`, unless the nodes are containers.
 pub const CLIENTS: NodeId = NodeId(0xff01);
-/// The host from which containers are observed. No fault acts on its packets.
+/// The host from which containers and nodes on other machines are observed. No fault acts on its packets.
 pub const PROBES: NodeId = NodeId(0xff03);
 /// The name of the device that connects a host to the switch.
 pub const DEVICE_NAME: &str = "eth0";
@@ -115,7 +120,7 @@ fn numbered_hosts(nodes: &[NodeId]) -> Result<(Namespaces, Table), NamespaceErro
 }
 
 /// What the network has done since its start.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PacketTotals {
     /// The packets that were handed to their receivers.
@@ -132,6 +137,24 @@ pub struct PacketTotals {
     pub outside: BTreeSet<SocketAddrV4>,
 }
 
+impl PacketTotals {
+    fn and(self, other: Self) -> Self {
+        Self {
+            delivered: self.delivered + other.delivered,
+            held: self.held + other.held,
+            overflowed: self.overflowed + other.overflowed,
+            turned_back: self.turned_back + other.turned_back,
+            no_receiver: self.no_receiver + other.no_receiver,
+            outside: self
+                .outside
+                .union(&other.outside)
+                .copied()
+                .take(switch::MAX_OUTSIDE)
+                .collect(),
+        }
+    }
+}
+
 /// The packet network of one run. See the [module](self).
 #[derive(Debug)]
 pub struct PacketNetwork {
@@ -140,6 +163,8 @@ pub struct PacketNetwork {
     wake: UnixStream,
     thread: Option<JoinHandle<()>>,
     namespaces: Arc<Namespaces>,
+    /// Set in the main part of a network that spans several machines.
+    others: Option<Box<dyn OtherParts>>,
 }
 
 #[derive(Debug)]
@@ -165,7 +190,7 @@ impl PacketNetwork {
     /// The kernel does not allow it, or the thread cannot be started.
     pub fn start(nodes: &[NodeId], base: NetworkPlan) -> Result<Self, NamespaceError> {
         let (namespaces, table) = numbered_hosts(nodes)?;
-        Self::run(namespaces, table, base)
+        Self::run(namespaces, table, base, None)
     }
 
     /// Starts the thread that carries packets between hosts that are already connected.
@@ -173,11 +198,13 @@ impl PacketNetwork {
         namespaces: Namespaces,
         table: Table,
         base: NetworkPlan,
+        trunk: Option<Trunk>,
     ) -> Result<Self, NamespaceError> {
         let (socket, ring) = PacketSocket::new(namespaces.packet_socket(SWITCH)?)
             .map_err(|why| NamespaceError::Forbidden { what: "setting up a packet socket", why })?;
         let (socket, table, now) = (Arc::new(socket), Arc::new(table), Instant::now());
-        let ports = Ethernet::new(Arc::clone(&socket), Arc::clone(&table), now);
+        let mut ports = Ethernet::new(Arc::clone(&socket), Arc::clone(&table), now);
+        ports.trunk = trunk;
         let switch = Switch::new(table, base, ports, now);
         let shared = Arc::new(Shared { switch: Mutex::new(switch), turn: Mutex::new(()) });
         let (wake, woken) = UnixStream::pair()?;
@@ -185,7 +212,13 @@ impl PacketNetwork {
         let theirs = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("packets".to_owned());
         let thread = thread.spawn(move || carry(&theirs, &socket, ring, &woken))?;
-        Ok(Self { shared, wake, thread: Some(thread), namespaces: Arc::new(namespaces) })
+        Ok(Self {
+            shared,
+            wake,
+            thread: Some(thread),
+            namespaces: Arc::new(namespaces),
+            others: None,
+        })
     }
 
     /// Returns the namespaces of the nodes and of [`CLIENTS`].
@@ -194,18 +227,22 @@ impl PacketNetwork {
         &self.namespaces
     }
 
-    /// Returns what the network has done so far.
+    /// Returns what the network has done so far. A part that does not reply is left out.
     #[must_use]
     pub fn totals(&self) -> PacketTotals {
+        let others = self.ask_others(Request::Totals).unwrap_or_default();
         let mut switch = self.shared.switch();
         switch.totals.overflowed += switch.ports.devices.take_dropped();
-        switch.totals.clone()
+        others.into_iter().fold(switch.totals.clone(), |sum, other| sum.and(other.totals))
     }
 
-    /// Returns the traffic of each link so far, except that of probes.
+    /// Returns the traffic of each link so far, except that of probes. A part that does not reply is left out.
     #[must_use]
     pub fn traffic(&self) -> LinkTraffic {
         let mut traffic = self.shared.switch().monitor.traffic.clone();
+        let others = self.ask_others(Request::Traffic).unwrap_or_default();
+        let now = Instant::now();
+        others.into_iter().for_each(|other| traffic.add(other.traffic, now));
         traffic
             .links
             .retain(|link, _| link.from != PROBES && link.to != PROBES && link.from != link.to);
@@ -243,12 +280,19 @@ impl PacketNetwork {
 
 impl Network for PacketNetwork {
     fn apply(&self, plan: NetworkPlan) -> TryFuture<'_, AppliedPlan> {
-        Box::pin(async move { self.replace_plan(plan) })
+        Box::pin(async move {
+            let rules = plan.rules.clone().into_iter().collect();
+            let mut applied = self.replace_plan(plan)?;
+            let others = self.ask_others(Request::Apply(rules))?;
+            applied.counters.extend(others.into_iter().flat_map(|other| other.counters));
+            Ok(applied)
+        })
     }
 
     fn release(&self) {
         self.shared.switch().disturbances.end_all();
         let _ = self.replace_plan(NetworkPlan::default());
+        let _ = self.ask_others(Request::EndAll).and(self.ask_others(Request::Apply(Vec::new())));
     }
 
     fn client_connections(&self) -> Vec<ClientConnection> {
@@ -263,10 +307,16 @@ impl Network for PacketNetwork {
 impl Packets for PacketNetwork {
     fn begin(&self, id: u64, links: &[Link], disturbance: Disturbance, percent: u8, seed: u64) {
         self.shared.switch().disturbances.begin(id, links, disturbance, percent, seed);
+        // A part that does not reply counts no packets, so the fault proves nothing there.
+        let links = links.to_vec();
+        let _ = self.ask_others(Request::Begin { id, links, disturbance, percent, seed });
     }
 
     fn end(&self, id: u64) -> BTreeMap<Link, PacketCounts> {
-        self.shared.switch().disturbances.end(id)
+        let mut counts = self.shared.switch().disturbances.end(id);
+        let others = self.ask_others(Request::End(id)).unwrap_or_default();
+        counts.extend(others.into_iter().flat_map(|other| other.disturbed));
+        counts
     }
 }
 
@@ -279,6 +329,10 @@ impl Drop for PacketNetwork {
 
 /// Runs on the network's thread until the network is dropped.
 fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut woken: &UnixStream) {
+    let datagrams = shared.switch().ports.trunk.as_ref().map(|trunk| Arc::clone(&trunk.socket));
+    let sources =
+        [woken.as_fd(), socket.as_fd()].into_iter().chain(datagrams.as_ref().map(AsFd::as_fd));
+    let mut sources = Vec::from_iter(sources.map(|one| PollFd::new(one, PollFlags::POLLIN)));
     loop {
         let mut switch = shared.switch();
         let now = Instant::now();
@@ -292,16 +346,29 @@ fn carry(shared: &Shared, socket: &PacketSocket, mut ring: Ring, mut woken: &Uni
                 break;
             }
         }
-        let due = [switch.ports.ask(now), switch.next_due(now)].into_iter().flatten().min();
+        let greeting = serve_trunk(&mut switch, now);
+        let due =
+            [switch.ports.ask(now), switch.next_due(now), greeting].into_iter().flatten().min();
         let limit = due.map(|due| due.saturating_duration_since(Instant::now()));
         drop(switch);
-        let mut sources =
-            [woken.as_fd(), socket.as_fd()].map(|one| PollFd::new(one, PollFlags::POLLIN));
         // An interrupted wait only causes one more turn.
-        let _ = ppoll(&mut sources, limit.map(Into::into), None);
-        if sources[0].any() == Some(true) && woken.read(&mut [0; 64]).is_ok_and(|bytes| bytes == 0)
-        {
+        let has_news = ppoll(&mut sources, limit.map(Into::into), None).is_ok();
+        let is_woken = has_news && sources[0].any() == Some(true);
+        if is_woken && woken.read(&mut [0; 64]).is_ok_and(|bytes| bytes == 0) {
             return;
         }
     }
+}
+
+/// Takes the datagrams that have arrived from other parts, and greets these parts. Returns when to greet them next.
+fn serve_trunk(switch: &mut Switch<Ethernet<Arc<PacketSocket>>>, now: Instant) -> Option<Instant> {
+    for _ in 0..BATCH {
+        let trunk = switch.ports.trunk.as_mut()?;
+        let mut buffer = [0; DATAGRAM_BYTES];
+        let Ok((bytes, source)) = trunk.socket.recv_from(&mut buffer) else { break };
+        if let Some((label, frame)) = trunk.open(&mut buffer[..bytes], source, now) {
+            switch.receive_from_part(label, frame, now);
+        }
+    }
+    Some(switch.ports.trunk.as_mut()?.greet(now))
 }

@@ -1,6 +1,6 @@
 //! Says which host has which address, and whom a packet can reach.
 
-use super::{CLIENTS, PROBES};
+use super::{CLIENTS, MAIN_PART, PROBES};
 use crate::netns::address;
 use crate::network::link::Link;
 use history::NodeId;
@@ -74,6 +74,8 @@ pub(super) enum Port {
     Host(NodeId),
     /// The uplink with this number, which leads to all containers of one subnet.
     Uplink(usize),
+    /// The trunk, towards the part of the network with this number.
+    Trunk(u16),
 }
 
 /// One address of a host or of a container.
@@ -90,6 +92,19 @@ pub(super) struct Interface {
 pub(super) struct Table {
     pub(super) nodes: Vec<NodeId>,
     pub(super) interfaces: BTreeMap<Ipv4Addr, Interface>,
+    /// `None` if the whole network is on this machine.
+    pub(super) spread: Option<Spread>,
+}
+
+/// How a network is divided into [parts](super::parts).
+#[derive(Debug)]
+pub(super) struct Spread {
+    /// The part that this table belongs to.
+    pub(super) own: u16,
+    /// Whether the main part decides every link.
+    pub(super) is_central: bool,
+    /// The part of each host.
+    pub(super) places: BTreeMap<NodeId, u16>,
 }
 
 impl Table {
@@ -98,7 +113,14 @@ impl Table {
         let interface =
             |host| (address(host), Interface { host, subnet: NUMBERED, port: Port::Host(host) });
         let interfaces = nodes.iter().copied().chain([CLIENTS]).map(interface).collect();
-        Self { nodes: nodes.to_vec(), interfaces }
+        Self { nodes: nodes.to_vec(), interfaces, spread: None }
+    }
+
+    /// Returns the part that applies the rules of a link, unless it is this one.
+    pub(super) fn other_decider(&self, link: Link) -> Option<u16> {
+        let Spread { own, is_central, places } = self.spread.as_ref()?;
+        let lower = *places.get(&link.from)?.min(places.get(&link.to)?);
+        Some(if *is_central { MAIN_PART } else { lower }).filter(|part| part != own)
     }
 
     /// Returns the host with the address `to`, if it is in this subnet.
@@ -113,7 +135,8 @@ impl Table {
         to: Ipv4Addr,
     ) -> Option<impl Iterator<Item = (Ipv4Addr, NodeId)>> {
         let is_member = move |one: &Interface| {
-            one.subnet == subnet && !matches!(one.port, Port::Host(CLIENTS | PROBES))
+            let is_container = matches!(one.port, Port::Uplink(_));
+            one.subnet == subnet && (is_container || !matches!(one.host, CLIENTS | PROBES))
         };
         let members = self.interfaces.iter().filter(move |(_, one)| is_member(one));
         let is_group = to.is_multicast() || to.is_broadcast() || to == subnet.broadcast();

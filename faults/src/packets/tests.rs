@@ -14,8 +14,8 @@ const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
 const LINK: Link = Link::new(N1, N2);
 /// A low port, which even a node without root may use.
-const PORT: u16 = 80;
-const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const PORT: u16 = 80;
+pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
 fn network() -> Option<PacketNetwork> {
     if let Err(why) = probe() {
@@ -25,14 +25,18 @@ fn network() -> Option<PacketNetwork> {
     Some(PacketNetwork::start(&[N1, N2], NetworkPlan::default()).unwrap())
 }
 
-fn listen(network: &PacketNetwork) -> TcpListener {
+pub(super) fn listen(network: &PacketNetwork) -> TcpListener {
     let listener =
         network.namespaces.listen(N2, SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, PORT)).unwrap();
     listener.set_nonblocking(false).unwrap();
     listener
 }
 
-fn call(network: &PacketNetwork, from: NodeId, to: Ipv4Addr) -> std::io::Result<TcpStream> {
+pub(super) fn call(
+    network: &PacketNetwork,
+    from: NodeId,
+    to: Ipv4Addr,
+) -> std::io::Result<TcpStream> {
     let stream = TcpStream::from(network.namespaces.stream_socket(from)?);
     stream.set_nonblocking(false)?;
     stream.set_read_timeout(Some(PATIENCE))?;
@@ -41,7 +45,7 @@ fn call(network: &PacketNetwork, from: NodeId, to: Ipv4Addr) -> std::io::Result<
     Ok(stream)
 }
 
-fn udp(network: &PacketNetwork, host: NodeId) -> UdpSocket {
+pub(super) fn udp(network: &PacketNetwork, host: NodeId) -> UdpSocket {
     let socket = UdpSocket::from(network.namespaces.datagram_socket(host).unwrap());
     bind(socket.as_raw_fd(), &SockaddrIn::new(0, 0, 0, 0, PORT)).unwrap();
     socket.set_read_timeout(Some(PATIENCE)).unwrap();

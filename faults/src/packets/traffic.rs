@@ -3,7 +3,9 @@
 //! Buckets double in length whenever there are too many, so the counts do not grow with the length of a run.
 
 use super::capture::Capture;
+use super::parts::PastTraffic;
 use crate::network::link::Link;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -11,7 +13,7 @@ const BUCKETS: usize = 256;
 const FIRST_BUCKET: Duration = Duration::from_millis(10);
 
 /// What a link has carried in one period.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Bucket {
     /// The delivered bytes, including the headers of IP and above.
@@ -85,8 +87,25 @@ impl Monitor {
     }
 
     fn bucket(&mut self, link: Link) -> &mut Bucket {
-        let LinkTraffic { start, bucket, links } = &mut self.traffic;
-        let elapsed = self.now.saturating_duration_since(*start);
+        self.traffic.bucket_at(link, self.now)
+    }
+}
+
+impl LinkTraffic {
+    /// Adds the traffic that another part of the network has had until `now`.
+    pub(super) fn add(&mut self, other: PastTraffic, now: Instant) {
+        let start = now.checked_sub(other.age).unwrap_or(self.start);
+        for (link, buckets) in other.links {
+            for (number, bucket) in buckets.into_iter().enumerate() {
+                let own = self.bucket_at(link, start + other.bucket * number as u32);
+                *own = merge(&[*own, bucket]);
+            }
+        }
+    }
+
+    fn bucket_at(&mut self, link: Link, time: Instant) -> &mut Bucket {
+        let Self { start, bucket, links } = self;
+        let elapsed = time.saturating_duration_since(*start);
         while elapsed >= *bucket * BUCKETS as u32 {
             *bucket *= 2;
             links.values_mut().for_each(|all| *all = all.chunks(2).map(merge).collect());

@@ -2,7 +2,7 @@
 //!
 //! - [`Ingress::loopback`]: one port for each pair of nodes, on loopback. Each node is given different addresses for
 //!   its peers, so the port identifies the caller and the target. The proxy connects to the address that the target
-//!   reported.
+//!   reported. [`Ingress::on_host`] does the same on a host of the packet network.
 //! - [`Ingress::within`]: one port for each pair of nodes and port number, in the caller's namespace. The address
 //!   identifies the target. The proxy connects to that same address from inside the target's namespace, with the caller's
 //!   address as the source.
@@ -41,13 +41,25 @@ pub(super) struct Ingress {
 impl Ingress {
     /// Opens a port for each pair of nodes. The system chooses the port numbers.
     pub(super) fn loopback(nodes: &[NodeId]) -> io::Result<Self> {
+        Self::for_pairs(nodes, &SocketNetwork::Here, LOOPBACK)
+    }
+
+    /// Like [`loopback`](Self::loopback), on the address of a `host` and in its namespace.
+    pub(super) fn on_host(namespaces: &Namespaces, host: NodeId) -> io::Result<Self> {
+        let namespace = namespaces.namespace(host).ok_or(io::ErrorKind::NotFound)?;
+        let network = SocketNetwork::Namespace(Arc::clone(namespace));
+        let nodes: Vec<NodeId> = namespaces.nodes().collect();
+        Self::for_pairs(&nodes, &network, SocketAddrV4::new(netns::address(host), 0))
+    }
+
+    fn for_pairs(nodes: &[NodeId], network: &SocketNetwork, at: SocketAddrV4) -> io::Result<Self> {
         let mut ingress = Self { nodes: nodes.to_vec(), ..Self::default() };
         for &target in nodes {
             let from_here =
-                |address_kind| Route { address_kind, network: SocketNetwork::Here, source: None };
+                |address_kind| Route { address_kind, network: network.clone(), source: None };
             ingress.open_for_clients(target, from_here(TargetAddress::Clients))?;
             for &dialler in nodes.iter().filter(|&&dialler| dialler != target) {
-                let open = port::open(SocketNetwork::Here, LOOPBACK)?;
+                let open = port::open(network.clone(), at)?;
                 ingress.peers.insert(Link::new(dialler, target), open.address.into());
                 let caller = Caller { target, dialler: Some(dialler) };
                 ingress.push(open, caller, from_here(TargetAddress::Peers));

@@ -126,6 +126,15 @@ impl Proxies {
         Self::open(Ingress::loopback(nodes)?)
     }
 
+    /// Like [`Proxies::start`], for nodes on a [packet network](crate::packets). The ports for peers are on its `host`,
+    /// and the nodes are dialled from there. The ports for clients stay on the loopback of this process.
+    ///
+    /// # Errors
+    /// As for [`Proxies::start`], or if the namespaces are gone.
+    pub fn start_on(namespaces: &Namespaces, host: NodeId) -> Result<Self, ProxyError> {
+        Self::open(Ingress::on_host(namespaces, host)?)
+    }
+
     /// Starts the proxy for nodes in `namespaces`. The nodes dial each other's [address](crate::netns::address) on these
     /// ports. Each node must be started inside its namespace (through a [`crate::netns::NamespaceHandle`]).
     ///

@@ -117,7 +117,7 @@ impl Uplinks {
         devices::connect(&namespaces, &table).map_err(failed)?;
         namespaces.name_hosts(names.into(), &host_names(&table, containers));
         namespaces.share(PROBES, &table.nodes);
-        PacketNetwork::run(namespaces, table, base).map_err(failed)
+        PacketNetwork::run(namespaces, table, base, None).map_err(failed)
     }
 }
 
@@ -174,7 +174,7 @@ fn address_table(subnets: &[Subnet], containers: &[Container]) -> Result<Table, 
     }
     let hosts: BTreeSet<NodeId> = containers.iter().map(|container| container.host).collect();
     let nodes = hosts.into_iter().filter(|host| ![CLIENTS, SERVICES].contains(host)).collect();
-    Ok(Table { nodes, interfaces })
+    Ok(Table { nodes, interfaces, spread: None })
 }
 
 /// Returns the names that our own hosts resolve: those of the containers, and those of the nodes and of our hosts unless

@@ -7,6 +7,7 @@ use super::connections::Connections;
 use super::disturbance::Disturbances;
 use super::frame::{self, FIN, Packet, RST};
 use super::lane::{Lane, Parcel};
+use super::parts::trunk::Label;
 use super::table::Table;
 use super::traffic::{Fate, Monitor};
 use super::{CLIENTS, PacketTotals};
@@ -23,12 +24,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// How many destinations outside the network are remembered.
-const MAX_OUTSIDE: usize = 16;
+pub(super) const MAX_OUTSIDE: usize = 16;
 
 /// Where the switch sends frames.
 pub(super) trait Ports {
     /// Hands a frame to the host with this address.
     fn send(&mut self, to: Ipv4Addr, frame: &[u8]) -> Sent;
+
+    /// Hands a frame to another part of the network.
+    fn send_to_part(&mut self, _part: u16, _label: Label, _frame: &[u8]) -> Sent {
+        Sent::NoRoom
+    }
 }
 
 /// What became of a frame that the switch has sent.
@@ -88,15 +94,11 @@ impl<P: Ports> Switch<P> {
         self.monitor.now = now;
         let to = packet.receiver;
         if let Some(host) = self.table.host_at(sender.subnet, to).filter(|_| to != from) {
-            self.carry(Link::new(sender.host, host), &packet, frame, now);
+            self.route(from, Link::new(sender.host, host), &packet, frame);
         } else if let Some(group) = Arc::clone(&self.table).group(sender.subnet, to) {
             for (receiver, host) in group.filter(|(receiver, _)| *receiver != from) {
-                self.carry(
-                    Link::new(sender.host, host),
-                    &Packet { receiver, ..packet },
-                    frame,
-                    now,
-                );
+                let link = Link::new(sender.host, host);
+                self.route(from, link, &Packet { receiver, ..packet }, frame);
             }
         } else {
             self.totals.turned_back += 1;
@@ -105,6 +107,23 @@ impl<P: Ports> Switch<P> {
             }
             self.monitor.capture(frame, Fate::Dropped("no host has this address"));
             self.forge(from, &frame::unreachable(frame, &packet));
+        }
+    }
+
+    /// Takes a frame that another part of the network has sent.
+    pub(super) fn receive_from_part(&mut self, label: Label, frame: &[u8], now: Instant) {
+        let Some(packet) = Packet::parse(frame) else { return };
+        let host = |address| self.table.interfaces.get(&address).map(|one| one.host);
+        match label {
+            Label::Decide { from, to } => {
+                let Some(link) = host(from).zip(host(to)) else { return };
+                self.monitor.now = now;
+                self.carry(link.into(), &Packet { receiver: to, ..packet }, frame, now);
+            }
+            Label::Deliver { to } => {
+                self.totals.overflowed += u64::from(self.ports.send(to, frame) != Sent::Delivered);
+            }
+            Label::Greeting => {}
         }
     }
 
@@ -158,6 +177,16 @@ impl<P: Ports> Switch<P> {
 
     pub(super) fn client_connections(&self) -> Vec<ClientConnection> {
         self.connections.of_clients(&self.table.nodes)
+    }
+
+    /// Carries a packet, or leaves it to the part that decides its link.
+    fn route(&mut self, from: Ipv4Addr, link: Link, packet: &Packet, frame: &[u8]) {
+        let Some(part) = self.table.other_decider(link) else {
+            return self.carry(link, packet, frame, self.monitor.now);
+        };
+        let sent =
+            self.ports.send_to_part(part, Label::Decide { from, to: packet.receiver }, frame);
+        self.totals.overflowed += u64::from(sent != Sent::Delivered);
     }
 
     fn carry(&mut self, link: Link, packet: &Packet, frame: &[u8], now: Instant) {
