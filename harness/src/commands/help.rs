@@ -45,6 +45,7 @@ const PAGES: &[Page] = pages! {
     "operations": "run that cluster: sizes, disks, members, upgrades, recovery";
     "scripting": "the JSON and the exit codes of `harness client`";
     "cluster": "the reference cluster: Raft, client protocol, disk";
+    "hosts": "nodes on several machines, through ssh";
     "scaling": "relays, shards and transactions across them";
     "backups": "back up and restore the reference cluster";
     "metrics": "metrics, readiness and alerts of the reference cluster";

@@ -24,7 +24,7 @@ pub mod serve;
 pub mod shrink;
 pub mod simulate;
 
-use crate::deployment::{disk_server, supervisor, traffic};
+use crate::deployment::{disk_server, hosts, supervisor, traffic};
 use crate::output::terminal;
 use crate::systems::{maelstrom, postgres};
 use crate::values::exit::{Exit, Failure};
@@ -78,6 +78,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Postgres(args) => postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Disk(args) => disk_server::execute(args),
+        Command::Agent { folder } => hosts::agent::execute(&folder),
         Command::Uplinks { namespace, devices } => traffic::add_uplinks(&namespace, &devices)
             .map(|()| Exit::Valid)
             .map_err(Failure::environment),

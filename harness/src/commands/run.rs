@@ -6,6 +6,7 @@
 
 use crate::commands::cli::RunArgs;
 use crate::engine::{self, RunResult, Signals};
+use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
 use crate::output::terminal::{self, Terminal, summary};
 use crate::plans::Plan;
@@ -31,6 +32,10 @@ pub(crate) fn execute(args: &RunArgs) -> Result<Exit, Failure> {
     if args.capture {
         check_capture(&first)?;
     }
+    first
+        .host_notes()
+        .iter()
+        .for_each(|note| terminal::announce(args.output.quiet, "Connected", note));
     let signals = Signals::listen()?;
     if is_series(args) { several(args, &first, &signals) } else { single(args, &first, &signals) }
 }
@@ -68,6 +73,7 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
         if plan.containers.is_some() {
             terminal::announce(args.output.quiet, "Reading", &plan.system);
         }
+        let _connecting = (!plan.hosts.is_empty()).then(|| connecting(args, &plan.hosts.join(",")));
         plan.check()
             .map_err(|failure| failure.within(&format!("cannot play {} again", path.display())))?;
         return Ok(plan);
@@ -81,7 +87,12 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
             Seed::draw().map_err(|e| Failure::environment(format!("cannot draw a seed: {e}")))?
         }
     };
+    let _connecting = args.request.hosts.as_ref().map(|hosts| connecting(args, hosts));
     Plan::resolve(&args.request, seed)
+}
+
+fn connecting(args: &RunArgs, hosts: &str) -> Progress {
+    Progress::start(args.output.quiet, busy("Connecting", format!("to {hosts}")))
 }
 
 fn single(args: &RunArgs, plan: &Plan, signals: &Signals) -> Result<Exit, Failure> {

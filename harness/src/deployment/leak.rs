@@ -1,11 +1,12 @@
 //! What an audit reports: the ways in which processes of nodes can bypass the proxies.
 
 use history::NodeId;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::SocketAddr;
 
 /// A process of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NodeProcess {
     /// The node.
     pub node: NodeId,
@@ -21,7 +22,7 @@ impl fmt::Display for NodeProcess {
 
 /// A connection between nodes that bypasses the proxies. The `network` fields name the network for
 /// error messages.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Leak {
     /// Two nodes hold the two ends of a connection, or one connects to the other.
     Direct {

@@ -8,9 +8,10 @@
 //! |---|---|
 //! | `launcher` | how nodes are launched; as local processes under the [`supervisor`] |
 //! | `containers` | how the containers of a compose file are launched |
+//! | `hosts` | how nodes are launched on other machines |
 //! | `traffic` | how their traffic is carried; as packets, or through proxies |
 //! | `starting`, `stopping` | the beginning and the end of a deployment |
-//! | `environment`, `evidence`, `administration`, `restores` | what faults do to it |
+//! | `environment`, `evidence`, `administration` | what faults do to it |
 //! | `process_log`, `logs`, `record` | what it reports |
 //! | `audit` | which processes of this machine hold which sockets |
 //!
@@ -34,13 +35,13 @@ pub(crate) mod containers;
 mod environment;
 mod error;
 mod evidence;
+pub(crate) mod hosts;
 pub(crate) mod launcher;
 mod leak;
 mod lock;
 mod logs;
 mod process_log;
 mod record;
-mod restores;
 mod settings;
 mod starting;
 mod stopping;
@@ -65,7 +66,7 @@ use crate::records::CallerStats;
 use crate::systems::{BugCount, NodeSpec, Probe, System};
 use faults::netns::NamespaceHandle;
 use history::NodeId;
-use launcher::{Container, LaunchError, Launcher, NodeSignal};
+use launcher::{Container, LaunchError, Launcher, NodeSignal, assertion_file};
 use lock::lock;
 use process_log::ProcessLog;
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,10 +131,10 @@ impl Deployment {
     /// Returns the files to which nodes and other containers write assertions, each with the name of its writer.
     pub(crate) fn assertion_files(&self) -> Vec<(String, Option<NodeId>, PathBuf)> {
         if self.containers().is_empty() {
-            let of_node = |node: NodeId| {
-                Some((node.to_string(), Some(node), self.inner.assertion_file(node)?))
+            let of_node = |(node, paths): (&NodeId, &NodePaths)| {
+                (node.to_string(), Some(*node), assertion_file(self.under_test(), &paths.data))
             };
-            return self.nodes().into_iter().filter_map(of_node).collect();
+            return self.inner.settings.nodes.iter().map(of_node).collect();
         }
         let of =
             |one: &Container| (one.name.clone(), one.node, one.folder.join(Container::ASSERTIONS));
@@ -181,7 +182,7 @@ impl Deployment {
     pub fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
         let node = self.nodes().into_iter().find(|node| self.address(*node) == Some(address));
         let spec = node.and_then(|node| self.inner.spec(node).ok());
-        self.under_test().probe(spec.as_ref(), address)
+        self.launcher().probe(self.under_test(), spec.as_ref(), address)
     }
 
     /// Returns the nodes that are ready and not paused.

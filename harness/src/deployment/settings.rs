@@ -1,5 +1,6 @@
 //! What a deployment is started from.
 
+use super::hosts::HostSetup;
 use crate::records::RunFolder;
 use crate::systems::{NodeSettings, System};
 use history::{Nanos, NodeId};
@@ -33,10 +34,14 @@ pub struct Settings {
     /// Whether nodes in namespaces are connected by proxies instead of packets. Only the released settings ask for
     /// that, because their callers cut links through the proxies.
     pub(crate) has_proxies_in_namespaces: bool,
-    /// The folder of the run. Only containers need it.
+    /// The folder of the run. Only containers, hosts and backups need it.
     pub(crate) folder: Option<RunFolder>,
     /// The file to which the packet network writes its packets, if any.
     pub(crate) capture: Option<PathBuf>,
+    /// The hosts of the nodes, unless they run on this machine.
+    pub(crate) hosts: Option<HostSetup>,
+    /// Whether hosts put the data of their nodes on simulated disks. On this machine, the supervisor decides that.
+    pub(crate) has_disks: bool,
 }
 
 /// The paths of a node's files.

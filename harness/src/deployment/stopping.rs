@@ -54,7 +54,9 @@ impl Deployment {
                 // A paused node cannot answer, so resume it first. The signal may fail if the node
                 // has just exited.
                 let _ = self.inner.signal(node, NodeSignal::Continue);
-                scope.spawn(move || system.stop(&spec, probe_address, pid, limit));
+                scope.spawn(move || {
+                    self.launcher().prepare_stop(system, &spec, probe_address, pid, limit)
+                });
             }
         });
     }

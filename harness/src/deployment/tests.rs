@@ -1,6 +1,6 @@
 //! Tests the deployment with a launcher that starts no processes and has no optional ability.
 
-use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit};
+use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
 use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, Settings};
 use super::{RealEnvironment, RunObserver, lock, traffic};
 use crate::records::ExitCause;
@@ -8,7 +8,6 @@ use crate::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, System,
 };
 use faults::disk::DiskCommand;
-use faults::netns::Namespaces;
 use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
@@ -62,12 +61,8 @@ impl Launcher for FakeLauncher {
         assert!(self.machine.hook.set(hook).is_ok());
     }
 
-    fn start(
-        &self,
-        node: NodeId,
-        _: NodeCommand,
-        _: Option<&Namespaces>,
-    ) -> Result<i32, LaunchError> {
+    fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
+        let node = spec.node;
         lock(&self.machine.exits).remove(&node);
         let log = &self.logs[&node];
         let earlier = std::fs::read_to_string(log).unwrap_or_default();
@@ -180,6 +175,8 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         has_proxies_in_namespaces: false,
         folder: None,
         capture: None,
+        hosts: None,
+        has_disks: false,
     };
     let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
     Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {

@@ -4,6 +4,9 @@
 //! milliseconds and therefore runs on the runtime's blocking threads. If several faults are healed during an audit,
 //! they are coalesced into one further audit. Every audit adds a line to `cluster.jsonl`. The first bypass that is
 //! found ends the run, and the run is never judged, because its partitions did not separate the nodes.
+//!
+//! An audit also needs an answer from every host. The same therefore holds for a lost host, whose nodes have failed in
+//! a way that the system never claimed to survive.
 
 use super::EndReason;
 use crate::deployment::{DeployError, Deployment};
@@ -135,6 +138,8 @@ impl Auditor {
                 (Failure::environment(why), false)
             }
         };
+        let (failure, is_leak) =
+            self.deployment.host_loss().map_or((failure, is_leak), |loss| (loss, true));
         if may_be_impossible && !is_leak {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use super::nemesis_hooks::NemesisHooks;
 use super::promises::Collector;
 use super::signals::Signals;
 use super::{Host, Options};
-use crate::deployment::{Deployment, NodeEvent, NodeExit};
+use crate::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use crate::engine::observer::{ClusterView, Observer};
 use crate::engine::stall::StallMonitor;
 use crate::engine::worker::WorkerContext;
@@ -33,6 +33,8 @@ pub(super) struct RunContext<'a> {
     pub(super) header: Header,
     pub(super) nodes: Vec<NodeId>,
     pub(super) deployment: Deployment,
+    /// The deployment as it was at the start.
+    pub(super) record: DeploymentRecord,
     pub(super) worker_context: WorkerContext,
     pub(super) journal: Arc<Journal>,
     pub(super) revisions: Option<Arc<RevisionLog>>,

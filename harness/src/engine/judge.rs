@@ -27,6 +27,12 @@ pub(super) async fn judge(
     ended: Result<EndReason, Failure>,
 ) -> Result<RunResult, Failure> {
     let result = judge_if_possible(run, ended).await;
+    if result.is_err() {
+        fetch_data(run).await;
+    }
+    if let Some(fleet) = run.deployment.fleet().cloned() {
+        let _ = tokio::task::spawn_blocking(move || fleet.leave()).await;
+    }
     if let Err(error) = run.folder.remove_rings(run.plan.nodes) {
         run.warn(format!("the nodes' records of messages were not removed: {error}"));
     }
@@ -103,6 +109,9 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
         run.emit(Event::Checked { took: started.elapsed(), operations, keys });
     }
     run.enter(Phase::Report);
+    if verdict.verdict != Verdict::Valid {
+        fetch_data(run).await;
+    }
     write_messages(run, &recorded, &verdict).await;
     write_report(run).await;
     if verdict.verdict == Verdict::Valid
@@ -159,6 +168,21 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
         run.emit(Event::Stopping);
     }
     tokio::time::sleep(INTERRUPTED_CHECK_LIMIT).await;
+}
+
+/// Fetches the data of nodes on other hosts. After a valid run, it would only be removed.
+async fn fetch_data(run: &RunContext<'_>) {
+    let Some(fleet) = run.deployment.fleet().cloned() else { return };
+    let (started, with) = (Instant::now(), "the data of the nodes");
+    let fetching = write(run, with, move || fleet.fetch_data());
+    tokio::pin!(fetching);
+    while tokio::time::timeout(PROGRESS_INTERVAL, &mut fetching).await.is_err() {
+        run.emit(Event::Busy {
+            word: "Fetching",
+            with: with.to_owned(),
+            elapsed: started.elapsed(),
+        });
+    }
 }
 
 /// Keeps the messages around the first failure, if the nodes have recorded theirs.

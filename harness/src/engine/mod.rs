@@ -21,7 +21,7 @@
 //! stops and judges what it has. Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
 //! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
-//! connected to each other without the proxies (`audits`).
+//! connected to each other without the proxies, or if a host of the nodes was lost (`audits`).
 
 mod audits;
 mod client_notes;
@@ -183,10 +183,10 @@ fn execute_in(
     let has_containers =
         plan.system().is_ok_and(|system| system.profile().nodes.containers.is_some());
     let mounts = if has_containers { Mounts::Shared } else { Mounts::Private };
-    let supervisor =
-        Supervisor::start_own(host.is_test(), plan.has_disk_faults().then_some(mounts))
-            .map_err(|e| Failure::environment(e.to_string()))
-            .inspect_err(|failure| write_error(folder, failure))?;
+    let has_disks = plan.has_disk_faults() && plan.hosts.is_empty();
+    let supervisor = Supervisor::start_own(host.is_test(), has_disks.then_some(mounts))
+        .map_err(|e| Failure::environment(e.to_string()))
+        .inspect_err(|failure| write_error(folder, failure))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -221,13 +221,19 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         }
         started = start::start(setup) => started.inspect_err(|e| write_error(folder, e))?,
     };
-    let ended = run_until_stop(&mut run).await;
+    let host_loss = run.deployment.await_host_loss();
+    let ended = tokio::select! {
+        biased;
+        loss = host_loss => Err(loss),
+        ended = run_until_stop(&mut run) => ended,
+    };
     let ended = final_audit(&run, ended).await;
     run.enter(Phase::Stop);
     let complete = matches!(ended, Ok(EndReason::Complete));
     let grace = if complete { STOP_GRACE } else { EARLY_STOP_GRACE };
     let stopped = stop::stop(&mut run, grace).await;
-    let ended = ended.and_then(|ending| stopped.map(|()| ending));
+    let ended =
+        run.deployment.host_loss().map_or(ended.and_then(|ending| stopped.map(|()| ending)), Err);
     let ended = ended.and_then(|ending| run.check_files().map(|()| ending));
     judge::judge(&mut run, ended).await
 }

@@ -8,6 +8,7 @@ use super::observer::shards::ShardObserver;
 use super::opening::show_wait;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
+use crate::deployment::hosts::HostRecord;
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{Deployment, DeploymentRecord, NodePaths, Settings};
 use crate::engine::observer::{Nodes, Observer};
@@ -25,6 +26,7 @@ use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use faults::Capability;
 use history::{Header, NodeId};
+use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -63,8 +65,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let revisions = revisions(host, settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let stalls = StallMonitor::start().map_err(no_thread)?;
-    let clock = Arc::clone(&recorder);
-    let stamper = Stamper::start(folder.clone(), move || clock.now()).map_err(no_thread)?;
+    let stamper = stamper(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
     tokio::spawn(stalls.probe());
 
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
@@ -73,8 +74,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let deployment = deploy(supervisor, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
     let collector = super::promises::collect(&deployment, folder, Arc::clone(&recorder));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
-    let record = DeploymentRecord { directory: plan.directory(), ..deployment.record() };
-    write_json(&folder.deployment_json(), &record)?;
+    let record = record_deployment(plan, folder, &deployment)?;
 
     let direct = Arc::new(DirectNodes(deployment.clone()));
     // If the system has no leaders, no node is asked for its status.
@@ -102,6 +102,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         header,
         nodes,
         deployment,
+        record,
         worker_context,
         journal,
         revisions,
@@ -119,6 +120,47 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let links = run.nodes.len() * run.nodes.len().saturating_sub(1);
     run.emit(Event::Deployed { nodes: run.nodes.clone(), links });
     Ok(run)
+}
+
+/// Starts to stamp the logs, except those that other hosts stamp.
+fn stamper(
+    settings: &Settings,
+    folder: &RunFolder,
+    clock: Arc<Recorder>,
+) -> std::io::Result<Stamper> {
+    let remote = settings.nodes.keys().filter(|_| settings.hosts.is_some());
+    let skipped = remote.map(|node| folder.node_log(*node)).collect();
+    Stamper::start(folder.clone(), skipped, move || clock.now())
+}
+
+fn record_deployment(
+    plan: &Plan,
+    folder: &RunFolder,
+    deployment: &Deployment,
+) -> Result<DeploymentRecord, Failure> {
+    let mut record = DeploymentRecord { directory: plan.directory(), ..deployment.record() };
+    if deployment.fleet().is_some() {
+        // This machine may have another version than the hosts, or none.
+        record.version = plan.version.clone().unwrap_or(record.version);
+    }
+    write_deployment(folder, &record, deployment).map(|()| record)
+}
+
+/// Writes `deployment.json`, with what is known of the hosts so far.
+pub(super) fn write_deployment(
+    folder: &RunFolder,
+    record: &DeploymentRecord,
+    deployment: &Deployment,
+) -> Result<(), Failure> {
+    #[derive(Serialize)]
+    struct Document<'a> {
+        #[serde(flatten)]
+        record: &'a DeploymentRecord,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        hosts: Option<Vec<HostRecord>>,
+    }
+    let hosts = deployment.fleet().map(|fleet| fleet.record());
+    Ok(write_json(&folder.deployment_json(), &Document { record, hosts })?)
 }
 
 /// The files that grow during the run, and the header of the history.
@@ -268,6 +310,8 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
         has_proxies_in_namespaces: false,
         folder: Some(folder.clone()),
         capture: None,
+        hosts: plan.host_setup(),
+        has_disks: plan.has_disk_faults(),
     })
 }
 

@@ -29,7 +29,8 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     let stopped = run.deployment.stop(grace).await;
     super::promises::finish(run);
     run.stamper.finish();
-    let stopped = stopped?;
+    let stopped =
+        stopped.map_err(Failure::from).and_then(|stopped| write_hosts(run).map(|()| stopped))?;
     drop(run.companion.take());
     if !stopped.forced.is_empty() {
         let nodes: Vec<String> = stopped.forced.iter().map(NodeId::to_string).collect();
@@ -42,6 +43,18 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     write_marks(run);
     warn_of_unused_links(run).await;
     write_network(run)
+}
+
+/// Records the clocks and counters of the hosts at the end of the run, and warns of datagrams from outside the run.
+fn write_hosts(run: &RunContext<'_>) -> Result<(), Failure> {
+    let Some(fleet) = run.deployment.fleet() else { return Ok(()) };
+    for host in fleet.record().iter().filter(|host| host.dropped_datagrams > 0) {
+        let (name, dropped) = (&host.name, host.dropped_datagrams);
+        run.warn(format!(
+            "the host {name} dropped datagrams that lacked this run's key or came twice: {dropped}"
+        ));
+    }
+    super::start::write_deployment(run.folder, &run.record, &run.deployment)
 }
 
 /// Warns if no node ever called another one. Only the packet network can prove that, because nothing bypasses it.

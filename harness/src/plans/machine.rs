@@ -50,7 +50,7 @@ pub(super) fn check_packets(system: &dyn System) -> Result<(), String> {
 }
 
 /// Returns whether this machine allows the packet network. The probe takes some ten milliseconds, so it runs once.
-fn packets() -> &'static Result<(), NamespaceError> {
+pub(super) fn packets() -> &'static Result<(), NamespaceError> {
     static PROBED: LazyLock<Result<(), NamespaceError>> = LazyLock::new(faults::packets::probe);
     &PROBED
 }

@@ -8,6 +8,7 @@
 mod budget;
 mod choice;
 mod containers;
+mod hosts;
 mod lossy;
 mod machine;
 mod outage;
@@ -93,6 +94,9 @@ pub struct Plan {
     pub seed: Seed,
     /// The number of nodes.
     pub nodes: u16,
+    /// The hosts that take one node each in turn. Empty if the nodes run on this machine.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hosts: Vec<String>,
     /// The number of shards with which the cluster is founded, if it has shards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<u32>,

@@ -43,6 +43,11 @@ pub struct Request {
     /// Number of nodes, 1 to 9, or to 25 for the reference cluster [default: the system's, or 5; with `--faults all` or `swarm`, the seed chooses 3 to 6]
     #[arg(long, value_name = "N", value_parser = node_count)]
     pub nodes: Option<u16>,
+    /// Run the nodes on these hosts, through `ssh`; `harness help hosts`
+    ///
+    /// The hosts are separated by commas, or stand in a file with one on each line.
+    #[arg(long, value_name = "HOSTS|FILE")]
+    pub(crate) hosts: Option<String>,
     /// Divide the keys among this many Raft groups; `harness help scaling`
     #[arg(long, value_name = "N")]
     pub shards: Option<u32>,

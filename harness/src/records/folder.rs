@@ -94,6 +94,16 @@ impl RunFolder {
         Ok(Self { root })
     }
 
+    /// Returns the folder at `root`, in which a host keeps its part of a run.
+    pub(crate) fn at(root: &Path) -> Self {
+        Self { root: root.to_owned() }
+    }
+
+    /// Returns the path of the file that collects an archive from a host. It has this name only for a moment.
+    pub(crate) fn transfer(&self) -> PathBuf {
+        self.root.join("transfer")
+    }
+
     /// Returns whether `path` is a run folder. The folder of a run that has just begun counts too.
     #[must_use]
     pub fn is_run(path: &Path) -> bool {

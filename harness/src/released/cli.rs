@@ -98,7 +98,7 @@ macro_rules! verb {
                     cli::Command::Clean(_) => Self::Help(HelpArgs { topic: Some("clean".to_owned()) }),
                     cli::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
                     cli::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
-                    cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
+                    cli::Command::Agent { .. } | cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
                     cli::Command::Supervisor(args) => Self::Guardian(args),
                     $(cli::Command::$name(args) => Self::$name(args.into()),)*
                     $(cli::Command::$last(args) => Self::$last(args),)*

@@ -39,6 +39,8 @@ impl From<Settings> for crate::deployment::Settings {
             has_proxies_in_namespaces,
             folder: None,
             capture: None,
+            hosts: None,
+            has_disks: false,
         }
     }
 }

@@ -61,6 +61,7 @@ predecessor! {
         base_directory: Option<PathBuf>,
     } new {
         containers: None,
+        hosts: Vec::new(),
         shards: None,
         relays: None,
         programs: plans::Programs::default(),

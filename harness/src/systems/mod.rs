@@ -62,7 +62,7 @@ pub use nodes::{
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,
 };
 pub(crate) use nodes::{Layers, OWN_PROGRAM};
-pub use profile::{Installation, Profile, Setting};
+pub use profile::{Installation, Profile, Setting, Side};
 pub(crate) use profile::{OwnCommand, OwnPrograms, Scaling};
 pub use registry::{Selection, all, select};
 pub(crate) use registry::{built_in, select_for_programs};
@@ -130,6 +130,15 @@ pub trait System: Any + Sync {
         Ok(Installation::default())
     }
 
+    /// Like [`check_prerequisites`](Self::check_prerequisites), for a machine that runs only one side of a test.
+    #[doc(hidden)]
+    fn check_side(&self, side: Side) -> Result<Installation, Failure> {
+        match side {
+            Side::Nodes => self.check_prerequisites(),
+            Side::Clients => Ok(Installation::default()),
+        }
+    }
+
     /// Checks that the system can run with a setting.
     ///
     /// # Errors
@@ -162,6 +171,12 @@ impl dyn System {
     /// Returns the further steps in the life of the nodes, if a file describes them.
     pub(crate) fn lifecycle(&self) -> Option<&Lifecycle> {
         self.profile().nodes.lifecycle.as_deref()
+    }
+
+    /// Checks that nodes on this machine can be given clocks of their own. The error says why not.
+    pub(crate) fn check_clocks(&self) -> Result<(), String> {
+        let unknown = || format!("system `{}` does not say what its nodes run", self.name());
+        faults::clock::preloadable(self.profile().nodes.program.as_ref().ok_or_else(unknown)?)
     }
 
     /// Returns the version under test, or a text that says why there is none.

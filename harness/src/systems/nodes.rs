@@ -5,6 +5,7 @@ use super::compose::Project;
 use crate::records::messages::Format;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,6 +32,8 @@ type MarksOfToken = Box<dyn Fn(&str) -> Option<ProtocolMarks> + Send + Sync>;
 pub struct NodeProfile {
     /// How the nodes reach each other.
     pub addressing: Addressing,
+    /// Whether nodes with [`Addressing::Pairs`] listen on the address of their [host](NodeSpec::host) if they have one.
+    pub(crate) can_run_on_hosts: bool,
     /// The default of `--nodes`, if the system has its own.
     pub default_count: Option<u16>,
     /// The upper limit of `--nodes`.
@@ -83,6 +86,7 @@ impl Default for NodeProfile {
         let NodeSettings { heartbeat, election, .. } = NodeSettings::default();
         Self {
             addressing: Addressing::Pairs,
+            can_run_on_hosts: false,
             default_count: None,
             max_count: 9,
             has_leaders: false,
@@ -133,7 +137,7 @@ pub struct NodeSpec {
 }
 
 /// The settings that all nodes of a run share, taken from the plan.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeSettings {
     /// Time between two heartbeats of a leader.
@@ -165,7 +169,7 @@ pub struct NodeSettings {
 }
 
 /// The optional layers around a Raft group. `None` turns a layer off.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Layers {
     /// The number of shards with which the cluster is founded.
     pub(crate) shards: Option<u32>,
@@ -234,7 +238,7 @@ pub enum Addressing {
 }
 
 /// The fixed addresses of a node. `own.peer` and `known` differ only if the nodes share a network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FixedAddresses {
     /// The addresses on which the node listens.
     pub own: NodeAddresses,
@@ -255,7 +259,7 @@ pub struct NodeCommand {
 }
 
 /// The addresses on which a node listens. The ports may change with each start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeAddresses {
     /// The address for connections from peers.
     pub peer: SocketAddr,

@@ -119,6 +119,17 @@ pub struct Installation {
     pub warning: Option<String>,
 }
 
+/// The programs that one machine needs, if the nodes run on other hosts than the harness.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Side {
+    /// The nodes, and the commands that run beside them.
+    Nodes,
+    /// The clients, and the other commands that belong to no node.
+    Clients,
+}
+
 /// A setting of a run that a system may refuse.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -123,7 +123,7 @@ impl RaftState {
 }
 
 /// The replicated state of a node at one index of the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaState {
     /// The index of the last applied entry, or the revision of the store. In a correct system, nodes
     /// that report the same index hold the same state.

@@ -17,6 +17,7 @@ mod disk;
 mod etcd;
 mod files;
 mod help;
+mod hosts;
 mod init;
 mod known;
 mod lifecycle;

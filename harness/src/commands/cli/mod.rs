@@ -97,6 +97,12 @@ pub(crate) enum Command {
     /// Be the disks under the nodes of one run; started by its supervisor
     #[command(hide = true)]
     Disk(crate::deployment::disk_server::Args),
+    /// Run the nodes of one run on this host; started by `run` itself, through `ssh`
+    #[command(hide = true)]
+    Agent {
+        /// The folder of the run on this host
+        folder: PathBuf,
+    },
     /// Create the network devices of one run; started by `run` itself, in a container
     #[command(hide = true)]
     Uplinks {
@@ -153,7 +159,7 @@ impl RunArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 24] = [
+const FIXED_BY_PLAN: [&str; 25] = [
     "schedule",
     "system",
     "bin",
@@ -166,6 +172,7 @@ const FIXED_BY_PLAN: [&str; 24] = [
     "consistency",
     "faults",
     "nodes",
+    "hosts",
     "shards",
     "relays",
     "clients",

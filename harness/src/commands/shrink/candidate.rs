@@ -63,6 +63,7 @@ impl Candidate {
             ("isolation", serde_json::json!(plan.isolation).as_str().map(str::to_owned)),
             ("consistency", plan.consistency.clone()),
             ("bug", plan.bug.clone()),
+            ("hosts", (!plan.hosts.is_empty()).then(|| plan.hosts.join(","))),
             ("shards", plan.shards.map(|shards| shards.to_string())),
             ("relays", plan.relays.map(|relays| relays.to_string())),
             ("attempt", Some(duration::text(plan.attempt))),

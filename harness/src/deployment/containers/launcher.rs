@@ -8,11 +8,11 @@ use super::docker::{ContainerState, Docker, Inspected};
 use super::removal::Removal;
 use crate::deployment::launcher::{
     Container, DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal,
-    ProcessExit,
+    ProcessExit, Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
 use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, lock};
-use crate::systems::NodeCommand;
+use crate::systems::{NodeSpec, System};
 use faults::netns::Namespaces;
 use faults::{CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
@@ -291,13 +291,9 @@ impl Launcher for Arc<ContainerLauncher> {
     }
 
     /// The container has its own command and network, so both arguments are ignored.
-    fn start(
-        &self,
-        node: NodeId,
-        _: NodeCommand,
-        _: Option<&Namespaces>,
-    ) -> Result<i32, LaunchError> {
-        self.start_container(self.index(node)?)
+    fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
+        tracing::debug!(node = %spec.node, "starting a node");
+        self.start_container(self.index(spec.node)?)
     }
 
     fn await_ready(&self, _: NodeProcess, _: Duration) -> Result<String, LaunchError> {

@@ -72,7 +72,8 @@ pub(super) fn create(
 impl Setup<'_> {
     fn create(&self, mut guardian: Guardian, on_wait: OnWait<'_>) -> Result<Created, Failure> {
         let Self { project, settings, folder, owner, layout } = self;
-        let disks = DiskSet::new(&guardian.supervisor, settings).map_err(DeployError::Disk)?;
+        let disks = DiskSet::new(&guardian.supervisor, settings.system, &settings.nodes)
+            .map_err(DeployError::Disk)?;
         let uplinks = self.uplinks(&guardian.docker)?;
         let (shared, volumes) = (self.shared_folders()?, self.volume_folders(&guardian)?);
         let owner = &owner.with_device(uplinks.devices().first());

@@ -11,7 +11,6 @@ use super::volumes;
 use crate::deployment::launcher::{self, DiskSet, ExitStatus, Launcher, NodeSignal};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{NodeProcess, lock};
-use crate::systems::NodeCommand;
 use crate::systems::compose::{
     Attachment, Condition, Container, Mount, MountSource, Network, Project, Service, Volume,
 };
@@ -313,8 +312,7 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
     let heard = Arc::clone(&exits);
     launcher.on_exit(Box::new(move |exit| lock(&heard).push(exit.status)));
     let live = |end: &dyn Fn()| {
-        let command = NodeCommand { program: PathBuf::new(), args: Vec::new(), env: Vec::new() };
-        let pid = launcher.start(node, command, None).unwrap();
+        let pid = launcher.start_container(0).unwrap();
         end();
         launcher.await_exit(NodeProcess { node, pid }, LIMIT)
     };

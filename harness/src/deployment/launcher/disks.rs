@@ -17,9 +17,9 @@ use super::NodeDisks;
 use super::damage::{self, Place, Reach, Undo};
 use super::disk_server::{MountRequest, mount};
 use crate::deployment::lock::lock;
-use crate::deployment::settings::{NodePaths, Settings};
+use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::Supervisor;
-use crate::systems::FaultProfile;
+use crate::systems::{FaultProfile, System};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Image, Promises, TruncatedFile};
 use history::NodeId;
 use std::collections::BTreeMap;
@@ -54,15 +54,16 @@ impl DiskSet {
     /// Creates the set for a deployment, with mounts if the supervisor serves disks.
     pub(in crate::deployment) fn new(
         supervisor: &Supervisor,
-        settings: &Settings,
+        system: &dyn System,
+        nodes: &BTreeMap<NodeId, NodePaths>,
     ) -> Result<Self, String> {
-        let claims = &settings.system.profile().faults;
+        let claims = &system.profile().faults;
         let disks = match (supervisor.disks(), supervisor.pid()) {
             (Some(socket), Some(pid)) => {
                 tracing::debug!(promises = ?claims.disk_promises, "mounting simulated disks");
-                Self::with_mounts(&settings.nodes, claims.disk_promises, (socket, pid))?
+                Self::with_mounts(nodes, claims.disk_promises, (socket, pid))?
             }
-            _ => Self::without_mounts(&settings.nodes),
+            _ => Self::without_mounts(nodes),
         };
         Ok(disks.for_claims(claims))
     }
@@ -72,6 +73,11 @@ impl DiskSet {
         let folders = nodes.iter().map(|(node, paths)| (*node, paths.data.clone())).collect();
         let (connections, damage, other_syncs) = Default::default();
         Self { connections, folders, reach: Reach::AtRest, damage, other_syncs }
+    }
+
+    /// Returns the path by which this process reaches a node's data, even on a simulated disk.
+    pub(super) fn folder(&self, node: NodeId) -> Option<&Path> {
+        self.folders.get(&node).map(PathBuf::as_path)
     }
 
     /// Lets damage hit any byte, if the system claims to survive that.

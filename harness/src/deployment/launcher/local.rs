@@ -3,24 +3,24 @@
 
 use super::clocks::NodeClocks;
 use super::disks::DiskSet;
-use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal};
+use super::{ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, Step, files};
 use crate::deployment::audit::audit;
 use crate::deployment::error::DeployError;
 use crate::deployment::leak::NodeProcess;
-use crate::deployment::settings::Settings;
+use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::{NamespacePaths, Spawn, Supervisor, Surroundings, evidence};
-use crate::systems::{NodeCommand, Workplace};
+use crate::systems::{Lifecycle, NodeCommand, NodeSpec, System, Workplace};
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::os::fd::{AsRawFd, BorrowedFd};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The launcher of local processes.
 pub(in crate::deployment) struct LocalLauncher {
-    disks: DiskSet,
+    pub(in crate::deployment) disks: DiskSet,
     supervisor: Supervisor,
     clocks: Option<NodeClocks>,
     logs: BTreeMap<NodeId, PathBuf>,
@@ -29,20 +29,20 @@ pub(in crate::deployment) struct LocalLauncher {
 }
 
 impl LocalLauncher {
-    /// Mounts the nodes' disks if the supervisor serves disks, and creates their clocks if the
-    /// settings ask for them.
+    /// Mounts the nodes' disks if the supervisor serves disks, and creates their clocks if there is
+    /// a path for the `shim`.
     pub(in crate::deployment) fn new(
         supervisor: Supervisor,
-        settings: &Settings,
+        system: &dyn System,
+        nodes: &BTreeMap<NodeId, NodePaths>,
+        shim: Option<&Path>,
     ) -> Result<Self, DeployError> {
-        let nodes = &settings.nodes;
-        let disks = DiskSet::new(&supervisor, settings).map_err(DeployError::Disk)?;
-        let shim = settings.clock_shim.as_deref();
+        let disks = DiskSet::new(&supervisor, system, nodes).map_err(DeployError::Disk)?;
         let clocks = shim.map(|shim| NodeClocks::create(shim, nodes, &supervisor)).transpose()?;
         let logs = nodes.iter().map(|(node, paths)| (*node, paths.log.clone())).collect();
-        let workplaces = nodes.iter().filter_map(|(node, paths)| {
-            Some((*node, settings.system.lifecycle()?.workplace(&paths.data)?))
-        });
+        let workplaces = nodes
+            .iter()
+            .filter_map(|(node, paths)| Some((*node, system.lifecycle()?.workplace(&paths.data)?)));
         Ok(Self { disks, supervisor, clocks, logs, workplaces: workplaces.collect() })
     }
 }
@@ -52,19 +52,33 @@ impl Launcher for LocalLauncher {
         self.supervisor.on_exit(hook);
     }
 
-    fn start(
+    fn write_files(
         &self,
-        node: NodeId,
-        command: NodeCommand,
-        namespaces: Option<&Namespaces>,
-    ) -> Result<i32, LaunchError> {
+        lifecycle: &Lifecycle,
+        spec: &NodeSpec,
+        in_data: bool,
+    ) -> Result<(), String> {
+        files::write_all(
+            lifecycle,
+            spec,
+            self.disks.folder(spec.node).unwrap_or(&spec.data),
+            in_data,
+        )
+    }
+
+    fn start(&self, system: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
+        let node = spec.node;
         let missing = || LaunchError::Refused(DeployError::NoSuchNode(node).to_string());
         let log = self.logs.get(&node).ok_or_else(missing)?.clone();
-        let NodeCommand { program, args, mut env } = command;
+        let nothing = || LaunchError::Refused(format!("{node} has no `prepare`"));
+        let NodeCommand { program, args, mut env } =
+            step.command(system, spec).ok_or_else(nothing)?;
+        // The values of the variables are left out, because they may be passwords.
+        let variables: Vec<&String> = env.iter().map(|(name, _)| name).collect();
+        tracing::debug!(%node, ?program, ?args, ?variables, ?log, "starting a node");
         env.extend(self.clocks.iter().flat_map(|clocks| clocks.variables(node)));
-        let host = namespaces.and_then(|namespaces| namespaces.handle(node));
-        let network = host.as_ref().map(namespace_paths);
-        let names = host.and_then(|host| host.names().cloned());
+        let network = spec.host.as_ref().map(namespace_paths);
+        let names = spec.host.as_ref().and_then(|host| host.names().cloned());
         let surroundings = Surroundings { names, workplace: self.workplaces.get(&node).cloned() };
         self.supervisor.spawn_in(Spawn { node, program, args, env, log, network }, surroundings)
     }

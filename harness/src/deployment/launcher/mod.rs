@@ -1,6 +1,6 @@
 //! How nodes are launched: the [`Launcher`] trait, and its implementation for local processes.
 //!
-//! Read `local` next. `clocks` and `disks` are two of its optional abilities, and [`disk_server`] is
+//! Read `local` next. `steps` says what it runs, and `files` writes the files of nodes. `clocks` and `disks` are two of its optional abilities, and [`disk_server`] is
 //! the process behind the disks.
 //!
 //! A launcher only does what it is told. It never restarts a node, and does not decide whether an
@@ -11,7 +11,9 @@ mod container;
 mod damage;
 pub mod disk_server;
 mod disks;
+mod files;
 mod local;
+mod steps;
 
 // All launchers share the supervisor's words for signals, exits and errors.
 pub(crate) use super::supervisor::{
@@ -20,17 +22,21 @@ pub(crate) use super::supervisor::{
 pub(crate) use container::Container;
 pub(super) use disks::DiskSet;
 pub(super) use local::LocalLauncher;
+pub(crate) use steps::{ReadyCheck, Step, assertion_file};
 
 use super::error::DeployError;
+use super::hosts::Fleet;
 use super::leak::NodeProcess;
-use crate::systems::NodeCommand;
+use crate::systems::{Lifecycle, NodeSpec, Probe, System};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, TruncatedFile};
 use faults::netns::Namespaces;
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Is told again and again what the start is waiting for, as in `for n2: nothing is listening at …`.
@@ -46,17 +52,49 @@ pub(crate) trait Launcher: Send + Sync {
     /// [`await_exit`](Self::await_exit) returns, and possibly before [`start`](Self::start) does.
     fn on_exit(&self, hook: ExitHook);
 
-    /// Starts a node, in its own one of `namespaces` if there are any. Returns its process ID.
-    fn start(
-        &self,
-        node: NodeId,
-        command: NodeCommand,
-        namespaces: Option<&Namespaces>,
-    ) -> Result<i32, LaunchError>;
+    /// Writes a node's files in its data folder, or else creates its own folder with the other files.
+    fn write_files(&self, _: &Lifecycle, _spec: &NodeSpec, _in_data: bool) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Runs a command of a node. Returns its process ID.
+    fn start(&self, system: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError>;
 
     /// Waits for a process's ready line. If the process ends first, the error is
     /// [`LaunchError::Refused`] with a sentence fragment that says how.
     fn await_ready(&self, process: NodeProcess, limit: Duration) -> Result<String, LaunchError>;
+
+    /// Runs a node's `ready` command once, and ends it when `is_over` returns true.
+    fn run_ready_command(
+        &self,
+        lifecycle: &Lifecycle,
+        spec: &NodeSpec,
+        is_over: &dyn Fn() -> bool,
+    ) -> ReadyCheck {
+        lifecycle.ready_command(spec).map_or(ReadyCheck::Passed, |one| one.attempt(is_over).into())
+    }
+
+    /// Creates the system's [probe](System::probe) for a node.
+    fn probe(
+        &self,
+        system: &dyn System,
+        spec: Option<&NodeSpec>,
+        address: SocketAddr,
+    ) -> Box<dyn Probe> {
+        system.probe(spec, address)
+    }
+
+    /// Lets the system [prepare](System::stop) a node for its end.
+    fn prepare_stop(
+        &self,
+        system: &dyn System,
+        spec: &NodeSpec,
+        address: SocketAddr,
+        pid: i32,
+        limit: Duration,
+    ) {
+        system.stop(spec, address, pid, limit);
+    }
 
     /// Checks that a ready process has accepted what the launcher gave it, such as its clocks. The
     /// error is a sentence fragment.
@@ -99,6 +137,11 @@ pub(crate) trait Launcher: Send + Sync {
     /// Returns all containers of the run, nodes or not.
     fn containers(&self) -> &[Container] {
         &[]
+    }
+
+    /// Returns the hosts of the nodes, unless the nodes run on this machine.
+    fn fleet(&self) -> Option<&Arc<Fleet>> {
+        None
     }
 
     /// Returns what has gone wrong so far with processes that are no nodes.

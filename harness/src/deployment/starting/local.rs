@@ -1,9 +1,9 @@
-//! Chooses the launcher and the traffic for a cluster on this machine.
+//! Chooses the launcher and the traffic for a cluster.
 
 use super::OnWait;
 use crate::deployment::launcher::LocalLauncher;
 use crate::deployment::supervisor::Supervisor;
-use crate::deployment::{Clock, DeployError, Deployment, Settings, containers, traffic};
+use crate::deployment::{Clock, DeployError, Deployment, Settings, containers, hosts, traffic};
 use crate::values::exit::Failure;
 
 impl Deployment {
@@ -20,13 +20,16 @@ impl Deployment {
         Self::start_processes(supervisor, settings.into(), clock, &drop)
     }
 
-    /// Like [`start`](Self::start), also for containers, and reports what it is waiting for.
+    /// Like [`start`](Self::start), also for containers and hosts, and reports what it is waiting for.
     pub(crate) fn start_reporting(
         supervisor: Supervisor,
         settings: Settings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, Failure> {
+        if let Some(setup) = settings.hosts.clone() {
+            return hosts::start(&setup, settings, clock, on_wait);
+        }
         match &settings.system.profile().nodes.containers {
             Some(project) => containers::start(project, supervisor, settings, clock, on_wait),
             None => Ok(Self::start_processes(supervisor, settings, clock, on_wait)?),
@@ -41,7 +44,9 @@ impl Deployment {
     ) -> Result<Self, DeployError> {
         Self::launch(settings, clock, on_wait, |settings, running| {
             let traffic = traffic::start(settings, running)?;
-            Ok((Box::new(LocalLauncher::new(supervisor, settings)?), traffic))
+            let Settings { system, nodes, clock_shim, .. } = settings;
+            let launcher = LocalLauncher::new(supervisor, *system, nodes, clock_shim.as_deref())?;
+            Ok((Box::new(launcher), traffic))
         })
     }
 }

@@ -16,14 +16,13 @@ mod snapshot_interval;
 pub(super) use restart::ActiveFaults;
 pub(super) use snapshot_interval::SnapshotIntervals;
 
-use super::launcher::{LaunchError, Launcher, OnWait};
+use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
 use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, Settings, lock};
-use crate::records::{ASSERTIONS_VARIABLE, node_assertions};
-use crate::systems::{NodeAddresses, NodeCommand, NodeSpec};
+use crate::systems::{NodeAddresses, NodeSpec};
 use history::NodeId;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -88,7 +87,7 @@ impl Inner {
 
     /// Starts a node for the first time.
     pub(super) fn spawn_first(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
-        self.spawn(node, |spec| self.settings.system.command(spec))
+        self.spawn(node, Step::Start)
     }
 
     /// Waits until the first process of every node is ready.
@@ -110,18 +109,11 @@ impl Inner {
         self.settings.system.profile().nodes.ready_limit.unwrap_or(READY_LIMIT)
     }
 
-    /// Starts a node with the command that `command` returns.
-    fn spawn(
-        &self,
-        node: NodeId,
-        command: impl FnOnce(&NodeSpec) -> NodeCommand,
-    ) -> Result<NodeProcess, DeployError> {
+    /// Starts a node.
+    fn spawn(&self, node: NodeId, step: Step) -> Result<NodeProcess, DeployError> {
         let mut spec = self.spec(node)?;
         spec.settings.snapshot_every = lock(&self.snapshot_intervals).next(node, &spec.settings);
-        let mut command = command(&spec);
-        let assertions = self.assertion_file(node).map(|file| file.display().to_string());
-        command.env.extend(assertions.map(|file| (ASSERTIONS_VARIABLE.to_owned(), file)));
-        let process = self.launch_process(node, command)?;
+        let process = self.launch_process(&spec, step)?;
         let mut process_log = lock(&self.process_log);
         process_log.spawned(node, process.pid);
         // The nodes of a file may have to hear from their peers before they become ready.
@@ -131,26 +123,11 @@ impl Inner {
         Ok(process)
     }
 
-    /// Returns the file to which a node that is a local process writes its assertions.
-    pub(super) fn assertion_file(&self, node: NodeId) -> Option<PathBuf> {
-        let data = &self.settings.nodes.get(&node)?.data;
-        let workplace = self.settings.system.lifecycle().and_then(|one| one.workplace(data));
-        Some(node_assertions(data, workplace.is_some()))
-    }
-
     /// Runs a command in the place of a node.
-    fn launch_process(
-        &self,
-        node: NodeId,
-        command: NodeCommand,
-    ) -> Result<NodeProcess, DeployError> {
-        let log = self.log(node)?;
-        // The values of the variables are left out, because they may be passwords.
-        let variables: Vec<&String> = command.env.iter().map(|(name, _)| name).collect();
-        let (program, args) = (&command.program, &command.args);
-        tracing::debug!(%node, ?program, ?args, ?variables, ?log, "starting a node");
-        lock(&self.process_log).starting(node, log);
-        let pid = self.launcher.start(node, command, self.traffic.namespaces())?;
+    fn launch_process(&self, spec: &NodeSpec, step: Step) -> Result<NodeProcess, DeployError> {
+        let node = spec.node;
+        lock(&self.process_log).starting(node, self.log(node)?);
+        let pid = self.launcher.start(self.settings.system, spec, step)?;
         Ok(NodeProcess { node, pid })
     }
 

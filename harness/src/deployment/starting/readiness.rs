@@ -5,9 +5,9 @@
 //! report.
 
 use super::{OnWait, not_ready_in};
-use crate::deployment::launcher::LaunchError;
+use crate::deployment::launcher::{LaunchError, ReadyCheck};
 use crate::deployment::{DeployError, Inner, NodeProcess, lock};
-use crate::systems::{NodeAddresses, RetriedCommand};
+use crate::systems::{Lifecycle, NodeAddresses, NodeSpec};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,11 +25,11 @@ const COMMAND_PAUSES: (Duration, Duration) = (Duration::from_millis(200), Durati
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How to see whether a node is ready.
-enum Readiness {
+enum Readiness<'a> {
     /// These ports are open. Each has a note on what it is for.
     Ports(Vec<(SocketAddr, &'static str)>),
-    /// This command succeeds.
-    Command(RetriedCommand),
+    /// The `ready` command of this node succeeds.
+    Command(&'a Lifecycle, Box<NodeSpec>),
 }
 
 /// What each node that is not ready yet still lacks.
@@ -116,15 +116,16 @@ impl Inner {
                     missing = closed;
                     PORT_PAUSE
                 }
-                Readiness::Command(command) => {
-                    let output = command.attempt(&|| is_over() || self.has_ended(process));
-                    if output.is_success() {
-                        break;
-                    } else if !output.is_cancelled() {
-                        missing = format!("its `ready` command {}", output.failure());
-                    }
-                    if output.is_hopeless() {
-                        return Err(self.not_ready(node, format!("cannot become ready: {missing}")));
+                Readiness::Command(lifecycle, spec) => {
+                    let is_over = || is_over() || self.has_ended(process);
+                    match self.launcher.run_ready_command(lifecycle, spec, &is_over) {
+                        ReadyCheck::Passed => break,
+                        ReadyCheck::Cancelled => {}
+                        ReadyCheck::Failed(how) => missing = format!("its `ready` command {how}"),
+                        ReadyCheck::Hopeless(how) => {
+                            let reason = format!("cannot become ready: its `ready` command {how}");
+                            return Err(self.not_ready(node, reason));
+                        }
                     }
                     began.elapsed().clamp(COMMAND_PAUSES.0, COMMAND_PAUSES.1)
                 }
@@ -146,10 +147,10 @@ impl Inner {
         self.admit(process, own)
     }
 
-    fn readiness(&self, node: NodeId, own: NodeAddresses) -> Result<Readiness, DeployError> {
+    fn readiness(&self, node: NodeId, own: NodeAddresses) -> Result<Readiness<'_>, DeployError> {
         let (lifecycle, spec) = (self.settings.system.lifecycle(), self.spec(node)?);
-        if let Some(command) = lifecycle.and_then(|lifecycle| lifecycle.ready_command(&spec)) {
-            return Ok(Readiness::Command(command));
+        if let Some(lifecycle) = lifecycle.filter(|one| one.ready_command(&spec).is_some()) {
+            return Ok(Readiness::Command(lifecycle, Box::new(spec)));
         }
         Ok(Readiness::Ports(match lifecycle.and_then(|lifecycle| lifecycle.ready_port()) {
             Some(port) => vec![(SocketAddr::new(own.client.ip(), port), "`ready`")],

@@ -5,7 +5,7 @@
 //! misses that limit, it is killed, which the verdict counts against the system. If the file claims no limit, the node
 //! has `start_limit`, and is never killed or accused.
 
-use crate::deployment::launcher::NodeSignal;
+use crate::deployment::launcher::{NodeSignal, Step};
 use crate::deployment::process_log::Intent;
 use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
 use crate::records::ExitCause;
@@ -74,7 +74,7 @@ impl Inner {
             (None, Some(process)) => Ok(process),
             (None, None) => {
                 self.await_closed_ports(node)?;
-                let process = self.spawn(node, |spec| system.command(spec))?;
+                let process = self.spawn(node, Step::Restart)?;
                 let connected = self.connect(process, Instant::now() + self.ready_limit());
                 connected.map(|()| process).inspect_err(|_| self.kill_unready(process))
             }
@@ -101,7 +101,7 @@ impl Inner {
             None => {
                 self.await_closed_ports(node)?;
                 lock(&self.active_faults).calm_since = Instant::now();
-                self.spawn(node, |spec| lifecycle.restart(spec))?
+                self.spawn(node, Step::Restart)?
             }
         };
         let is_over = || self.calm_time() >= limit;

@@ -121,7 +121,7 @@ impl Uplinks {
         let base = base_plan(&Vec::from_iter(nodes.keys().copied()), settings);
         let network = self.0.start(subnets, &carried, base);
         let network = network.map_err(|error| DeployError::Namespaces(error.to_string()))?;
-        Ok(Arc::new(PacketTraffic::around(network, nodes, &[PROBES], settings)?))
+        Ok(Arc::new(PacketTraffic::around(Arc::new(network), nodes, &[PROBES], settings)?))
     }
 }
 

@@ -4,6 +4,7 @@
 //! - `packets`: for systems in which each node has a single address for all peers. Each node is a host
 //!   of a network whose packets the harness carries.
 //! - `containers`: connects nodes that are containers to that network.
+//! - `hosts`: lets that network span other machines.
 //! - `fixed`: for the same systems, if the kernel does not allow that. They run behind proxies, on
 //!   loopback addresses that no other run uses, and `callers` finds out which node opened each connection.
 //! - `proxies`: nodes listen on port 0 and report their addresses. Each pair of nodes has a proxy.
@@ -16,6 +17,7 @@ mod callers;
 mod containers;
 mod fixed;
 mod forwarders;
+pub(super) mod hosts;
 mod packets;
 mod proxies;
 
@@ -23,6 +25,7 @@ pub(super) use callers::Running;
 pub use callers::check_caller_search;
 pub(crate) use containers::{Container, Helper, Role, Uplinks, add_uplinks};
 pub(crate) use fixed::FixedNetwork;
+pub(super) use packets::is_listening_in;
 pub(crate) use packets::outside_advice;
 pub(crate) use proxies::Proxies;
 

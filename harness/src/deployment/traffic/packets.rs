@@ -7,6 +7,7 @@
 use super::Traffic;
 use super::fixed::fixed_addresses;
 use super::forwarders::{ForwardTarget, Forwarders, inside};
+use super::hosts::AskListening;
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
 use crate::deployment::settings::Settings;
@@ -36,9 +37,11 @@ pub(super) struct PacketTraffic {
     /// `None` if the clients are programs.
     client_proxies: Option<Proxies>,
     _forwarders: Forwarders,
-    network: PacketNetwork,
+    network: Arc<PacketNetwork>,
     addresses: BTreeMap<NodeId, FixedAddresses>,
     probes: BTreeMap<NodeId, SocketAddr>,
+    /// Set if the nodes are on other hosts.
+    pub(super) ask_listening: Option<AskListening>,
 }
 
 impl PacketTraffic {
@@ -51,13 +54,12 @@ impl PacketTraffic {
     ) -> Result<Self, DeployError> {
         let network = PacketNetwork::start(nodes, base_plan(nodes, settings))
             .map_err(|error| DeployError::Namespaces(error.to_string()))?;
-        let fixed = |&node| (node, fixed_addresses([netns::address(node); 2], peers, client));
-        Self::around(network, nodes.iter().map(fixed).collect(), nodes, settings)
+        Self::around(Arc::new(network), numbered(nodes, peers, client), nodes, settings)
     }
 
     /// Opens the ways into and out of a running network. `hosts` are its hosts besides that of the clients.
     pub(super) fn around(
-        network: PacketNetwork,
+        network: Arc<PacketNetwork>,
         addresses: BTreeMap<NodeId, FixedAddresses>,
         hosts: &[NodeId],
         settings: &Settings,
@@ -69,16 +71,9 @@ impl PacketTraffic {
                 .map_err(|error| failed(&format!("cannot write {}: {error}", path.display())))?;
         }
         let (namespaces, profile) = (network.namespaces(), settings.system.profile());
-        let mut probes = BTreeMap::new();
-        let mut targets =
-            ways_out(namespaces, hosts, &profile.reach).map_err(|error| failed(&error))?;
-        for (&node, fixed) in &addresses {
-            let target = probe_port(namespaces, node, fixed.own.client, profile)
-                .map_err(|error| failed(&error))?;
-            probes.insert(node, target.address().map_err(|error| failed(&error))?);
-            targets.push(target);
-        }
-        let forwarders = Forwarders::open(targets).map_err(|error| failed(&error))?;
+        let hosts = [hosts, &[CLIENTS]].concat();
+        let (forwarders, probes) =
+            open_ways(namespaces, &addresses, &hosts, profile).map_err(|error| failed(&error))?;
         let client_proxies = (!profile.clients.is_program).then(|| {
             let hub = faults::Proxies::start_for_clients(namespaces);
             let nodes: Vec<NodeId> = addresses.keys().copied().collect();
@@ -89,8 +84,51 @@ impl PacketTraffic {
             )
         });
         let client_proxies = client_proxies.transpose()?;
-        Ok(Self { client_proxies, _forwarders: forwarders, network, addresses, probes })
+        Ok(Self {
+            client_proxies,
+            _forwarders: forwarders,
+            network,
+            addresses,
+            probes,
+            ask_listening: None,
+        })
     }
+}
+
+/// Returns the addresses of nodes that each have a namespace on the packet network.
+pub(super) fn numbered(
+    nodes: &[NodeId],
+    peers: &[u16],
+    client: u16,
+) -> BTreeMap<NodeId, FixedAddresses> {
+    let fixed = |&node| (node, fixed_addresses([netns::address(node); 2], peers, client));
+    nodes.iter().map(fixed).collect()
+}
+
+/// Opens a port for the probe of each of the `probed` nodes, and lets `hosts` reach what the system may reach.
+pub(super) fn open_ways(
+    namespaces: &Arc<Namespaces>,
+    probed: &BTreeMap<NodeId, FixedAddresses>,
+    hosts: &[NodeId],
+    profile: &Profile,
+) -> io::Result<(Forwarders, BTreeMap<NodeId, SocketAddr>)> {
+    let (mut targets, mut probes) = (ways_out(namespaces, hosts, &profile.reach)?, BTreeMap::new());
+    for (&node, fixed) in probed {
+        let target = probe_port(namespaces, node, fixed.own.client, profile)?;
+        probes.insert(node, target.address()?);
+        targets.push(target);
+    }
+    Ok((Forwarders::open(targets)?, probes))
+}
+
+/// Returns whether a node has a TCP or a UDP port at this address, as seen from its namespace.
+pub(in crate::deployment) fn is_listening_in(
+    namespaces: &Namespaces,
+    node: NodeId,
+    at: SocketAddr,
+) -> bool {
+    matches!(at, SocketAddr::V4(at) if namespaces.can_connect(node, at))
+        || namespaces.has_udp_port(node, at.port())
 }
 
 /// Opens the port by which a probe reaches `node`, in the network in which the probe runs.
@@ -111,15 +149,14 @@ fn probe_port(
     Ok(ForwardTarget::new(namespaces.listen(node, at)?, to, new_socket))
 }
 
-/// Opens each of these addresses on `hosts` and for the clients, and forwards it to the same address in this machine's
+/// Opens each of these addresses on `hosts`, and forwards it to the same address in this machine's
 /// network.
 fn ways_out(
     namespaces: &Namespaces,
     hosts: &[NodeId],
     reach: &[SocketAddrV4],
 ) -> io::Result<Vec<ForwardTarget>> {
-    let hosts = hosts.iter().copied().chain([CLIENTS]);
-    let pairs = hosts.flat_map(|host| reach.iter().map(move |at| (host, *at)));
+    let pairs = hosts.iter().flat_map(|host| reach.iter().map(move |at| (*host, *at)));
     let open = |(host, at): (NodeId, SocketAddrV4)| {
         let listener = namespaces
             .listen(host, at)
@@ -167,9 +204,10 @@ impl Traffic for PacketTraffic {
     }
 
     fn is_listening(&self, node: NodeId, at: SocketAddr) -> bool {
-        let namespaces = self.network.namespaces();
-        matches!(at, SocketAddr::V4(at) if namespaces.can_connect(node, at))
-            || namespaces.has_udp_port(node, at.port())
+        match &self.ask_listening {
+            Some(ask) => ask(node, at),
+            None => is_listening_in(self.network.namespaces(), node, at),
+        }
     }
 
     fn listen_advice(&self, _node: NodeId, _log_lines: &[String]) -> Option<String> {
@@ -208,7 +246,7 @@ impl Network for PacketTraffic {
     fn client_connections(&self) -> Vec<ClientConnection> {
         self.client_proxies
             .as_ref()
-            .map_or(&self.network as &dyn Network, Proxies::network)
+            .map_or(&*self.network as &dyn Network, Proxies::network)
             .client_connections()
     }
 

@@ -7,6 +7,7 @@ use crate::deployment::error::DeployError;
 use crate::deployment::settings::Settings;
 use crate::systems::NodeAddresses;
 use faults::message::Relays;
+use faults::netns::Namespaces;
 use faults::proxy::Upstream;
 use faults::{Link, Messages, Network, NetworkPlan};
 use history::NodeId;
@@ -38,10 +39,20 @@ impl Proxies {
         nodes: &[NodeId],
         settings: &Settings,
     ) -> Result<Self, DeployError> {
+        Self::on(hub, None, nodes, settings)
+    }
+
+    /// Like [`new`](Self::new), for a hub whose ports for peers may be on a `host` of the packet network.
+    pub(super) fn on(
+        hub: faults::Proxies,
+        host: Option<(&Namespaces, NodeId)>,
+        nodes: &[NodeId],
+        settings: &Settings,
+    ) -> Result<Self, DeployError> {
         if settings.slow_node.is_some() {
             slow_down(&hub, base_plan(nodes, settings))?;
         }
-        let relays = settings.relays.then(|| relays(&hub, nodes)).transpose()?;
+        let relays = settings.relays.then(|| relays(&hub, host, nodes)).transpose()?;
         Ok(Self { hub, relays })
     }
 }
@@ -102,8 +113,16 @@ fn slow_down(hub: &faults::Proxies, plan: NetworkPlan) -> Result<(), DeployError
 }
 
 /// Starts a relay in front of every port on which nodes reach each other.
-fn relays(hub: &faults::Proxies, nodes: &[NodeId]) -> Result<Relays, DeployError> {
+fn relays(
+    hub: &faults::Proxies,
+    host: Option<(&Namespaces, NodeId)>,
+    nodes: &[NodeId],
+) -> Result<Relays, DeployError> {
     let links = nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| Link::new(from, to)));
     let ports = links.filter_map(|link| Some((link, hub.peer_address(link.from, link.to)?)));
-    Relays::start(&ports.collect()).map_err(|error| DeployError::Hub(error.to_string()))
+    let started = match host {
+        Some((namespaces, host)) => Relays::start_on(&ports.collect(), namespaces, host),
+        None => Relays::start(&ports.collect()),
+    };
+    started.map_err(|error| DeployError::Hub(error.to_string()))
 }

@@ -26,6 +26,7 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
         };
         facts.push(fact("system", system + &version.collect::<String>()));
         facts.push(fact("nodes", plan.nodes));
+        facts.extend(plan.placement().into_iter().map(|nodes| fact("host", nodes)));
         facts.extend(plan.shards.map(|shards| fact("shards", shards)));
         facts.extend(plan.relays.map(|relays| fact("relays", relays)));
         facts.extend(plan.names_note().map(|how| fact("names", how)));

@@ -5,19 +5,20 @@ mod ranges;
 pub(crate) use ranges::check_range;
 
 use super::Request;
+use super::hosts::Machines;
 use super::programs::Programs;
 use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
 use super::schedule_file::WrittenSchedule;
 use super::subject::find_system;
 use super::workload::{find_consistency, find_operations, find_workload};
 use super::{
-    ClientCounts, Omitted, Plan, Subject, budget, choice, machine, restores, rounds, scaling,
-    schedule_file, single_node,
+    ClientCounts, Omitted, Plan, Subject, budget, choice, restores, rounds, scaling, schedule_file,
+    single_node,
 };
 use crate::systems::{Installation, PROGRAMS, SeededBug, Setting, System, Timing};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
-use faults::{Budget, Capability, Fault, Schedule, ScheduleError};
+use faults::{Budget, Fault, Schedule, ScheduleError};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
@@ -70,8 +71,8 @@ impl Plan {
         ranges::check_ranges(request, system, nodes)?;
         system.check(Setting::Nodes(nodes))?;
         system.check(Setting::Clients { clients: request.clients, nodes })?;
-        let Installation { version, warning } = system.check_prerequisites()?;
-        let shared_network = machine::check(system)?;
+        let machines = Machines::of(request, system, nodes)?;
+        let (Installation { version, warning }, shared_network) = machines.check(system)?;
         let timing = find_timing(request, system)?;
         let bug =
             request.bug.as_deref().map(|name| find_bug(name, system, workload)).transpose()?;
@@ -80,7 +81,7 @@ impl Plan {
         let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
         let lease_drift_ppm = find_lease_drift(request, system)?.or(needed);
         let SelectedFaults { classes, intensities, swarm, omitted } =
-            find_faults(request, system, workload, nodes, seed, in_rounds)?;
+            find_faults(request, system, workload, &machines, nodes, seed, in_rounds)?;
         let mut plan = Self {
             plan: Self::FORMAT,
             system: selection.name,
@@ -97,6 +98,7 @@ impl Plan {
             consistency: find_consistency(request.consistency.as_deref(), system, workload, nodes),
             seed,
             nodes,
+            hosts: machines.names(),
             shards: request.shards,
             relays: request.relays,
             clients: ClientCounts::divide(request.clients, nodes),
@@ -241,8 +243,9 @@ impl Plan {
     pub fn check(&mut self) -> Result<(), Failure> {
         let system = self.system()?;
         system.check(Setting::Nodes(self.nodes))?;
-        self.renew_containers(system, system.check_prerequisites()?.warning);
-        self.shared_network = machine::check(system)?;
+        let (installation, shared_network) = self.machines()?.check(system)?;
+        self.renew_containers(system, installation.warning);
+        self.shared_network = shared_network;
         let workload = find_workload(&self.workload, system)?;
         // The file that describes the system may have changed since the plan was written.
         let asked = self.functions(workload);
@@ -256,10 +259,10 @@ impl Plan {
     }
 
     fn check_schedule(&self) -> Result<(), Failure> {
-        let system = self.system()?;
+        let (system, machines) = (self.system()?, self.machines()?);
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
         for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
-            check_applicable(find_fault(class, "--schedule")?, system, self.nodes)
+            check_applicable(find_fault(class, "--schedule")?, system, &machines, self.nodes)
                 .map_err(|why| Failure::usage(format!("`{class}` would have no effect: {why}")))?;
         }
         let claimed = claimed_budget(system, self.nodes, self.lease_drift_ppm);
@@ -459,6 +462,7 @@ fn find_faults(
     request: &Request,
     system: &dyn System,
     workload: &dyn Workload,
+    machines: &Machines,
     nodes: u16,
     seed: Seed,
     in_rounds: bool,
@@ -471,7 +475,8 @@ fn find_faults(
     let mut chosen = BTreeSet::new();
     let mut omitted = Vec::new();
     let applicable = |fault| {
-        check_applicable(fault, system, nodes).and(restores::check_workload(fault, workload.name()))
+        check_applicable(fault, system, machines, nodes)
+            .and(restores::check_workload(fault, workload.name()))
     };
     if is_drawn(request) {
         let has_shards = system.profile().shards.is_some();
@@ -527,8 +532,12 @@ fn find_faults(
 }
 
 /// Checks whether faults of this class can affect this system. The error says why not.
-fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Result<(), String> {
-    let power = fault.power();
+fn check_applicable(
+    fault: &dyn Fault,
+    system: &dyn System,
+    machines: &Machines,
+    nodes: u16,
+) -> Result<(), String> {
     if fault.needs_shards() && system.profile().shards.is_none() {
         return Err("the run has no `--shards`".to_owned());
     }
@@ -538,17 +547,7 @@ fn check_applicable(fault: &dyn Fault, system: &dyn System, nodes: u16) -> Resul
     if let Some(why) = system.profile().faults.why_not_survived(fault.name()) {
         return Err(why.to_owned());
     }
-    fault.check_prerequisites()?;
-    if power == Capability::Disk {
-        machine::check_disks(system)?;
-    }
-    if fault.needs_packets() {
-        machine::check_packets(system)?;
-    }
-    if power == Capability::Clock {
-        let unknown = || format!("system `{}` does not say what its nodes run", system.name());
-        faults::clock::preloadable(system.profile().nodes.program.as_ref().ok_or_else(unknown)?)?;
-    }
+    machines.allow(fault, system)?;
     let budget = system.fault_budget(nodes);
     let reason =
         fault.why_ineffective(usize::from(nodes)).or_else(|| fault.why_over_budget(&budget));

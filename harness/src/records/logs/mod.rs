@@ -3,7 +3,8 @@
 //! Processes append straight to their logs, so nothing here can slow them down. [`Stamper`] watches the logs grow, and
 //! writes an index beside each. The index has the header `{"times":1}`, and then lines `[time, length]`: at this time,
 //! in nanoseconds, the log was this many bytes long. [`LogReader`] gives each line the first time at which its first
-//! byte was there. A stamp is therefore not early, as long as the log is only appended to.
+//! byte was there. A stamp is therefore not early, as long as the log is only appended to. The log of a node on
+//! another host is a [`StampedLog`] instead: its bytes arrive with the time at which that host saw them.
 
 mod reader;
 mod stamper;
@@ -11,7 +12,7 @@ mod stamper;
 mod tests;
 
 pub(crate) use reader::{LogLine, LogReader};
-pub(crate) use stamper::Stamper;
+pub(crate) use stamper::{StampedLog, Stamper};
 
 use std::path::PathBuf;
 

@@ -2,7 +2,7 @@
 
 use super::LogFile;
 use crate::records::RunFolder;
-use history::Nanos;
+use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -27,9 +27,10 @@ pub(crate) struct Stamper {
 }
 
 impl Stamper {
-    /// Starts the thread. `now` is the run's clock.
+    /// Starts the thread. `now` is the run's clock. The `skipped` logs get their stamps elsewhere.
     pub(crate) fn start(
         folder: RunFolder,
+        skipped: Vec<PathBuf>,
         now: impl Fn() -> Nanos + Send + 'static,
     ) -> io::Result<Self> {
         let (stop, stopped) = channel();
@@ -38,7 +39,8 @@ impl Stamper {
             let mut is_last = false;
             for poll in 0_u64.. {
                 if is_last || poll.is_multiple_of(POLLS_PER_SEARCH) {
-                    for log in folder.logs() {
+                    for log in folder.logs().into_iter().filter(|log| !skipped.contains(&log.path))
+                    {
                         indexes.entry(log.path.clone()).or_insert_with(|| Index::new(log));
                     }
                 }
@@ -65,6 +67,36 @@ impl Stamper {
 impl Drop for Stamper {
     fn drop(&mut self) {
         self.finish();
+    }
+}
+
+/// The log of a node, which this process writes together with its index.
+pub(crate) struct StampedLog {
+    file: File,
+    index: Index,
+    time: Nanos,
+}
+
+impl StampedLog {
+    pub(crate) fn create(folder: &RunFolder, node: NodeId) -> io::Result<Self> {
+        let log = LogFile { name: node.to_string(), path: folder.node_log(node) };
+        let file = File::options().append(true).create(true).open(&log.path)?;
+        Ok(Self { file, index: Index::new(log), time: Nanos(0) })
+    }
+
+    /// Appends bytes that the node had written by `time`. Stamps never go back, even if the estimate of a clock does.
+    pub(crate) fn append(&mut self, time: Nanos, bytes: &[u8]) -> io::Result<()> {
+        self.file.write_all(bytes)?;
+        self.time = self.time.max(time);
+        let time = self.time;
+        self.index.poll(&|| time, false);
+        Ok(())
+    }
+
+    /// Stamps the bytes whose stamp was put off.
+    pub(crate) fn finish(&mut self) {
+        let time = self.time;
+        self.index.poll(&|| time, true);
     }
 }
 

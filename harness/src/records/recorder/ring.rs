@@ -224,6 +224,23 @@ pub(crate) fn count(folder: &Path) -> Option<u64> {
     Some(sent_count(&segment))
 }
 
+/// Replaces the time of every record in a ring that has come from another machine.
+pub(crate) fn convert_times(folder: &Path, mut convert: impl FnMut(u64) -> u64) -> io::Result<()> {
+    for path in numbers(folder).into_iter().map(|number| folder.join(number.to_string())) {
+        let mut segment = fs::read(&path)?;
+        let all = Vec::from_iter(
+            records(&segment).map(|one| (one.time, RECORD_HEADER + one.content.len())),
+        );
+        let mut start = SEGMENT_HEADER;
+        for (time, length) in all {
+            segment[start + 9..start + 17].copy_from_slice(&convert(time).to_le_bytes());
+            start += length;
+        }
+        fs::write(path, segment)?;
+    }
+    Ok(())
+}
+
 /// Reads a ring from its oldest record to its newest, and returns the periods for which it lacks records.
 pub(crate) fn read(folder: &Path, mut take: impl FnMut(Record<'_>)) -> Vec<(u64, u64)> {
     let (mut gaps, mut last, mut is_missing, mut has_ended) = (Vec::new(), 0, false, true);

@@ -49,10 +49,11 @@ use super::compose::{Project, is_compose_file};
 use super::{
     Addressing, ClientObservers, ClientProfile, ClientSettings, FaultProfile, Installation,
     NoProbe, NodeCommand, NodeProfile, NodeSpec, PROGRAMS, Probe, Profile, Recovery, Selection,
-    Setting, System,
+    Setting, Side, System,
 };
 use crate::values::exit::Failure;
 use client::ChildClient;
+use command::Command;
 use faults::Budget;
 use faults::netns::NamespaceHandle;
 use file::{Description, Version};
@@ -207,10 +208,41 @@ impl DescribedSystem {
         }
     }
 
-    /// Returns the programs that the commands run: names to look up on the PATH, or paths.
-    fn programs(&self) -> impl Iterator<Item = String> {
+    /// Checks that this machine has the programs of these commands, except those that depend on the node.
+    fn check_programs<'a>(
+        &self,
+        commands: impl Iterator<Item = &'a Command>,
+    ) -> Result<(), Failure> {
         let values = self.lifecycle.file_values();
-        self.description.commands().filter_map(move |command| command.program(&values))
+        let mut programs = commands.filter_map(|command| command.program(&values));
+        let Some(program) = programs.find(|one| !one.contains('{') && !is_executable(one)) else {
+            return Ok(());
+        };
+        let system = &self.description.name;
+        Err(Failure::usage(format!(
+            "system `{system}` runs `{program}`, which is not an executable on this machine"
+        )))
+    }
+
+    /// Checks `needs`, the programs of `commands` and the user of the nodes, and asks for the version.
+    fn check_installation<'a>(
+        &self,
+        commands: impl Iterator<Item = &'a Command>,
+    ) -> Result<Installation, Failure> {
+        let system = &self.description.name;
+        for (program, package) in &self.description.needs {
+            if !is_executable(program) {
+                let missing =
+                    format!("system `{system}` needs `{program}`, which is not on the PATH");
+                return Err(
+                    Failure::usage(missing).hint(format!("install the package `{package}`"))
+                );
+            }
+        }
+        self.check_programs(commands)?;
+        let warning = self.lifecycle.check_user()?;
+        let version = self.version.get_or_init(|| self.ask_version()).clone();
+        Ok(Installation { version: Some(version), warning })
     }
 }
 
@@ -258,29 +290,16 @@ impl System for DescribedSystem {
     }
 
     fn check_prerequisites(&self) -> Result<Installation, Failure> {
-        let system = &self.description.name;
-        for (program, package) in &self.description.needs {
-            if !is_executable(program) {
-                let missing =
-                    format!("system `{system}` needs `{program}`, which is not on the PATH");
-                return Err(
-                    Failure::usage(missing).hint(format!("install the package `{package}`"))
-                );
-            }
+        self.check_installation(self.description.commands())
+    }
+
+    fn check_side(&self, side: Side) -> Result<Installation, Failure> {
+        match side {
+            Side::Nodes => self.check_installation(self.description.commands_of_nodes()),
+            Side::Clients => self
+                .check_programs(self.description.commands_of_clients())
+                .map(|()| Installation::default()),
         }
-        // Programs with placeholders that depend on the node are known only when the node starts.
-        let known = self.programs().filter(|program| !program.contains('{'));
-        for program in known {
-            if !is_executable(&program) {
-                let missing = format!(
-                    "system `{system}` runs `{program}`, which is not an executable on this machine"
-                );
-                return Err(Failure::usage(missing));
-            }
-        }
-        let warning = self.lifecycle.check_user()?;
-        let version = self.version.get_or_init(|| self.ask_version()).clone();
-        Ok(Installation { version: Some(version), warning })
     }
 
     fn check(&self, setting: Setting) -> Result<(), Failure> {
@@ -388,11 +407,7 @@ mod tests {
             std::fs::write(&file, &bytes).unwrap();
             let read = read(file.path().to_str().unwrap(), ClientKind::Program).unwrap();
             assert_eq!(read.about, "grün", "{bytes:?}");
-            assert_eq!(
-                read.start,
-                command::Command::Line("cd x\nexec y\n".to_owned()),
-                "{bytes:?}"
-            );
+            assert_eq!(read.start, Command::Line("cd x\nexec y\n".to_owned()), "{bytes:?}");
         }
     }
 

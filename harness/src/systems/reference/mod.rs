@@ -40,8 +40,8 @@ use crate::records::messages::Format;
 use crate::records::recorder::ring;
 use crate::values::exit::Failure;
 use cluster::bug::{Bug, LayerBug};
-use faults::{Budget, Capability, Member};
-use std::net::SocketAddr;
+use faults::{Budget, Capability, Member, netns};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -106,8 +106,9 @@ impl System for Reference {
                 flag("dial", format!("{}={address}", number(*peer, life)));
             }
         }
-        flag("listen-peer", "127.0.0.1:0".to_owned());
-        flag("listen-client", "127.0.0.1:0".to_owned());
+        let own = spec.host.as_ref().map_or(Ipv4Addr::LOCALHOST, |_| netns::address(spec.node));
+        flag("listen-peer", format!("{own}:0"));
+        flag("listen-client", format!("{own}:0"));
         flag("ready-fd", READY_FD.to_string());
         flag("heartbeat", format!("{}ms", settings.heartbeat.as_millis()));
         flag("election", format!("{}ms", settings.election.as_millis()));
@@ -177,6 +178,7 @@ fn profile() -> Profile {
         }),
         version_note: Some(env!("CARGO_PKG_VERSION")),
         nodes: NodeProfile {
+            can_run_on_hosts: true,
             has_leaders: true,
             max_count: MAX_NODES,
             program: Some(PathBuf::from(OWN_PROGRAM)),

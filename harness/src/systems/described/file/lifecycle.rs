@@ -86,12 +86,13 @@ impl LifecycleKeys {
             || !(self.files.is_empty() && self.variables.is_empty() && self.nodes.is_empty())
     }
 
+    /// Returns the commands that run as a node or beside it.
     pub(in super::super) fn commands(&self) -> impl Iterator<Item = &Command> {
         let ready = match &self.ready {
             Some(Ready::Command(command)) => Some(command),
             Some(Ready::Port(_)) | None => None,
         };
-        self.node_commands().chain(ready).chain(&self.setup)
+        self.node_commands().chain(ready)
     }
 
     /// Returns the commands that run as a node, apart from the general `start`.

@@ -117,20 +117,25 @@ impl Description {
 
     /// Returns all commands of the file.
     pub(super) fn commands(&self) -> impl Iterator<Item = &Command> {
+        self.commands_of_nodes().chain(self.commands_of_clients())
+    }
+
+    /// Returns the commands that run on the machine of a node.
+    pub(super) fn commands_of_nodes(&self) -> impl Iterator<Item = &Command> {
         let version = match &self.version {
             Version::Command(command) => Some(command),
             Version::Unknown | Version::Text(_) => None,
         };
-        let general = [
-            Some(&self.start),
-            self.stop.as_ref(),
-            self.probe.as_ref(),
-            version,
-            self.client.as_ref(),
-            self.programs.workload.as_ref(),
-            self.programs.check.as_ref(),
-        ];
+        let general = [Some(&self.start), self.stop.as_ref(), self.probe.as_ref(), version];
         general.into_iter().flatten().chain(self.lifecycle.commands())
+    }
+
+    /// Returns the commands that run beside the harness.
+    pub(super) fn commands_of_clients(&self) -> impl Iterator<Item = &Command> {
+        let programs = &self.programs;
+        [&self.client, &programs.workload, &programs.check, &self.lifecycle.setup]
+            .into_iter()
+            .flatten()
     }
 
     /// Returns the services that commands run in. A node's own container is not listed.

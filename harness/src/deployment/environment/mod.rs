@@ -3,7 +3,8 @@
 //! Actions on processes block while they wait for the launcher. They therefore run on the
 //! runtime's blocking threads and never delay the clients.
 
-use super::restores::RestoreLog;
+mod restores;
+
 use super::{DeployError, Deployment};
 use crate::systems::Administrator;
 use faults::disk::{DiskCommand, DiskReply, Disks, FlippedBit, TruncatedFile};
@@ -12,6 +13,7 @@ use faults::{
     Members, Messages, Network, ObservedProcess, ProcessUsage, Processors, Receipt, Shards,
 };
 use history::{Nanos, NodeId};
+use restores::RestoreLog;
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -52,7 +54,7 @@ pub struct RealEnvironment<W> {
     /// The latest observed membership. Holding the lock during a membership change serializes
     /// changes.
     pub(super) latest_members: tokio::sync::Mutex<Members>,
-    pub(super) restores: std::sync::Mutex<RestoreLog>,
+    restores: std::sync::Mutex<RestoreLog>,
 }
 
 impl<W: RunObserver> RealEnvironment<W> {

@@ -1,6 +1,7 @@
 //! Backups for the fault `restore`: chooses the addresses and the folder, and numbers the restored states.
 
-use super::{RealEnvironment, RunObserver, lock};
+use super::{RealEnvironment, RunObserver};
+use crate::deployment::lock;
 use crate::systems::{BackupTrial, RestoredState};
 use faults::{BackupMode, Backups, BoxFuture, Environment, RestoreOutcome};
 use history::NodeId;

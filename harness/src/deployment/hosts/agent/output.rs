@@ -1,0 +1,81 @@
+//! Sends messages to the harness, and the files of the nodes as they grow.
+
+use crate::deployment::hosts::protocol::{self, CHUNK_BYTES, FromAgent, OutputFile, Pipe};
+use crate::deployment::lock;
+use crate::records::recorder::ring::machine_time;
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// How often the length of each file is read.
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The way to the harness. A sender waits while the harness does not read, so nothing piles up here.
+pub(super) struct Outbox(Mutex<Option<Pipe>>);
+
+impl Outbox {
+    pub(super) fn new(pipe: Pipe) -> Self {
+        Self(Mutex::new(Some(pipe)))
+    }
+
+    pub(super) fn send(&self, message: &FromAgent, bytes: &[u8]) -> io::Result<()> {
+        let mut pipe = lock(&self.0);
+        let sent = protocol::send(pipe.as_mut().ok_or(io::ErrorKind::BrokenPipe)?, message, bytes);
+        // Nothing may follow half a frame.
+        sent.inspect_err(|_| *pipe = None)
+    }
+}
+
+/// The files that the nodes append to, each with how much of it has been sent.
+pub(super) struct Tails {
+    files: BTreeMap<(NodeId, OutputFile), (PathBuf, Mutex<u64>)>,
+    outbox: Arc<Outbox>,
+}
+
+impl Tails {
+    /// Begins to follow the files, until the harness is gone.
+    pub(super) fn start(
+        files: impl Iterator<Item = ((NodeId, OutputFile), PathBuf)>,
+        outbox: Arc<Outbox>,
+    ) -> io::Result<Arc<Self>> {
+        let files = files.map(|(key, path)| (key, (path, Mutex::new(0)))).collect();
+        let tails = Arc::new(Self { files, outbox });
+        let followed = Arc::clone(&tails);
+        std::thread::Builder::new().name("tails".to_owned()).spawn(move || {
+            while followed.send(None).is_ok() {
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        })?;
+        Ok(tails)
+    }
+
+    /// Sends everything that one node, or else every node, has written so far.
+    pub(super) fn send(&self, only: Option<NodeId>) -> io::Result<()> {
+        for (&(node, file), (path, sent)) in &self.files {
+            if only.is_some_and(|only| only != node) {
+                continue;
+            }
+            let mut sent = lock(sent);
+            let length = fs::metadata(path).map_or(*sent, |about| about.len());
+            // The clock is read after the length, so that the stamp is not early.
+            let time = machine_time();
+            // A shell's `>/dev/stderr` empties the log.
+            if length < *sent {
+                *sent = 0;
+            }
+            while *sent < length {
+                let mut bytes = vec![0; CHUNK_BYTES.min((length - *sent) as usize)];
+                let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent));
+                let Ok(count @ 1..) = read else { break };
+                self.outbox.send(&FromAgent::Output { node, file, time }, &bytes[..count])?;
+                *sent += count as u64;
+            }
+        }
+        Ok(())
+    }
+}

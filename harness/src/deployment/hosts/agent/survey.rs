@@ -1,0 +1,40 @@
+//! Reads the system on this host, and checks what the host has and allows.
+
+use super::cache::Cache;
+use crate::deployment::hosts::protocol::{HostFacts, SystemCopy};
+use crate::systems::{self, Installation, Selection, Side, System};
+use crate::values::exit::Failure;
+use faults::{Capability, Fault};
+
+/// Returns the system and the facts of this host.
+///
+/// # Errors
+/// The host lacks a program, or does not allow namespaces.
+pub(super) fn survey(
+    copy: &SystemCopy,
+    cache: &Cache,
+) -> Result<(&'static dyn System, HostFacts), Failure> {
+    let mut system = systems::select_for_programs(&Selection {
+        name: cache.path(&copy.system).display().to_string(),
+        program: copy.program.as_ref().map(|program| cache.path(program)),
+        arguments: copy.arguments.clone(),
+        isolation: copy.isolation,
+    })?;
+    if let Some(scaling) = system.profile().scaling.filter(|_| copy.has_shards) {
+        system = scaling.sharded;
+    }
+    let Installation { version, warning } = system.check_side(Side::Nodes)?;
+    faults::packets::probe().map_err(|error| {
+        Failure::usage(format!("nodes need network namespaces, but {}", error.reason()))
+            .hint("log in as root, or allow user namespaces there (user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)")
+    })?;
+    let obstacle =
+        |fault: &&dyn Fault| Some((fault.name().to_owned(), check(*fault, system).err()?));
+    let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
+    Ok((system, HostFacts { version, warning, obstacles, cache: cache.root.clone() }))
+}
+
+fn check(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+    fault.check_prerequisites()?;
+    if fault.power() == Capability::Clock { system.check_clocks() } else { Ok(()) }
+}

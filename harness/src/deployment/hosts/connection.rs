@@ -1,0 +1,242 @@
+//! The harness's end of the connection to one agent.
+//!
+//! Any number of calls may be open at a time. One thread reads the replies and everything else that the agent sends.
+//! Another asks for the host's time, which also tells the agent that the harness is alive.
+
+use super::clock::HostClock;
+use super::protocol::{self, FromAgent, HOST_SILENCE_LIMIT, Pipe, Refusal, Request, ToAgent};
+use super::ssh::{self, Ssh};
+use crate::deployment::launcher::LaunchError;
+use crate::deployment::lock;
+use crate::records::recorder::ring::machine_time;
+use crate::values::exit::Failure;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io::{self, BufReader};
+use std::net::IpAddr;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
+
+/// The timeout of a call, beyond the time that it asks the agent to wait. A lost host is noticed sooner.
+pub(super) const CALL_LIMIT: Duration = Duration::from_secs(30);
+/// The timeout of a call that moves an archive.
+pub(super) const TRANSFER_LIMIT: Duration = Duration::from_secs(1_800);
+const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
+/// How often the host's time is asked for before anything else.
+const FIRST_SAMPLES: usize = 3;
+/// How often a waiting call checks whether it is still wanted.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Takes what an agent sends on its own.
+pub(super) trait Listener: Send + Sync {
+    /// An error ends the connection.
+    fn take(&self, message: FromAgent, bytes: &[u8]) -> io::Result<()>;
+
+    /// Is told that the connection has ended, unless the harness has ended it.
+    fn lost(&self);
+}
+
+/// See the [module](self).
+pub(super) struct Connection {
+    pub(super) host: String,
+    /// The host's address as this machine knows it.
+    pub(super) address: Option<IpAddr>,
+    pub(super) clock: Mutex<HostClock>,
+    pub(super) listener: OnceLock<Box<dyn Listener>>,
+    pub(super) ssh: Ssh,
+    to_agent: Mutex<Option<Pipe>>,
+    calls: Mutex<Calls>,
+}
+
+type Reply = Result<Value, Refusal>;
+
+struct Calls {
+    last_id: u64,
+    /// The calls that wait for a reply. `None` once all calls fail.
+    open: Option<BTreeMap<u64, SyncSender<Reply>>>,
+    /// Why the connection has ended.
+    ended: Option<String>,
+}
+
+/// A call whose reply has not been read.
+pub(super) struct Call<'a> {
+    connection: &'a Connection,
+    id: u64,
+    reply: Receiver<Reply>,
+}
+
+impl Connection {
+    /// Starts the agent of a host.
+    pub(super) fn open(host: &str) -> Result<Arc<Self>, Failure> {
+        let (ssh, mut to_agent, mut from_agent) = Ssh::start(host)?;
+        (to_agent.limit, from_agent.get_mut().limit) = (HOST_SILENCE_LIMIT, HOST_SILENCE_LIMIT);
+        let connection = Arc::new(Self {
+            host: host.to_owned(),
+            address: ssh::configured_address(host),
+            clock: Mutex::default(),
+            listener: OnceLock::new(),
+            ssh,
+            to_agent: Mutex::new(Some(to_agent)),
+            calls: Mutex::new(Calls { last_id: 0, open: Some(BTreeMap::new()), ended: None }),
+        });
+        let thread = |name: &str| std::thread::Builder::new().name(name.to_owned());
+        let (reader, asker) = (Arc::clone(&connection), Arc::clone(&connection));
+        let no_thread =
+            |error| Failure::environment(format!("a thread cannot be started: {error}"));
+        thread("host").spawn(move || reader.read(from_agent)).map_err(no_thread)?;
+        (0..FIRST_SAMPLES).for_each(|_| connection.sample_clock(CALL_LIMIT));
+        let ask = move || {
+            while asker.ended().is_none() {
+                std::thread::sleep(CLOCK_INTERVAL);
+                asker.sample_clock(5 * CLOCK_INTERVAL);
+            }
+        };
+        thread("host-clock").spawn(ask).map_err(no_thread)?;
+        Ok(connection)
+    }
+
+    /// Sends a request, and does not wait for the reply yet.
+    pub(super) fn begin(&self, request: Request) -> Call<'_> {
+        let (sender, reply) = mpsc::sync_channel(1);
+        let mut calls = lock(&self.calls);
+        calls.last_id += 1;
+        let id = calls.last_id;
+        calls.open.as_mut().map(move |open| open.insert(id, sender));
+        drop(calls);
+        // After an error the connection has ended, which the wait for the reply reports.
+        let _ = self.send(&ToAgent::Call(id, request), &[]);
+        Call { connection: self, id, reply }
+    }
+
+    pub(super) fn send(&self, message: &ToAgent, bytes: &[u8]) -> io::Result<()> {
+        let sent = match &mut *lock(&self.to_agent) {
+            Some(pipe) => protocol::send(pipe, message, bytes),
+            None => Err(io::ErrorKind::BrokenPipe.into()),
+        };
+        sent.inspect_err(|error| self.fail(error))
+    }
+
+    /// Returns why the connection has ended, if it has.
+    pub(super) fn ended(&self) -> Option<String> {
+        lock(&self.calls).ended.clone()
+    }
+
+    /// Returns the failure of a run that has lost this host.
+    pub(super) fn loss(&self) -> Option<Failure> {
+        let failure =
+            Failure::environment(format!("the host {} was lost: {}", self.host, self.ended()?));
+        Some(failure.details(self.ssh.errors()))
+    }
+
+    /// Fails all calls, and tells the agent to end.
+    pub(super) fn close(&self) {
+        self.end("the harness has closed the connection".to_owned());
+        lock(&self.calls).open = None;
+        *lock(&self.to_agent) = None;
+    }
+
+    /// Ends the connection because of something on the host or on the way to it.
+    pub(super) fn lose(&self, why: String) {
+        if self.end(why) {
+            // The listener comes first, so that a caller whose call fails can ask it why.
+            self.listener.get().inspect(|listener| listener.lost());
+            lock(&self.calls).open = None;
+            self.ssh.end(Duration::ZERO);
+        }
+    }
+
+    fn fail(&self, error: &io::Error) {
+        self.lose(match error.kind() {
+            io::ErrorKind::UnexpectedEof | io::ErrorKind::BrokenPipe => {
+                "its agent or its connection has ended".to_owned()
+            }
+            _ => error.to_string(),
+        });
+    }
+
+    /// Returns whether the connection was still open.
+    fn end(&self, why: String) -> bool {
+        let mut calls = lock(&self.calls);
+        let was_open = calls.ended.is_none();
+        calls.ended.get_or_insert(why);
+        was_open
+    }
+
+    fn forget(&self, id: u64) -> Option<SyncSender<Reply>> {
+        lock(&self.calls).open.as_mut()?.remove(&id)
+    }
+
+    fn read(&self, mut from_agent: BufReader<Pipe>) {
+        let mut take_one = || match protocol::receive(&mut from_agent)? {
+            (FromAgent::Reply(id, reply), _) => {
+                // The caller may have given up.
+                let _ = self.forget(id).map(|caller| caller.try_send(reply));
+                Ok(())
+            }
+            (FromAgent::Heartbeat, _) => Ok(()),
+            (other, bytes) => self.listener.get().map_or(Ok(()), |one| one.take(other, &bytes)),
+        };
+        loop {
+            if let Err(error) = take_one() {
+                return self.fail(&error);
+            }
+        }
+    }
+
+    fn sample_clock(&self, limit: Duration) {
+        let (asked, own_wall) = (machine_time(), wall_time());
+        let Ok((host, wall)) = self.begin(Request::Time).wait::<(u64, i64)>(limit) else { return };
+        let answered = machine_time();
+        let wall_ahead = wall - own_wall - ((answered - asked) / 2).cast_signed();
+        lock(&self.clock).add(asked, host, answered, wall_ahead);
+    }
+}
+
+/// Returns this machine's wall clock, in nanoseconds since 1970.
+pub(super) fn wall_time() -> i64 {
+    jiff::Timestamp::now().as_nanosecond() as i64
+}
+
+impl Call<'_> {
+    /// Waits for the result.
+    pub(super) fn wait<T: DeserializeOwned>(self, limit: Duration) -> Result<T, LaunchError> {
+        let deadline = Instant::now() + limit;
+        let what = format!("no reply from the host {}", self.connection.host);
+        self.wait_unless(&|| Instant::now() >= deadline)
+            .unwrap_or(Err(LaunchError::Timeout { what, limit }))
+    }
+
+    /// Waits for the result. Returns `None`, and cancels the call, as soon as `is_over` returns true.
+    pub(super) fn wait_unless<T: DeserializeOwned>(
+        self,
+        is_over: &dyn Fn() -> bool,
+    ) -> Option<Result<T, LaunchError>> {
+        let Self { connection, id, reply } = self;
+        let gone = || LaunchError::Gone(format!("the host {} was lost", connection.host));
+        let reply = loop {
+            // The nemesis calls from the runtime, whose other tasks must go on meanwhile.
+            match tokio::task::block_in_place(|| reply.recv_timeout(CANCEL_INTERVAL)) {
+                Ok(reply) => break reply,
+                Err(RecvTimeoutError::Disconnected) => return Some(Err(gone())),
+                Err(RecvTimeoutError::Timeout) if !is_over() => {}
+                Err(RecvTimeoutError::Timeout) => {
+                    connection.forget(id);
+                    let _ = connection.send(&ToAgent::Cancel(id), &[]);
+                    return None;
+                }
+            }
+        };
+        let unreadable = |error| Refusal::Broken(format!("its reply cannot be read: {error}"));
+        let reply = reply.and_then(|value| serde_json::from_value(value).map_err(unreadable));
+        Some(reply.map_err(|refusal| match refusal {
+            Refusal::Refused(why) => LaunchError::Refused(why),
+            Refusal::Late(what, limit) => LaunchError::Timeout { what, limit },
+            Refusal::Broken(why) => {
+                connection.lose(why);
+                gone()
+            }
+        }))
+    }
+}

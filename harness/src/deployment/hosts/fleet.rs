@@ -1,0 +1,325 @@
+//! All hosts of one run: which node is where, what comes back from them, and their end.
+
+use super::archive::Spool;
+use super::connection::{CALL_LIMIT, Call, Connection, Listener, TRANSFER_LIMIT};
+use super::names::placement;
+use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
+use crate::deployment::launcher::{ExitHook, ExitStatus, LaunchError, ProcessExit, assertion_file};
+use crate::deployment::{Clock, NodeProcess, Settings, lock};
+use crate::records::RunFolder;
+use crate::records::logs::StampedLog;
+use crate::records::recorder::ring::{self, machine_time};
+use crate::values::exit::Failure;
+use faults::packets::MAIN_PART;
+use history::{Nanos, NodeId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How long the hosts may take to remove the run.
+const LEAVE_LIMIT: Duration = Duration::from_secs(30);
+/// How long to wait for that if a host has been lost. The others may be out of reach as well, and clean up by themselves.
+const LEAVE_LIMIT_AFTER_LOSS: Duration = Duration::from_secs(2);
+
+/// The hosts of one run. Dropping it ends their agents.
+pub(crate) struct Fleet {
+    pub(super) hosts: Vec<Host>,
+    folder: RunFolder,
+    files: BTreeMap<NodeId, NodeFiles>,
+    /// What this machine's steady clock read at the start of the run.
+    origin: u64,
+    pub(super) on_exit: OnceLock<ExitHook>,
+    exits: Mutex<BTreeMap<NodeProcess, ExitStatus>>,
+    /// Notified after an exit or a loss.
+    changed: Condvar,
+    loss: watch::Sender<Option<Failure>>,
+    is_data_fetched: AtomicBool,
+}
+
+/// One host. Its part of the packet network has the number after its index.
+pub(super) struct Host {
+    pub(super) connection: Arc<Connection>,
+    nodes: Vec<NodeId>,
+    spool: Spool,
+    /// How many datagrams its agent has dropped, as far as is known.
+    pub(super) dropped: AtomicU64,
+}
+
+/// Where the output of a node goes.
+struct NodeFiles {
+    log: Mutex<StampedLog>,
+    assertions: PathBuf,
+}
+
+/// One host in `deployment.json`.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct HostRecord {
+    pub(crate) name: String,
+    nodes: Vec<NodeId>,
+    steady_clock_ahead_ns: i64,
+    wall_clock_ahead_ns: i64,
+    /// The largest error of the two offsets, and of every time that was converted.
+    clock_error_ns: u64,
+    pub(crate) dropped_datagrams: u64,
+}
+
+impl Fleet {
+    pub(super) fn new(
+        connections: Vec<Arc<Connection>>,
+        settings: &Settings,
+        clock: &Clock,
+    ) -> Result<Arc<Self>, Failure> {
+        let folder =
+            settings.folder.clone().ok_or_else(|| Failure::usage("hosts need a run folder"))?;
+        let unwritable =
+            |error| Failure::environment(format!("the run folder cannot be written: {error}"));
+        let (count, nodes) = (connections.len(), settings.nodes.len() as u16);
+        let mut hosts = Vec::new();
+        for (index, connection) in connections.into_iter().enumerate() {
+            let spool = Spool::create(&folder.transfer()).map_err(unwritable)?;
+            let (nodes, dropped) = (placement(index, count, nodes), AtomicU64::new(0));
+            hosts.push(Host { connection, nodes, spool, dropped });
+        }
+        let mut files = BTreeMap::new();
+        for (node, paths) in &settings.nodes {
+            let log = Mutex::new(StampedLog::create(&folder, *node).map_err(unwritable)?);
+            files.insert(
+                *node,
+                NodeFiles { log, assertions: assertion_file(settings.system, &paths.data) },
+            );
+        }
+        let fleet = Arc::new(Self {
+            hosts,
+            folder,
+            files,
+            origin: machine_time().saturating_sub(clock().0),
+            on_exit: OnceLock::new(),
+            exits: Mutex::default(),
+            changed: Condvar::new(),
+            loss: watch::Sender::new(None),
+            is_data_fetched: AtomicBool::new(false),
+        });
+        for (index, host) in fleet.hosts.iter().enumerate() {
+            let inbox = Inbox { fleet: Arc::downgrade(&fleet), index };
+            let listener = host.connection.listener.get_or_init(|| Box::new(inbox));
+            host.connection.ended().inspect(|_| listener.lost());
+        }
+        Ok(fleet)
+    }
+
+    /// Returns the part of the packet network that each node is in.
+    pub(super) fn parts(&self) -> BTreeMap<NodeId, u16> {
+        let hosts = (MAIN_PART + 1..).zip(&self.hosts);
+        hosts.flat_map(|(part, host)| host.nodes.iter().map(move |node| (*node, part))).collect()
+    }
+
+    /// Returns the addresses at which each agent may be reached, given those on which they listen.
+    pub(super) fn addresses(&self, ports: &[SocketAddr]) -> Vec<Vec<SocketAddr>> {
+        let of = |(host, own): (&Host, &SocketAddr)| {
+            let other = host.connection.address.filter(|address| *address != own.ip());
+            other
+                .map(|address| SocketAddr::new(address, own.port()))
+                .into_iter()
+                .chain([*own])
+                .collect()
+        };
+        self.hosts.iter().zip(ports).map(of).collect()
+    }
+
+    pub(super) fn host_of(&self, node: NodeId) -> Option<&str> {
+        Some(&self.hosts.iter().find(|host| host.nodes.contains(&node))?.connection.host)
+    }
+
+    /// Sends a request to the host of a node.
+    pub(super) fn begin(
+        &self,
+        node: NodeId,
+        request: NodeRequest,
+    ) -> Result<Call<'_>, LaunchError> {
+        let host = self.hosts.iter().find(|host| host.nodes.contains(&node));
+        let host = host.ok_or_else(|| LaunchError::Refused(format!("there is no {node}")))?;
+        Ok(host.connection.begin(Request::Node(node, Box::new(request))))
+    }
+
+    /// Sends a request to the host of a node, and waits for its result.
+    pub(super) fn ask<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: NodeRequest,
+    ) -> Result<T, LaunchError> {
+        self.begin(node, request)?.wait(CALL_LIMIT)
+    }
+
+    /// Sends each host the request for its part, and then waits for all results. A refusal names its host.
+    pub(super) fn ask_all<T: DeserializeOwned>(
+        &self,
+        request: impl Fn(u16) -> Request,
+    ) -> Result<Vec<T>, LaunchError> {
+        let hosts = (MAIN_PART + 1..).zip(&self.hosts);
+        let calls =
+            Vec::from_iter(hosts.map(|(part, host)| (host, host.connection.begin(request(part)))));
+        let wait = |(host, call): (&Host, Call<'_>)| match call.wait(CALL_LIMIT) {
+            Err(LaunchError::Refused(why)) => {
+                Err(LaunchError::Refused(format!("on the host {}: {why}", host.connection.host)))
+            }
+            other => other,
+        };
+        calls.into_iter().map(wait).collect()
+    }
+
+    pub(super) fn await_exit(
+        &self,
+        process: NodeProcess,
+        limit: Duration,
+    ) -> Result<ExitStatus, LaunchError> {
+        let is_waiting =
+            |exits: &mut BTreeMap<_, _>| !exits.contains_key(&process) && self.loss().is_none();
+        let waited = self.changed.wait_timeout_while(lock(&self.exits), limit, is_waiting);
+        let status = waited.unwrap_or_else(PoisonError::into_inner).0.get(&process).copied();
+        status.ok_or_else(|| match self.loss() {
+            Some(loss) => LaunchError::Gone(loss.message),
+            None => LaunchError::Timeout { what: "no exit".to_owned(), limit },
+        })
+    }
+
+    /// Returns the failure of the run, if a host has been lost.
+    pub(super) fn loss(&self) -> Option<Failure> {
+        self.loss.borrow().clone()
+    }
+
+    pub(super) fn subscribe(&self) -> watch::Receiver<Option<Failure>> {
+        self.loss.subscribe()
+    }
+
+    /// Ends the run with this failure, unless there is an earlier one. All agents then remove their nodes.
+    pub(super) fn lose(&self, failure: Failure) {
+        let failure = failure
+            .hint("a run that loses a host is not judged; start it again when all hosts answer");
+        if self.loss.send_if_modified(|loss| loss.is_none() && loss.replace(failure).is_none()) {
+            drop(lock(&self.exits));
+            self.changed.notify_all();
+            self.hosts.iter().for_each(|host| host.connection.close());
+        }
+    }
+
+    /// Ends all nodes, and fetches their files except the data.
+    pub(super) fn close(&self) -> Result<(), LaunchError> {
+        let closed = self.ask_all::<()>(|_| Request::Close);
+        self.files.values().for_each(|files| lock(&files.log).finish());
+        closed.and(self.fetch(false))
+    }
+
+    /// Fetches the data of all nodes and their records of messages, unless that has been tried before.
+    ///
+    /// # Errors
+    /// The files cannot be read or written.
+    pub(crate) fn fetch_data(&self) -> Result<(), LaunchError> {
+        if self.loss().is_some() || self.is_data_fetched.swap(true, Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.fetch(true)
+    }
+
+    fn fetch(&self, are_data: bool) -> Result<(), LaunchError> {
+        for host in &self.hosts {
+            for &node in &host.nodes {
+                self.begin(node, NodeRequest::SendFiles { are_data })?
+                    .wait::<()>(TRANSFER_LIMIT)?;
+                let convert = |time| lock(&host.connection.clock).convert(time);
+                let mut stored = host.spool.unpack(&self.folder.node(node));
+                if are_data {
+                    stored = stored
+                        .and_then(|()| ring::convert_times(&self.folder.node_ring(node), convert));
+                }
+                stored.map_err(|error| {
+                    LaunchError::Refused(format!("the files of {node}: {error}"))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends the agents, and waits until they have removed the run from their hosts.
+    pub(crate) fn leave(&self) {
+        let limit = if self.loss().is_some() { LEAVE_LIMIT_AFTER_LOSS } else { LEAVE_LIMIT };
+        let deadline = std::time::Instant::now() + limit;
+        self.hosts.iter().for_each(|host| host.connection.close());
+        for host in &self.hosts {
+            host.connection.ssh.end(deadline.saturating_duration_since(std::time::Instant::now()));
+        }
+    }
+
+    pub(crate) fn record(&self) -> Vec<HostRecord> {
+        let of = |host: &Host| {
+            let clock = lock(&host.connection.clock);
+            let (steady_clock_ahead_ns, clock_error_ns) = clock.offset();
+            HostRecord {
+                name: host.connection.host.clone(),
+                nodes: host.nodes.clone(),
+                steady_clock_ahead_ns,
+                wall_clock_ahead_ns: clock.wall_ahead,
+                clock_error_ns,
+                dropped_datagrams: host.dropped.load(Ordering::Relaxed),
+            }
+        };
+        self.hosts.iter().map(of).collect()
+    }
+
+    fn write(&self, node: NodeId, file: OutputFile, time: u64, bytes: &[u8]) -> io::Result<()> {
+        let files = self.files.get(&node).ok_or(io::ErrorKind::NotFound)?;
+        if file == OutputFile::Log {
+            return lock(&files.log).append(Nanos(time.saturating_sub(self.origin)), bytes);
+        }
+        files.assertions.parent().map_or(Ok(()), fs::create_dir_all)?;
+        File::options().create(true).append(true).open(&files.assertions)?.write_all(bytes)
+    }
+}
+
+impl Drop for Fleet {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}
+
+/// Takes what one host sends.
+struct Inbox {
+    fleet: Weak<Fleet>,
+    index: usize,
+}
+
+impl Listener for Inbox {
+    fn take(&self, message: FromAgent, bytes: &[u8]) -> io::Result<()> {
+        let Some(fleet) = self.fleet.upgrade() else { return Ok(()) };
+        let host = &fleet.hosts[self.index];
+        let stored = match message {
+            FromAgent::Output { node, file, time } => {
+                let time = lock(&host.connection.clock).convert(time);
+                fleet.write(node, file, time, bytes)
+            }
+            FromAgent::Archive => host.spool.append(bytes),
+            FromAgent::Exited { node, pid, status } => {
+                fleet.on_exit.get().inspect(|hook| hook(ProcessExit { node, pid, status }));
+                lock(&fleet.exits).insert(NodeProcess { node, pid }, status);
+                fleet.changed.notify_all();
+                Ok(())
+            }
+            FromAgent::Reply(..) | FromAgent::Heartbeat => Ok(()),
+        };
+        stored.map_err(|error| {
+            io::Error::other(format!("its files cannot be written to the run folder: {error}"))
+        })
+    }
+
+    fn lost(&self) {
+        let Some(fleet) = self.fleet.upgrade() else { return };
+        fleet.hosts[self.index].connection.loss().into_iter().for_each(|loss| fleet.lose(loss));
+    }
+}

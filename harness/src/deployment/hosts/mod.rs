@@ -1,0 +1,154 @@
+//! Runs the nodes on other hosts: `harness run --hosts a,b,c`.
+//!
+//! ```text
+//!  harness ──ssh──▶ agent ──▶ supervisor ──▶ n1, n4      requests, logs and files
+//!     ╰────UDP────▶   ╰──UDP──▶ the other agents         packets
+//! ```
+//!
+//! An *agent* is this same program on a host. It reads the same system, and does for its nodes what the local launcher
+//! does on one machine. Commands are filled in there, so no path of this machine has to exist on a host. Clients, the
+//! nemesis and the recorder stay here, and the history has one clock.
+//!
+//! | read | for |
+//! |---|---|
+//! | `names` | what `--hosts` names |
+//! | `ssh` | how the agent gets to a host and starts |
+//! | `protocol`, `connection` | what the harness and an agent say to each other |
+//! | `survey` | what is copied and checked before a plan is made |
+//! | `archive` | how folders travel |
+//! | `clock` | how the time of a host becomes the time of the run |
+//! | `fleet` | all hosts of one run, and what happens when one is lost |
+//! | `launcher` | the fleet as a launcher |
+//! | `paths` | whether datagrams pass between all machines |
+//! | `agent` | the other end |
+//!
+//! Invariants:
+//!
+//! - The loss of any host ends all connections, and every later request fails at once.
+//! - An agent ends when its connection does, or falls silent. Its supervisor then kills the nodes, and the shell that has
+//!   started the agent removes the run's folder.
+
+pub(crate) mod agent;
+mod archive;
+mod clock;
+mod connection;
+mod fleet;
+mod launcher;
+mod names;
+mod paths;
+mod protocol;
+mod ssh;
+mod survey;
+
+pub(crate) use fleet::{Fleet, HostRecord};
+pub(crate) use names::{names, placement};
+pub(crate) use protocol::HostFacts;
+pub(crate) use survey::{HostSetup, survey};
+
+use super::launcher::OnWait;
+use super::traffic;
+use super::{Clock, DeployError, Deployment, Settings};
+use crate::systems::Addressing;
+use crate::values::exit::Failure;
+use faults::packets::{Layout, PacketNetwork};
+use launcher::HostLauncher;
+use protocol::{NodeRequest, Orders, Request};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::Arc;
+
+/// Starts the nodes on the hosts, and waits until they are ready.
+pub(super) fn start(
+    setup: &HostSetup,
+    settings: Settings,
+    clock: Clock,
+    on_wait: OnWait<'_>,
+) -> Result<Deployment, Failure> {
+    on_wait("for the hosts".to_owned());
+    let fleet = Fleet::new(survey::take_connections(setup)?, &settings, &clock)?;
+    let started = join(&fleet, &settings).and_then(|network| {
+        let asked = Arc::clone(&fleet);
+        let is_listening =
+            move |node, at| asked.ask(node, NodeRequest::IsListening(at)).unwrap_or(false);
+        let started = Deployment::launch(settings, clock, on_wait, |settings, _| {
+            let traffic =
+                traffic::hosts::start(Arc::clone(&network), settings, Box::new(is_listening))?;
+            Ok((Box::new(HostLauncher::new(Arc::clone(&fleet), network, settings)), traffic))
+        });
+        started.map_err(|error| {
+            let host = match &error {
+                DeployError::NotReady { node, .. } => fleet.host_of(*node),
+                _ => None,
+            };
+            Failure::from(error).details(host.map(|host| format!("(on the host {host})")))
+        })
+    });
+    started.map_err(|failure| {
+        let failure = fleet.loss().unwrap_or(failure);
+        // The files may explain the failure, but their absence must not hide it.
+        let _ = fleet.close().and_then(|()| fleet.fetch_data());
+        fleet.leave();
+        failure
+    })
+}
+
+/// Joins all machines by one packet network, and lets the agents prepare for their nodes.
+fn join(fleet: &Arc<Fleet>, settings: &Settings) -> Result<Arc<PacketNetwork>, Failure> {
+    let failed = |error: &dyn std::fmt::Display| {
+        Failure::environment(format!("the network between the hosts cannot start: {error}"))
+    };
+    let ports: Vec<SocketAddr> =
+        fleet.ask_all(|_| Request::Listen).map_err(|error| failed(&error))?;
+    let any = match ports.first() {
+        Some(SocketAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    };
+    let socket = UdpSocket::bind(SocketAddr::new(any, 0)).map_err(|error| failed(&error))?;
+    let base = traffic::hosts::base_rules(settings);
+    let addresses = fleet.addresses(&ports);
+    let mut layout =
+        Layout::new(fleet.parts(), addresses, &base).map_err(|error| failed(&error))?;
+    if settings.capture.is_some() || settings.system.profile().nodes.addressing == Addressing::Pairs
+    {
+        layout = layout.central();
+    }
+    let others = Box::new(paths::Agents(Arc::clone(fleet)));
+    let network = PacketNetwork::start_main(&layout, socket, base, others);
+    let network = Arc::new(network.map_err(|error| failed(&error))?);
+    let orders = |part| Orders {
+        layout: layout.clone(),
+        part,
+        has_disks: settings.has_disks,
+        has_clocks: settings.clock_shim.is_some(),
+    };
+    let deployed = fleet.ask_all::<()>(|part| Request::Deploy(Box::new(orders(part))));
+    deployed.map_err(|error| Failure::environment(error.to_string()))?;
+    paths::check(fleet, &network, &ports)?;
+    paths::watch(fleet, &network).map_err(|error| failed(&error))?;
+    Ok(network)
+}
+
+impl Deployment {
+    /// Returns the hosts of the nodes, unless the nodes run on this machine.
+    pub(crate) fn fleet(&self) -> Option<&Arc<Fleet>> {
+        self.launcher().fleet()
+    }
+
+    /// Returns the failure of the run, if a host has been lost.
+    pub(crate) fn host_loss(&self) -> Option<Failure> {
+        self.fleet()?.loss()
+    }
+
+    /// Completes when a host is lost.
+    pub(crate) fn await_host_loss(&self) -> impl Future<Output = Failure> + use<> {
+        let losses = self.fleet().map(|fleet| fleet.subscribe());
+        async move {
+            if let Some(mut losses) = losses
+                && let Ok(Some(loss)) =
+                    losses.wait_for(Option::is_some).await.map(|loss| loss.clone())
+            {
+                return loss;
+            }
+            std::future::pending().await
+        }
+    }
+}

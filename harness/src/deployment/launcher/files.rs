@@ -1,0 +1,54 @@
+//! Creates the folders of a node that a file describes, and writes its configuration files.
+
+use crate::systems::{Account, Lifecycle, NodeFile, NodeSpec};
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::unix::fs::{OpenOptionsExt, lchown};
+use std::path::Path;
+
+/// Writes a node's files in its data folder, or else creates its own folder with the other files. `data` is the path by
+/// which this process reaches the data folder.
+pub(super) fn write_all(
+    lifecycle: &Lifecycle,
+    spec: &NodeSpec,
+    data: &Path,
+    in_data: bool,
+) -> Result<(), String> {
+    let Some(workplace) = lifecycle.workplace(&spec.data) else { return Ok(()) };
+    let account = workplace.account.as_ref();
+    let failed = |path: &Path, error: io::Error| {
+        format!("cannot create {} for {}: {error}", path.display(), spec.node)
+    };
+    if !in_data {
+        for folder in [&workplace.folder, data] {
+            let created = fs::create_dir_all(folder).and_then(|()| give(folder, account));
+            created.map_err(|error| failed(folder, error))?;
+        }
+    }
+    let folder = if in_data { data } else { &workplace.folder };
+    let files = lifecycle.files(spec);
+    files.iter().filter(|file| file.is_data == in_data).try_for_each(|file| {
+        write(folder, file, account).map_err(|error| failed(&file.path, error))
+    })
+}
+
+/// Writes a file below `folder`. A script, which begins with `#!`, becomes executable.
+fn write(folder: &Path, file: &NodeFile, account: Option<&Account>) -> io::Result<()> {
+    let path = folder.join(&file.path);
+    // `prepare` may have left a link that leads out of the run folder.
+    if let Some(link) =
+        path.ancestors().take_while(|path| *path != folder).find(|path| path.is_symlink())
+    {
+        return Err(io::Error::other(format!("{} is a symbolic link", link.display())));
+    }
+    fs::create_dir_all(path.parent().unwrap_or(folder))?;
+    let mode = if file.text.starts_with("#!") { 0o755 } else { 0o644 };
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(mode).custom_flags(libc::O_NOFOLLOW);
+    options.open(&path)?.write_all(file.text.as_bytes())?;
+    path.ancestors().take_while(|path| *path != folder).try_for_each(|path| give(path, account))
+}
+
+fn give(path: &Path, account: Option<&Account>) -> io::Result<()> {
+    account.map_or(Ok(()), |account| lchown(path, Some(account.uid), Some(account.gid)))
+}

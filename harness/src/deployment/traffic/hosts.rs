@@ -1,0 +1,121 @@
+//! Carries the traffic of nodes on other hosts, over a packet network that spans those hosts.
+//!
+//! Nodes with fixed addresses use that network as they would on one machine. Nodes with an address for each peer keep
+//! their proxies and relays, so that they meet the same faults: these run here, on the network's host for probes.
+
+use super::Traffic;
+use super::forwarders::Forwarders;
+use super::packets::{PacketTraffic, numbered, open_ways};
+use super::proxies::{Proxies, base_plan};
+use crate::deployment::error::DeployError;
+use crate::deployment::settings::Settings;
+use crate::systems::{Addressing, NodeAddresses, Profile};
+use faults::netns::Namespaces;
+use faults::packets::{PROBES, PacketNetwork};
+use faults::proxy::Upstream;
+use faults::{Heal, Link, Messages, Network, NetworkPlan};
+use history::NodeId;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// Asks the host of a node whether the node listens at an address.
+pub(in crate::deployment) type AskListening = Box<dyn Fn(NodeId, SocketAddr) -> bool + Send + Sync>;
+
+/// Returns the rules that hold in the packet network for the whole run.
+pub(in crate::deployment) fn base_rules(settings: &Settings) -> NetworkPlan {
+    let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
+    if settings.system.profile().nodes.addressing != Addressing::Pairs {
+        return base_plan(&nodes, settings);
+    }
+    // No node may reach another past the proxies.
+    let links = nodes.iter().flat_map(|from| nodes.iter().map(|to| Link::new(*from, *to)));
+    NetworkPlan::hold(links, Heal::Cut)
+}
+
+/// Opens the ways into the main part of a network.
+pub(in crate::deployment) fn start(
+    network: Arc<PacketNetwork>,
+    settings: &Settings,
+    is_listening: AskListening,
+) -> Result<Arc<dyn Traffic>, DeployError> {
+    let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
+    if let Addressing::OneAddress { peers, client, .. } =
+        &settings.system.profile().nodes.addressing
+    {
+        let addresses = numbered(&nodes, peers, *client);
+        let mut traffic = PacketTraffic::around(network, addresses, &[], settings)?;
+        traffic.ask_listening = Some(is_listening);
+        return Ok(Arc::new(traffic));
+    }
+    let failed = |error: faults::proxy::ProxyError| DeployError::Hub(error.to_string());
+    let namespaces = network.namespaces();
+    let hub = faults::Proxies::start_on(namespaces, PROBES).map_err(failed)?;
+    let proxies = Proxies::on(hub, Some((namespaces, PROBES)), &nodes, settings)?;
+    let probes = faults::Proxies::start_for_clients(namespaces).map_err(failed)?;
+    Ok(Arc::new(ProxiedTraffic { proxies, probes, _network: network }))
+}
+
+/// The proxies of nodes on other hosts.
+struct ProxiedTraffic {
+    proxies: Proxies,
+    /// The ports for probes. They never get a rule.
+    probes: faults::Proxies,
+    _network: Arc<PacketNetwork>,
+}
+
+impl Traffic for ProxiedTraffic {
+    fn peer_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
+        self.proxies.peer_address(from, to)
+    }
+
+    fn joining_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
+        self.proxies.joining_address(from, to)
+    }
+
+    fn client_address(&self, node: NodeId) -> Option<SocketAddr> {
+        self.proxies.client_address(node)
+    }
+
+    fn probe_address(&self, node: NodeId, _own: NodeAddresses) -> Option<SocketAddr> {
+        self.probes.client_address(node)
+    }
+
+    fn set_upstream(&self, node: NodeId, own: Option<NodeAddresses>) {
+        self.proxies.set_upstream(node, own);
+        self.probes
+            .set_upstream(node, own.map(|own| Upstream { peer: own.peer, client: own.client }));
+    }
+
+    fn network(&self) -> &dyn Network {
+        self.proxies.network()
+    }
+
+    fn messages(&self) -> Option<&dyn Messages> {
+        self.proxies.messages()
+    }
+}
+
+/// The ports that an agent opens inside the namespaces of its nodes: for their probe programs, and for `reach`.
+pub(in crate::deployment) struct NodePorts {
+    _forwarders: Forwarders,
+    pub(in crate::deployment) probes: BTreeMap<NodeId, SocketAddr>,
+}
+
+impl NodePorts {
+    pub(in crate::deployment) fn open(
+        namespaces: &Arc<Namespaces>,
+        profile: &Profile,
+    ) -> io::Result<Self> {
+        let nodes: Vec<NodeId> = namespaces.nodes().collect();
+        let probed = match &profile.nodes.addressing {
+            Addressing::OneAddress { peers, client, .. } if profile.nodes.is_probe_a_program => {
+                numbered(&nodes, peers, *client)
+            }
+            _ => BTreeMap::new(),
+        };
+        let (_forwarders, probes) = open_ways(namespaces, &probed, &nodes, profile)?;
+        Ok(Self { _forwarders, probes })
+    }
+}

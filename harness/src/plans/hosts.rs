@@ -1,0 +1,124 @@
+//! What a plan takes from the machines of its nodes: this one, or those of `--hosts`.
+
+use super::{Plan, Request, machine};
+use crate::deployment::hosts::{self, HostFacts, HostSetup};
+use crate::systems::{Addressing, Installation, Side, System};
+use crate::values::exit::Failure;
+use faults::{Capability, Fault};
+
+/// The hosts of a run, each with its facts. Empty if the nodes run on this machine.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Machines(Vec<(String, HostFacts)>);
+
+impl Machines {
+    /// Connects to the hosts of a request. Hosts beyond the number of nodes are not used.
+    pub(super) fn of(request: &Request, system: &dyn System, nodes: u16) -> Result<Self, Failure> {
+        let Some(value) = &request.hosts else { return Ok(Self::default()) };
+        let mut hosts = hosts::names(value)?;
+        hosts.truncate(nodes.into());
+        let (selection, has_shards) = (request.selection(), request.shards.is_some());
+        Self::survey(&HostSetup { hosts, selection, has_shards }, system)
+    }
+
+    fn survey(setup: &HostSetup, system: &dyn System) -> Result<Self, Failure> {
+        let (nodes, name) = (&system.profile().nodes, system.name());
+        if nodes.containers.is_some()
+            || (nodes.addressing == Addressing::Pairs && !nodes.can_run_on_hosts)
+        {
+            return Err(Failure::usage(format!(
+                "`--hosts`: the nodes of `{name}` run only on this machine"
+            ))
+            .hint("a system that a file describes can run on hosts; `harness help hosts`"));
+        }
+        machine::packets().as_ref().map_err(|error| {
+            Failure::usage(format!(
+                "`--hosts` needs network namespaces on this machine too, but {}",
+                error.reason()
+            ))
+            .hint("`harness help networks` says what the packet network needs")
+        })?;
+        system.check_side(Side::Clients)?;
+        Ok(Self(setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect()))
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.0.iter().map(|(host, _)| host.clone()).collect()
+    }
+
+    /// Checks that the machines can run the nodes. Returns what is installed, and why the nodes share a network if they do.
+    pub(super) fn check(
+        &self,
+        system: &dyn System,
+    ) -> Result<(Installation, Option<String>), Failure> {
+        let Some((first, facts)) = self.0.first() else {
+            return Ok((system.check_prerequisites()?, machine::check(system)?));
+        };
+        let mut warnings = Vec::new();
+        for (host, HostFacts { version, warning, .. }) in &self.0 {
+            warnings.extend(warning.iter().map(|warning| format!("on {host}, {warning}")));
+            if let Some((own, usual)) =
+                version.as_ref().zip(facts.version.as_ref()).filter(|(a, b)| a != b)
+            {
+                warnings.push(format!("{host} has the version {own}, but {first} has {usual}"));
+            }
+        }
+        let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
+        Ok((Installation { version: facts.version.clone(), warning }, None))
+    }
+
+    /// Checks that the machines allow faults of this class. The error says why not.
+    pub(super) fn allow(&self, fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+        for (host, facts) in &self.0 {
+            facts
+                .obstacles
+                .get(fault.name())
+                .map_or(Ok(()), |why| Err(format!("on the host {host}: {why}")))?;
+        }
+        if self.0.is_empty() {
+            fault.check_prerequisites()?;
+            match fault.power() {
+                Capability::Disk => machine::check_disks(system)?,
+                Capability::Clock => system.check_clocks()?,
+                _ => {}
+            }
+        }
+        if fault.needs_packets() { machine::check_packets(system) } else { Ok(()) }
+    }
+}
+
+impl Plan {
+    /// Returns the hosts and what they are to run, unless the nodes run on this machine.
+    pub(crate) fn host_setup(&self) -> Option<HostSetup> {
+        let (hosts, selection) = (self.hosts.clone(), self.selection());
+        (!hosts.is_empty()).then(|| HostSetup {
+            hosts,
+            selection,
+            has_shards: self.shards.is_some(),
+        })
+    }
+
+    /// Returns the machines of the nodes, and connects to them if this process has not done so yet.
+    pub(super) fn machines(&self) -> Result<Machines, Failure> {
+        self.host_setup()
+            .map_or(Ok(Machines::default()), |setup| Machines::survey(&setup, self.system()?))
+    }
+
+    /// Returns each host with its nodes, as in `a: n1 n4`.
+    pub(crate) fn placement(&self) -> Vec<String> {
+        let describe = |(index, host)| {
+            let nodes = hosts::placement(index, self.hosts.len(), self.nodes);
+            format!("{host}: {}", Vec::from_iter(nodes.iter().map(ToString::to_string)).join(" "))
+        };
+        self.hosts.iter().enumerate().map(describe).collect()
+    }
+
+    /// Like [`placement`](Self::placement), with the folder that stays on each host.
+    pub(crate) fn host_notes(&self) -> Vec<String> {
+        let caches =
+            self.machines().unwrap_or_default().0.into_iter().map(|(_, facts)| facts.cache);
+        let note = |(nodes, cache): (String, std::path::PathBuf)| {
+            format!("{nodes} · cache {}", cache.display())
+        };
+        self.placement().into_iter().zip(caches).map(note).collect()
+    }
+}

@@ -1,0 +1,201 @@
+//! Tests `--hosts` with an `ssh` that runs its command on this machine. `.ci/hosts` does the same with real servers in
+//! network namespaces.
+
+use crate::command::{Left, Place};
+use crate::described::{left_behind, place_to_run};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+/// A file `.hosts/NAME` changes that host. As with a real host, the command outlives a killed `ssh`.
+const SSH: &str = r#"#!/bin/sh
+while [ "$1" != -- ]; do [ "$1" != -G ] || exit 1; shift; done
+export XDG_CACHE_HOME=$PWD/.cache SSH_CONNECTION='127.0.0.1 1 127.0.0.1 22' HOST=$2
+[ ! -e ".hosts/$2" ] || . "./.hosts/$2"
+exec 3<&0
+$WRAPPER sh -c "echo a login script; $3" <&3 3<&- &
+exec 3<&- <&- >&- 2>&-
+wait
+"#;
+const PATIENCE: Duration = Duration::from_secs(120);
+
+fn script(place: &Place, name: &str, text: &str) {
+    // Another process writes, because a thread that forks meanwhile would keep the file open for writing.
+    place.file(&format!("{name}.text"), text);
+    let path = place.directory.path().join(name);
+    Command::new("cp").arg(path.with_extension("text")).arg(&path).status().unwrap();
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+fn place() -> Option<Place> {
+    place_to_run().inspect(|place| script(place, ".bin/ssh", SSH))
+}
+
+fn command(place: &Place, words: &str) -> Command {
+    let mut command = place.command(words);
+    let own = place.directory.path().join(".bin");
+    command.env("PATH", format!("{}:{}", own.display(), std::env::var("PATH").unwrap()));
+    command
+}
+
+fn run(place: &Place, words: &str) -> Left {
+    Left::of(command(place, words).output().unwrap())
+}
+
+fn json(place: &Place, file: &str) -> Value {
+    serde_json::from_str(&place.read(&format!("results/latest/{file}"))).unwrap()
+}
+
+fn files(root: &Path, folder: &Path) -> BTreeSet<PathBuf> {
+    let paths = std::fs::read_dir(root.join(folder)).into_iter().flatten().flatten();
+    let paths = paths.map(|entry| folder.join(entry.file_name()));
+    paths.flat_map(|path| files(root, &path).into_iter().chain([path])).collect()
+}
+
+fn run_files(place: &Place) -> BTreeSet<PathBuf> {
+    files(&place.directory.path().join("results/latest"), Path::new(""))
+}
+
+fn wait(what: &str, is_done: impl Fn() -> bool) {
+    let deadline = Instant::now() + PATIENCE;
+    while !is_done() {
+        assert!(Instant::now() < deadline, "{what}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn await_clean_hosts(place: &Place) {
+    let runs = || files(place.directory.path(), Path::new(".cache/harness/runs"));
+    wait("the hosts are not clean", || runs().is_empty() && left_behind(place).is_empty());
+}
+
+/// Each command of a node needs something that only that node's host has.
+#[test]
+fn a_system_file_runs_on_hosts_as_it_does_here() {
+    let Some(place) = place() else { return };
+    let keys = r#"
+prepare = 'echo "prepared on ${HOST:-no host}"; touch $HARNESS_DATA/made'
+ready = 'test -e $HARNESS_DATA/made -a -e conf && grep -q ":1B59 " /proc/net/tcp'
+probe = 'if grep -q n1 conf; then echo "{\"role\":\"leader\"}"; else echo "{\"role\":\"follower\"}"; fi'
+stop = 'kill -0 $HARNESS_PID && touch stopped'
+start_limit = "60s"
+files.conf = "{node} in {folder}"
+"#;
+    place.file("udp.toml", place.read("udp.toml") + keys);
+    place.file(
+        "cut.toml",
+        "[[entry]]\nat = '100ms'\nfault = 'partition'\ntarget = 'leader'\nfor = '1s'\n",
+    );
+    let words =
+        "run --system udp.toml --schedule cut.toml --clients 6 --rate 100 --time 2s --seed 1";
+    let without_data = |all: BTreeSet<PathBuf>| {
+        Vec::from_iter(all.into_iter().filter(|path| !path.iter().any(|part| part == "data")))
+    };
+    let checks = || {
+        Vec::from_iter(
+            json(&place, "verdict.json")["checks"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|one| one["name"].clone()),
+        )
+    };
+    assert!(matches!(run(&place, words).code, 0 | 2));
+    let here = (without_data(run_files(&place)), checks());
+
+    let left = run(&place, &format!("{words} --hosts a,b"));
+    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    assert_eq!((without_data(run_files(&place)), checks()), here);
+    assert!(here.0.contains(&"nodes/n2/work/stopped".into()));
+    assert!(left.stderr.contains("a: n1 n3 · cache "), "{left:?}");
+    assert!(place.read("results/latest/nodes/n2/log").starts_with("prepared on b\n"));
+    assert!(place.read("results/latest/faults.jsonl").contains("\"effective\":true"));
+    assert!(json(&place, "network.json")["packets"]["held"].as_u64() > Some(0));
+    await_clean_hosts(&place);
+}
+
+#[test]
+fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
+    let Some(place) = place() else { return };
+    let can_shift = Command::new("unshare")
+        .args(["--time", "true"])
+        .output()
+        .is_ok_and(|tried| tried.status.success());
+    place
+        .file(".hosts/b", if can_shift { "WRAPPER='unshare --time --monotonic 5000'" } else { "" });
+    let left = run(
+        &place,
+        "run --hosts a,b --nodes 3 --bug follower-read --time 60s --seed 1 --fail-fast",
+    );
+    assert_eq!(left.code, 1, "{left:?}");
+    assert!(
+        run_files(&place)
+            .iter()
+            .any(|path| path.starts_with("nodes/n2/data") && path.iter().count() > 3)
+    );
+    assert!(place.read("results/latest/messages.jsonl").contains(r#""from":"n2""#));
+    let b = &json(&place, "deployment.json")["hosts"][1];
+    let wrong =
+        b["steady_clock_ahead_ns"].as_i64().unwrap() - i64::from(can_shift) * 5_000_000_000_000;
+    assert!(wrong.abs() <= b["clock_error_ns"].as_i64().unwrap(), "{b}");
+    let stamps = place.read("results/latest/nodes/n2/log.times");
+    let (first, _): (u64, u64) = serde_json::from_str(stamps.lines().nth(1).unwrap()).unwrap();
+    assert!((1..PATIENCE.as_nanos() as u64).contains(&first), "{stamps}");
+    await_clean_hosts(&place);
+}
+
+/// The history holds a violation by then, or soon would.
+#[test]
+fn a_lost_host_is_an_error_and_nothing_is_judged() {
+    let Some(place) = place() else { return };
+    place.file(".hosts/b", "XDG_CACHE_HOME=$PWD/.cache/b");
+    let mut harness =
+        command(&place, "run --hosts a,b --nodes 3 --bug follower-read --time 10m --seed 1");
+    let harness = harness.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let history = place.directory.path().join("results/latest/history.jsonl");
+    wait("no work", || std::fs::metadata(&history).is_ok_and(|file| file.len() > 200_000));
+    let start = format!("\0agent\0{}/.cache/b/", place.directory.path().display());
+    let mut agents = std::fs::read_dir("/proc").unwrap().flatten().filter(|process| {
+        let read = |file| std::fs::read_to_string(process.path().join(file)).unwrap_or_default();
+        read("cmdline").contains(&start) && read("comm") == "harness\n"
+    });
+    let agent = agents.next().unwrap().file_name().to_str().unwrap().parse().unwrap();
+    kill(Pid::from_raw(agent), Signal::SIGKILL).unwrap();
+    let left = Left::of(harness.wait_with_output().unwrap());
+    assert!(left.code == 255 && left.stderr.contains("the host b was lost"), "{left:?}");
+    let again = place.harness("check results/latest");
+    assert!(again.code == 255 && format!("{again:?}").contains("the host b was lost"), "{again:?}");
+    await_clean_hosts(&place);
+}
+
+#[test]
+fn an_unfit_host_is_refused_with_a_remedy_before_any_node_starts() {
+    let Some(place) = place() else { return };
+    script(&place, ".arm/uname", "#!/bin/sh\ncase $1 in -m) echo riscv32;; *) echo Linux;; esac\n");
+    place.file(".hosts/other", "PATH=$PWD/.arm:$PATH");
+    place.file(".hosts/locked", "echo 'ada@locked: Permission denied (publickey).' >&2; exit 255");
+    // This machine lacks the server too, but does not need it.
+    place.file(
+        "needy.toml",
+        place.read("tiny.toml").replace("needs = {", "needs = { absent-server = 'its-package',"),
+    );
+    for (words, told) in [
+        ("--hosts locked", ["cannot log in to the host locked", "ssh-copy-id locked"]),
+        ("--hosts other", ["the host other is Linux riscv32", "leave this host out"]),
+        (
+            "--hosts a --system needy.toml",
+            ["on the host a: system `tiny` needs `absent-server`", "`its-package`"],
+        ),
+        ("--hosts a --system postgres", ["run only on this machine", "harness help hosts"]),
+    ] {
+        let left = run(&place, &format!("run {words}"));
+        assert!(left.code == 254 && told.iter().all(|text| left.stderr.contains(text)), "{left:?}");
+    }
+    assert!(!place.directory.path().join("results").exists());
+    await_clean_hosts(&place);
+}
