@@ -73,6 +73,11 @@ impl Audits {
         self.found().map_or(audited, Err)
     }
 
+    /// Keeps the run from being judged, now and later, as a bypass would.
+    pub(super) fn forbid_judging(&self, failure: &Failure) {
+        self.auditor.record(failure);
+    }
+
     /// Returns the error of the first audit that found a proxy bypass.
     pub(super) fn found(&self) -> Option<Failure> {
         self.auditor.found.borrow().clone()
@@ -138,15 +143,18 @@ impl Auditor {
                 (Failure::environment(why), false)
             }
         };
-        let (failure, is_leak) =
-            self.deployment.host_loss().map_or((failure, is_leak), |loss| (loss, true));
+        let failure = self.deployment.host_loss().unwrap_or(failure);
         if may_be_impossible && !is_leak {
             return Ok(());
         }
+        self.record(&failure);
+        Err(failure)
+    }
+
+    fn record(&self, failure: &Failure) {
         // Write the line before reporting the failure, so that `harness check` will not judge this run later either.
         self.journal.observe(Observed::Unaudited { text: failure.message.clone() });
         self.found.send_if_modified(|found| found.replace(failure.clone()).is_none());
-        Err(failure)
     }
 }
 

@@ -79,6 +79,7 @@ impl RunContext<'_> {
 
     /// Records how late the harness's timers were since the last sample.
     pub(super) fn sample(&mut self) {
+        self.deployment.fleet().inspect(|fleet| self.stalls.add(fleet.take_delay()));
         let stalls = self.stalls.sample();
         self.journal.observe(Observed::Harness {
             stall_p99_ms: stalls.stall_p99_ms,

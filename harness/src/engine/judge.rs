@@ -3,6 +3,7 @@
 use super::context::RunContext;
 use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
 use crate::deployment::PanicSearch;
+use crate::deployment::hosts::FileKind;
 use crate::output::report;
 use crate::output::report::messages::{Focus, Recording, write_window};
 use crate::output::terminal::status::history_size;
@@ -28,7 +29,7 @@ pub(super) async fn judge(
 ) -> Result<RunResult, Failure> {
     let result = judge_if_possible(run, ended).await;
     if result.is_err() {
-        fetch_data(run).await;
+        fetch(run, FileKind::Data).await;
     }
     if let Some(fleet) = run.deployment.fleet().cloned() {
         let _ = tokio::task::spawn_blocking(move || fleet.leave()).await;
@@ -110,7 +111,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     }
     run.enter(Phase::Report);
     if verdict.verdict != Verdict::Valid {
-        fetch_data(run).await;
+        fetch(run, FileKind::Data).await;
     }
     write_messages(run, &recorded, &verdict).await;
     write_report(run).await;
@@ -170,11 +171,11 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
     tokio::time::sleep(INTERRUPTED_CHECK_LIMIT).await;
 }
 
-/// Fetches the data of nodes on other hosts. After a valid run, it would only be removed.
-async fn fetch_data(run: &RunContext<'_>) {
+/// Fetches files of nodes that run on other hosts, and warns if that fails.
+pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
     let Some(fleet) = run.deployment.fleet().cloned() else { return };
-    let (started, with) = (Instant::now(), "the data of the nodes");
-    let fetching = write(run, with, move || fleet.fetch_data());
+    let (started, with) = (Instant::now(), "a copy of the nodes' files");
+    let fetching = write(run, with, move || fleet.fetch(kind));
     tokio::pin!(fetching);
     while tokio::time::timeout(PROGRESS_INTERVAL, &mut fetching).await.is_err() {
         run.emit(Event::Busy {

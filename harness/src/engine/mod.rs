@@ -232,8 +232,11 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let complete = matches!(ended, Ok(EndReason::Complete));
     let grace = if complete { STOP_GRACE } else { EARLY_STOP_GRACE };
     let stopped = stop::stop(&mut run, grace).await;
-    let ended =
-        run.deployment.host_loss().map_or(ended.and_then(|ending| stopped.map(|()| ending)), Err);
+    let mut ended = ended.and_then(|ending| stopped.map(|()| ending));
+    if let Some(loss) = run.deployment.host_loss() {
+        run.audits.forbid_judging(&loss);
+        ended = Err(loss);
+    }
     let ended = ended.and_then(|ending| run.check_files().map(|()| ending));
     judge::judge(&mut run, ended).await
 }

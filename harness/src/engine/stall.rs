@@ -111,6 +111,11 @@ impl StallMonitor {
         }
     }
 
+    /// Adds a delay that was measured elsewhere: of a host of the nodes, or of the way to it.
+    pub(super) fn add(&self, delay: Duration) {
+        self.shared.record(delay);
+    }
+
     /// Returns the measurements since the last sample, or since the start.
     #[must_use]
     pub fn sample(&mut self) -> Stalls {

@@ -2,6 +2,7 @@
 //! bugs.
 
 use super::context::RunContext;
+use crate::deployment::hosts::FileKind;
 use crate::deployment::traffic::outside_advice;
 use crate::deployment::{Panic, ProtocolReport};
 use crate::records::logs::LogReader;
@@ -27,6 +28,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     run.observer.stop();
     run.nemesis_hooks.shards.iter().for_each(|shards| shards.stop());
     let stopped = run.deployment.stop(grace).await;
+    super::judge::fetch(run, FileKind::Other).await;
     super::promises::finish(run);
     run.stamper.finish();
     let stopped =

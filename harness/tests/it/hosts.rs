@@ -138,7 +138,7 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
             .iter()
             .any(|path| path.starts_with("nodes/n2/data") && path.iter().count() > 3)
     );
-    assert!(place.read("results/latest/messages.jsonl").contains(r#""from":"n2""#));
+    assert!(place.read("results/latest/messages.jsonl").contains(r#""from":2"#));
     let b = &json(&place, "deployment.json")["hosts"][1];
     let wrong =
         b["steady_clock_ahead_ns"].as_i64().unwrap() - i64::from(can_shift) * 5_000_000_000_000;

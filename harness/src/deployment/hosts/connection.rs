@@ -44,6 +44,10 @@ pub(super) struct Connection {
     /// The host's address as this machine knows it.
     pub(super) address: Option<IpAddr>,
     pub(super) clock: Mutex<HostClock>,
+    /// When the host has last told its time.
+    answered: Mutex<Instant>,
+    /// The longest delay of the host that has not been reported yet.
+    delay: Mutex<Duration>,
     pub(super) listener: OnceLock<Box<dyn Listener>>,
     pub(super) ssh: Ssh,
     to_agent: Mutex<Option<Pipe>>,
@@ -76,6 +80,8 @@ impl Connection {
             host: host.to_owned(),
             address: ssh::configured_address(host),
             clock: Mutex::default(),
+            answered: Mutex::new(Instant::now()),
+            delay: Mutex::default(),
             listener: OnceLock::new(),
             ssh,
             to_agent: Mutex::new(Some(to_agent)),
@@ -130,6 +136,17 @@ impl Connection {
         Some(failure.details(self.ssh.errors()))
     }
 
+    /// Notes that the host, or the way to it, has stood still for this long.
+    pub(super) fn note_delay(&self, delay: Duration) {
+        let mut longest = lock(&self.delay);
+        *longest = delay.max(*longest);
+    }
+
+    /// Returns the longest delay since the last call.
+    pub(super) fn take_delay(&self) -> Duration {
+        std::mem::take(&mut lock(&self.delay))
+    }
+
     /// Fails all calls, and tells the agent to end.
     pub(super) fn close(&self) {
         self.end("the harness has closed the connection".to_owned());
@@ -145,6 +162,10 @@ impl Connection {
             lock(&self.calls).open = None;
             self.ssh.end(Duration::ZERO);
         }
+    }
+
+    fn gone(&self) -> LaunchError {
+        LaunchError::Gone(format!("the host {} was lost", self.host))
     }
 
     fn fail(&self, error: &io::Error) {
@@ -187,8 +208,13 @@ impl Connection {
 
     fn sample_clock(&self, limit: Duration) {
         let (asked, own_wall) = (machine_time(), wall_time());
-        let Ok((host, wall)) = self.begin(Request::Time).wait::<(u64, i64)>(limit) else { return };
+        let deadline = Instant::now() + limit;
+        let answer =
+            self.begin(Request::Time).wait_unless::<(u64, i64)>(&|| Instant::now() >= deadline);
         let answered = machine_time();
+        self.note_delay(lock(&self.answered).elapsed().saturating_sub(CLOCK_INTERVAL));
+        let Some(Ok((host, wall))) = answer else { return };
+        *lock(&self.answered) = Instant::now();
         let wall_ahead = wall - own_wall - ((answered - asked) / 2).cast_signed();
         lock(&self.clock).add(asked, host, answered, wall_ahead);
     }
@@ -200,12 +226,13 @@ pub(super) fn wall_time() -> i64 {
 }
 
 impl Call<'_> {
-    /// Waits for the result.
+    /// Waits for the result. Without one in time, nobody knows what the host does, so it is lost.
     pub(super) fn wait<T: DeserializeOwned>(self, limit: Duration) -> Result<T, LaunchError> {
-        let deadline = Instant::now() + limit;
-        let what = format!("no reply from the host {}", self.connection.host);
-        self.wait_unless(&|| Instant::now() >= deadline)
-            .unwrap_or(Err(LaunchError::Timeout { what, limit }))
+        let (connection, deadline) = (self.connection, Instant::now() + limit);
+        self.wait_unless(&|| Instant::now() >= deadline).unwrap_or_else(|| {
+            connection.lose(format!("a request has had no reply for {} s", limit.as_secs()));
+            Err(connection.gone())
+        })
     }
 
     /// Waits for the result. Returns `None`, and cancels the call, as soon as `is_over` returns true.
@@ -214,12 +241,11 @@ impl Call<'_> {
         is_over: &dyn Fn() -> bool,
     ) -> Option<Result<T, LaunchError>> {
         let Self { connection, id, reply } = self;
-        let gone = || LaunchError::Gone(format!("the host {} was lost", connection.host));
         let reply = loop {
             // The nemesis calls from the runtime, whose other tasks must go on meanwhile.
             match tokio::task::block_in_place(|| reply.recv_timeout(CANCEL_INTERVAL)) {
                 Ok(reply) => break reply,
-                Err(RecvTimeoutError::Disconnected) => return Some(Err(gone())),
+                Err(RecvTimeoutError::Disconnected) => return Some(Err(connection.gone())),
                 Err(RecvTimeoutError::Timeout) if !is_over() => {}
                 Err(RecvTimeoutError::Timeout) => {
                     connection.forget(id);
@@ -235,7 +261,7 @@ impl Call<'_> {
             Refusal::Late(what, limit) => LaunchError::Timeout { what, limit },
             Refusal::Broken(why) => {
                 connection.lose(why);
-                gone()
+                connection.gone()
             }
         }))
     }

@@ -3,7 +3,7 @@
 use super::archive::Spool;
 use super::connection::{CALL_LIMIT, Call, Connection, Listener, TRANSFER_LIMIT};
 use super::names::placement;
-use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
+use super::protocol::{FileKind, FromAgent, NodeRequest, OutputFile, Request};
 use crate::deployment::launcher::{ExitHook, ExitStatus, LaunchError, ProcessExit, assertion_file};
 use crate::deployment::{Clock, NodeProcess, Settings, lock};
 use crate::records::RunFolder;
@@ -15,11 +15,12 @@ use history::{Nanos, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -41,7 +42,8 @@ pub(crate) struct Fleet {
     /// Notified after an exit or a loss.
     changed: Condvar,
     loss: watch::Sender<Option<Failure>>,
-    is_data_fetched: AtomicBool,
+    /// What has been fetched. The lock keeps two archives out of one spool.
+    fetched: Mutex<Vec<FileKind>>,
 }
 
 /// One host. Its part of the packet network has the number after its index.
@@ -105,7 +107,7 @@ impl Fleet {
             exits: Mutex::default(),
             changed: Condvar::new(),
             loss: watch::Sender::new(None),
-            is_data_fetched: AtomicBool::new(false),
+            fetched: Mutex::default(),
         });
         for (index, host) in fleet.hosts.iter().enumerate() {
             let inbox = Inbox { fleet: Arc::downgrade(&fleet), index };
@@ -210,39 +212,47 @@ impl Fleet {
         }
     }
 
-    /// Ends all nodes, and fetches their files except the data.
-    pub(super) fn close(&self) -> Result<(), LaunchError> {
-        let closed = self.ask_all::<()>(|_| Request::Close);
-        self.files.values().for_each(|files| lock(&files.log).finish());
-        closed.and(self.fetch(false))
+    /// Returns for how long a host, or a way between two machines, has stood still since the last call.
+    pub(crate) fn take_delay(&self) -> Duration {
+        self.hosts.iter().map(|host| host.connection.take_delay()).max().unwrap_or_default()
     }
 
-    /// Fetches the data of all nodes and their records of messages, unless that has been tried before.
+    /// Ends all nodes, and waits for the rest of their logs.
+    pub(super) fn close(&self) -> Result<(), LaunchError> {
+        let calls =
+            Vec::from_iter(self.hosts.iter().map(|host| host.connection.begin(Request::Close)));
+        let closed = Vec::from_iter(calls.into_iter().map(|call| call.wait::<()>(TRANSFER_LIMIT)));
+        self.files.values().for_each(|files| lock(&files.log).finish());
+        closed.into_iter().collect()
+    }
+
+    /// Fetches these files of all nodes, unless that has been tried before or a host is lost.
     ///
     /// # Errors
-    /// The files cannot be read or written.
-    pub(crate) fn fetch_data(&self) -> Result<(), LaunchError> {
-        if self.loss().is_some() || self.is_data_fetched.swap(true, Ordering::Relaxed) {
+    /// The files of a node cannot be read or written. Those of the other nodes are fetched anyway.
+    pub(crate) fn fetch(&self, kind: FileKind) -> Result<(), String> {
+        let mut fetched = lock(&self.fetched);
+        if self.loss().is_some() || fetched.contains(&kind) {
             return Ok(());
         }
-        self.fetch(true)
+        fetched.push(kind);
+        let nodes =
+            self.hosts.iter().flat_map(|host| host.nodes.iter().map(move |node| (host, *node)));
+        let fetch = |(host, node)| {
+            self.fetch_one(host, node, kind).map_err(|error| format!("{node}: {error}"))
+        };
+        Vec::from_iter(nodes.map(fetch)).into_iter().collect()
     }
 
-    fn fetch(&self, are_data: bool) -> Result<(), LaunchError> {
-        for host in &self.hosts {
-            for &node in &host.nodes {
-                self.begin(node, NodeRequest::SendFiles { are_data })?
-                    .wait::<()>(TRANSFER_LIMIT)?;
-                let convert = |time| lock(&host.connection.clock).convert(time);
-                let mut stored = host.spool.unpack(&self.folder.node(node));
-                if are_data {
-                    stored = stored
-                        .and_then(|()| ring::convert_times(&self.folder.node_ring(node), convert));
-                }
-                stored.map_err(|error| {
-                    LaunchError::Refused(format!("the files of {node}: {error}"))
-                })?;
-            }
+    fn fetch_one(&self, host: &Host, node: NodeId, kind: FileKind) -> Result<(), Box<dyn Error>> {
+        let sent = self.begin(node, NodeRequest::SendFiles(kind))?.wait::<()>(TRANSFER_LIMIT);
+        // Also after an error, so that the next archive begins an empty spool.
+        let unpacked = host.spool.unpack(&self.folder.node(node));
+        sent?;
+        unpacked?;
+        if kind == FileKind::Data {
+            let convert = |time| lock(&host.connection.clock).convert(time);
+            ring::convert_times(&self.folder.node_ring(node), convert)?;
         }
         Ok(())
     }

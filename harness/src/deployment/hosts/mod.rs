@@ -42,7 +42,7 @@ mod survey;
 
 pub(crate) use fleet::{Fleet, HostRecord};
 pub(crate) use names::{names, placement};
-pub(crate) use protocol::HostFacts;
+pub(crate) use protocol::{FileKind, HostFacts};
 pub(crate) use survey::{HostSetup, survey};
 
 use super::launcher::OnWait;
@@ -85,7 +85,7 @@ pub(super) fn start(
     started.map_err(|failure| {
         let failure = fleet.loss().unwrap_or(failure);
         // The files may explain the failure, but their absence must not hide it.
-        let _ = fleet.close().and_then(|()| fleet.fetch_data());
+        let _ = (fleet.close(), fleet.fetch(FileKind::Other), fleet.fetch(FileKind::Data));
         fleet.leave();
         failure
     })
@@ -98,6 +98,12 @@ fn join(fleet: &Arc<Fleet>, settings: &Settings) -> Result<Arc<PacketNetwork>, F
     };
     let ports: Vec<SocketAddr> =
         fleet.ask_all(|_| Request::Listen).map_err(|error| failed(&error))?;
+    if ports.iter().any(SocketAddr::is_ipv4) && ports.iter().any(SocketAddr::is_ipv6) {
+        return Err(Failure::usage(
+            "`ssh` reaches some hosts by IPv4 and others by IPv6, so they cannot reach each other",
+        )
+        .hint("choose one for all of them in ~/.ssh/config, such as `AddressFamily inet`"));
+    }
     let any = match ports.first() {
         Some(SocketAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
         _ => Ipv4Addr::UNSPECIFIED.into(),

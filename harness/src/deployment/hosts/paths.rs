@@ -112,11 +112,19 @@ fn await_open(
     }
 }
 
-/// Returns the paths on which nothing has arrived within `time`, and notes what the agents have dropped.
+/// Returns the paths on which nothing has arrived within `time`, and notes delays and dropped datagrams.
 fn silent(fleet: &Fleet, network: &PacketNetwork, time: Duration) -> Result<Vec<Path>, Failure> {
     let receptions = network.receptions().map_err(|error| Failure::environment(error.0))?;
     for (host, reception) in fleet.hosts.iter().zip(receptions.iter().skip(1)) {
         host.dropped.fetch_max(reception.dropped, Ordering::Relaxed);
+        // A host stands for its paths in both directions.
+        let towards_here =
+            receptions[0].silences.iter().filter(|(from, _)| *from == reception.part);
+        let silences =
+            reception.silences.iter().chain(towards_here).filter_map(|(_, silence)| *silence);
+        silences
+            .filter(|silence| *silence > FRESH)
+            .for_each(|silence| host.connection.note_delay(silence));
     }
     let paths = receptions.iter().flat_map(|reception| {
         let silent =

@@ -130,10 +130,17 @@ pub(super) enum NodeRequest {
     Wipe,
     SetClock(Skew),
     ReadClock,
-    /// Sends an archive of the node's data and its record of messages, or else of its other files.
-    SendFiles {
-        are_data: bool,
-    },
+    /// Sends an archive of these files of the node.
+    SendFiles(FileKind),
+}
+
+/// The files of a node that come back after its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum FileKind {
+    /// The data folder and the record of messages, which a valid run does not keep.
+    Data,
+    /// Everything else, such as configuration files.
+    Other,
 }
 
 /// The part of a [`NodeSpec`] that is the same on every machine.

@@ -38,12 +38,13 @@ const KEPT_LINES: usize = 5;
 const LINE_LIMIT_BYTES: u64 = 500;
 
 /// The script of the connection. It has no single quote, backslash or `!`, so every login shell passes it on unchanged.
+/// The program is never replaced, because hosts with a shared home folder may already run it.
 const SCRIPT: &str = r#"trap "" PIPE
 echo; echo "@harness $(uname -s) $(uname -m) $(getconf GNU_LIBC_VERSION 2>/dev/null)"
 c=${XDG_CACHE_HOME:-$HOME/.cache}/harness; p=$c/copies/NAME
 mkdir -p "$p" "$c/runs" && d=$(mktemp -d "$c/runs/$(uname -n).XXXXXX") || exit 1
 if [ -x "$p/harness" ]; then echo "@harness has"; else echo "@harness lacks"
-timeout 900 head -c SIZE > "$d/harness" && [ $(wc -c < "$d/harness") -eq SIZE ] && chmod 755 "$d/harness" && mv "$d/harness" "$p"; fi
+timeout 900 head -c SIZE > "$d/harness" && [ $(wc -c < "$d/harness") -eq SIZE ] && chmod 755 "$d/harness" && { ln "$d/harness" "$p" 2>/dev/null || mv -n "$d/harness" "$p"; }; fi
 "$p/harness" agent "$d" || { exec >&- 2>&-; sleep 1; }
 chmod -R u+rwx "$d"; rm -rf "$d""#;
 

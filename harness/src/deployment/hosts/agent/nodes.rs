@@ -4,7 +4,7 @@ use super::output::{Outbox, Tails};
 use super::{Reply, launched, reply, value};
 use crate::deployment::hosts::archive;
 use crate::deployment::hosts::protocol::{
-    self, Audited, FromAgent, NodeRequest, Orders, OutputFile, PortableSpec, Refusal,
+    self, Audited, FileKind, FromAgent, NodeRequest, Orders, OutputFile, PortableSpec, Refusal,
 };
 use crate::deployment::launcher::{
     LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
@@ -71,7 +71,7 @@ impl Nodes {
         launcher.on_exit(Box::new(move |ProcessExit { node, pid, status }| {
             let exited = FromAgent::Exited { node, pid, status };
             // If the harness is gone, the main thread notices that too.
-            let _ = followed.send(Some(node)).and_then(|()| harness.send(&exited, &[]));
+            let _ = followed.send(Some(node)).and_then(|_| harness.send(&exited, &[]));
         }));
         Ok(Self {
             system,
@@ -148,7 +148,7 @@ impl Nodes {
             NodeRequest::Wipe => reply(disks.wipe(node)),
             NodeRequest::SetClock(skew) => reply(clocks()?.set(node, skew)),
             NodeRequest::ReadClock => reply(clocks()?.reading(node)),
-            NodeRequest::SendFiles { are_data } => reply(self.send_files(node, paths, are_data)),
+            NodeRequest::SendFiles(kind) => reply(self.send_files(node, paths, kind)),
         }
     }
 
@@ -179,7 +179,7 @@ impl Nodes {
     /// Ends all nodes, and sends the rest of their output.
     pub(super) fn close(&self) -> Result<(), Box<dyn Error>> {
         let closed = self.launcher.close();
-        self.tails.send(None)?;
+        while self.tails.send(None)? {}
         Ok(closed?)
     }
 
@@ -190,12 +190,12 @@ impl Nodes {
         NodeSpec { node, incarnation, addresses, peers, data, bug_counters, settings, host }
     }
 
-    fn send_files(&self, node: NodeId, paths: &NodePaths, are_data: bool) -> io::Result<()> {
+    fn send_files(&self, node: NodeId, paths: &NodePaths, kind: FileKind) -> io::Result<()> {
         let (ring, assertions) =
             (self.folder.node_ring(node), assertion_file(self.system, &paths.data));
         let is_wanted = |path: &Path| {
             let is_data = path.starts_with(&paths.data) || path.starts_with(&ring);
-            is_data == are_data && path != paths.log && path != assertions
+            is_data == (kind == FileKind::Data) && path != paths.log && path != assertions
         };
         let out = protocol::chunks(|bytes| self.outbox.send(&FromAgent::Archive, bytes));
         archive::pack_folder(&self.folder.node(node), is_wanted, out)

@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// How often the length of each file is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// How much of one file is sent at a time, so that a flood of output holds up neither other logs nor the news of an exit.
+const TURN_BYTES: u64 = 1 << 20;
 
 /// The way to the harness. A sender waits while the harness does not read, so nothing piles up here.
 pub(super) struct Outbox(Mutex<Option<Pipe>>);
@@ -54,8 +56,9 @@ impl Tails {
         Ok(tails)
     }
 
-    /// Sends everything that one node, or else every node, has written so far.
-    pub(super) fn send(&self, only: Option<NodeId>) -> io::Result<()> {
+    /// Sends what one node, or else every node, has written so far. Returns whether more is left of a very long backlog.
+    pub(super) fn send(&self, only: Option<NodeId>) -> io::Result<bool> {
+        let mut has_more = false;
         for (&(node, file), (path, sent)) in &self.files {
             if only.is_some_and(|only| only != node) {
                 continue;
@@ -68,14 +71,16 @@ impl Tails {
             if length < *sent {
                 *sent = 0;
             }
-            while *sent < length {
-                let mut bytes = vec![0; CHUNK_BYTES.min((length - *sent) as usize)];
+            let end = length.min(*sent + TURN_BYTES);
+            while *sent < end {
+                let mut bytes = vec![0; CHUNK_BYTES.min((end - *sent) as usize)];
                 let read = File::open(path).and_then(|file| file.read_at(&mut bytes, *sent));
                 let Ok(count @ 1..) = read else { break };
                 self.outbox.send(&FromAgent::Output { node, file, time }, &bytes[..count])?;
                 *sent += count as u64;
             }
+            has_more |= *sent == end && end < length;
         }
-        Ok(())
+        Ok(has_more)
     }
 }
