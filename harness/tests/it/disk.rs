@@ -175,7 +175,7 @@ fn an_ordinary_user_gets_disk_faults() {
         Command::new("cp").arg(env!("CARGO_BIN_EXE_harness")).arg(here).status().unwrap();
         place.file(
             "schedule.json",
-            schedule(&[entry(1, "disk-slow", 200, "all", json!({"ms": 5}))]),
+            schedule(&[entry(1, "disk-slow", 200, "one", json!({"ms": 5}))]),
         );
         let mut command = Command::new(here.join("harness"));
         command.args("run --nodes 3 --rate 50 --time 2s --schedule schedule.json".split(' '));

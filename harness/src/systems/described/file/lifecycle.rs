@@ -80,7 +80,7 @@ impl LifecycleKeys {
     /// Returns whether the file has any of these keys. `start_limit` does not count, because raising it must not
     /// move the nodes of a file that relies on the working directory of the harness.
     pub(in super::super) fn are_used(&self) -> bool {
-        self.commands().next().is_some()
+        self.commands().chain(&self.setup).next().is_some()
             || self.ready.is_some()
             || self.user.is_some()
             || !(self.files.is_empty() && self.variables.is_empty() && self.nodes.is_empty())
