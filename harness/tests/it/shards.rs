@@ -2,7 +2,6 @@
 
 use crate::command::{Background, Place};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 /// Starts a cluster of one node. Returns it with the start of a client command.
 fn node(place: &Place, flags: &str) -> (Background, String) {
@@ -17,16 +16,16 @@ fn an_operator_splits_a_shard_and_adds_a_node() {
     let place = Place::new();
     let (_node, client) = node(&place, "--shards 2");
     let run = |words: &str| place.harness(&format!("{client} {words}"));
+    assert_eq!(run("shards").code, 0, "it waits for the first leaders");
+    let watch = run("watch");
+    assert!(watch.code == 254 && watch.stderr.contains("has no watches"), "{watch:?}");
     assert_eq!(run("txn put apple 1 put zebra 2").code, 0);
     assert_eq!(
         run("shards split t").stdout,
         "group 3 on nodes 1 serves the keys from \"t\" until the end\n"
     );
     assert_eq!(run("get zebra").stdout, "2\n");
-    // A stalled machine may depose a leader for a moment.
-    let deadline = Instant::now() + Duration::from_secs(60);
-    let mut lists = std::iter::repeat_with(|| run("shards --json"));
-    let list = lists.find(|list| list.code == 0 || Instant::now() > deadline).unwrap();
+    let list = run("shards --json");
     let list: Value = serde_json::from_str(&list.stdout).unwrap();
     let row =
         |shard: &Value| json!([shard["group"], shard["start"], shard["leader"], shard["keys"]]);

@@ -76,7 +76,7 @@ pub(super) async fn execute(
     args: ShardsArgs,
 ) -> Result<Exit, Failure> {
     endpoints.require_reference("shards")?;
-    let listings = Listings::await_map(endpoints).await?;
+    let listings = Listings::await_leaders(endpoints).await?;
     let (is_split, args) = match args.command.unwrap_or(ShardsCommand::List) {
         ShardsCommand::List => return listings.print(printer),
         ShardsCommand::Split(args) => (true, args),
@@ -148,15 +148,18 @@ async fn start(
 }
 
 impl Listings {
-    /// Reads the listings. A cluster that has just been founded gets the time of one operation to agree on its map.
-    async fn await_map(endpoints: &Endpoints) -> Result<Self, Failure> {
+    /// Reads the listings. A cluster that has just been founded gets the time of one operation to agree on its map, and
+    /// to elect the leaders of its shards.
+    async fn await_leaders(endpoints: &Endpoints) -> Result<Self, Failure> {
         let deadline = Instant::now() + endpoints.timeout;
         loop {
             match Self::read(endpoints).await {
-                Err(failure) if failure.exit != Exit::Usage && Instant::now() < deadline => {
-                    sleep(POLL).await
+                read if Instant::now() >= deadline => return read,
+                Ok(all) if all.0[0].shards.iter().all(|shard| all.row(shard).leader.is_some()) => {
+                    return Ok(all);
                 }
-                read => return read,
+                Err(failure) if failure.exit == Exit::Usage => return Err(failure),
+                _ => sleep(POLL).await,
             }
         }
     }

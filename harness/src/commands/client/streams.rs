@@ -49,6 +49,9 @@ pub(super) async fn watch(
                     Failure::environment(format!("revision {from} is too old to be watched"));
                 return Err(failure.details([error.message]).hint("use a later `--from`, or none"));
             }
+            Err(error) if error.code == "malformed" => {
+                return Err(Failure::usage("the watch was refused").details([error.message]));
+            }
             Err(error) => {
                 if std::mem::take(&mut was_answered) {
                     to_stderr(&format!(
