@@ -70,6 +70,7 @@ fn first_plan(args: &RunArgs) -> Result<Plan, Failure> {
         tracing::debug!("reading the plan of {}", folder.root().display());
         let mut plan = read_plan(&folder)?;
         plan.base_directory = judging::original_directory(&folder);
+        args.request.hosts.iter().try_for_each(|hosts| plan.move_to(hosts))?;
         if plan.containers.is_some() {
             terminal::announce(args.output.quiet, "Reading", &plan.system);
         }

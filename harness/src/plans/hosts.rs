@@ -6,18 +6,22 @@ use crate::systems::{Addressing, Installation, Side, System};
 use crate::values::exit::Failure;
 use faults::{Capability, Fault};
 
-/// The hosts of a run, each with its facts. Empty if the nodes run on this machine.
+/// The hosts of a run, each with its facts. There are none if the nodes run on this machine.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Machines(Vec<(String, HostFacts)>);
+pub(super) struct Machines {
+    hosts: Vec<(String, HostFacts)>,
+    /// The hosts that were named beyond the number of nodes.
+    unused: Vec<String>,
+}
 
 impl Machines {
-    /// Connects to the hosts of a request. Hosts beyond the number of nodes are not used.
+    /// Connects to the hosts of a request.
     pub(super) fn of(request: &Request, system: &dyn System, nodes: u16) -> Result<Self, Failure> {
         let Some(value) = &request.hosts else { return Ok(Self::default()) };
         let mut hosts = hosts::names(value)?;
-        hosts.truncate(nodes.into());
+        let unused = hosts.split_off(hosts.len().min(nodes.into()));
         let (selection, has_shards) = (request.selection(), request.shards.is_some());
-        Self::survey(&HostSetup { hosts, selection, has_shards }, system)
+        Ok(Self { unused, ..Self::survey(&HostSetup { hosts, selection, has_shards }, system)? })
     }
 
     fn survey(setup: &HostSetup, system: &dyn System) -> Result<Self, Failure> {
@@ -38,11 +42,12 @@ impl Machines {
             .hint("`harness help networks` says what the packet network needs")
         })?;
         system.check_side(Side::Clients)?;
-        Ok(Self(setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect()))
+        let hosts = setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect();
+        Ok(Self { hosts, unused: Vec::new() })
     }
 
     pub(super) fn names(&self) -> Vec<String> {
-        self.0.iter().map(|(host, _)| host.clone()).collect()
+        self.hosts.iter().map(|(host, _)| host.clone()).collect()
     }
 
     /// Checks that the machines can run the nodes. Returns what is installed, and why the nodes share a network if they do.
@@ -50,11 +55,11 @@ impl Machines {
         &self,
         system: &dyn System,
     ) -> Result<(Installation, Option<String>), Failure> {
-        let Some((first, facts)) = self.0.first() else {
+        let Some((first, facts)) = self.hosts.first() else {
             return Ok((system.check_prerequisites()?, machine::check(system)?));
         };
         let mut warnings = Vec::new();
-        for (host, HostFacts { version, warning, .. }) in &self.0 {
+        for (host, HostFacts { version, warning, .. }) in &self.hosts {
             warnings.extend(warning.iter().map(|warning| format!("on {host}, {warning}")));
             if let Some((own, usual)) =
                 version.as_ref().zip(facts.version.as_ref()).filter(|(a, b)| a != b)
@@ -62,19 +67,25 @@ impl Machines {
                 warnings.push(format!("{host} has the version {own}, but {first} has {usual}"));
             }
         }
+        if !self.unused.is_empty() {
+            warnings.push(format!(
+                "there are more hosts than nodes; not used: {}",
+                self.unused.join(", ")
+            ));
+        }
         let warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         Ok((Installation { version: facts.version.clone(), warning }, None))
     }
 
     /// Checks that the machines allow faults of this class. The error says why not.
     pub(super) fn allow(&self, fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
-        for (host, facts) in &self.0 {
+        for (host, facts) in &self.hosts {
             facts
                 .obstacles
                 .get(fault.name())
                 .map_or(Ok(()), |why| Err(format!("on the host {host}: {why}")))?;
         }
-        if self.0.is_empty() {
+        if self.hosts.is_empty() {
             fault.check_prerequisites()?;
             match fault.power() {
                 Capability::Disk => machine::check_disks(system)?,
@@ -87,6 +98,16 @@ impl Machines {
 }
 
 impl Plan {
+    /// Moves the nodes of a plan from a file to the hosts that `--hosts` names.
+    ///
+    /// # Errors
+    /// The value names no usable hosts.
+    pub(crate) fn move_to(&mut self, hosts: &str) -> Result<(), Failure> {
+        self.hosts = hosts::names(hosts)?;
+        self.hosts.truncate(self.nodes.into());
+        Ok(())
+    }
+
     /// Returns the hosts and what they are to run, unless the nodes run on this machine.
     pub(crate) fn host_setup(&self) -> Option<HostSetup> {
         let (hosts, selection) = (self.hosts.clone(), self.selection());
@@ -115,7 +136,7 @@ impl Plan {
     /// Like [`placement`](Self::placement), with the folder that stays on each host.
     pub(crate) fn host_notes(&self) -> Vec<String> {
         let caches =
-            self.machines().unwrap_or_default().0.into_iter().map(|(_, facts)| facts.cache);
+            self.machines().unwrap_or_default().hosts.into_iter().map(|(_, facts)| facts.cache);
         let note = |(nodes, cache): (String, std::path::PathBuf)| {
             format!("{nodes} · cache {}", cache.display())
         };

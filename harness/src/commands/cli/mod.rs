@@ -159,7 +159,7 @@ impl RunArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 25] = [
+const FIXED_BY_PLAN: [&str; 24] = [
     "schedule",
     "system",
     "bin",
@@ -172,7 +172,6 @@ const FIXED_BY_PLAN: [&str; 25] = [
     "consistency",
     "faults",
     "nodes",
-    "hosts",
     "shards",
     "relays",
     "clients",

@@ -79,7 +79,10 @@ pub(super) fn start(
                 DeployError::NotReady { node, .. } => fleet.host_of(*node),
                 _ => None,
             };
-            Failure::from(error).details(host.map(|host| format!("(on the host {host})")))
+            let hint = host.map(|host| {
+                format!("it ran on the host {host}, which has only the files that `harness help hosts` lists as copied")
+            });
+            hint.into_iter().fold(Failure::from(error), Failure::hint)
         })
     });
     started.map_err(|failure| {

@@ -13,11 +13,12 @@ const FILE_LIMIT_BYTES: u64 = 64 << 10;
 /// # Errors
 /// The file cannot be read, or a name is unusable.
 pub(crate) fn names(value: &str) -> Result<Vec<String>, Failure> {
+    let path = Path::new(value);
     let refuse = |why: String| {
-        Failure::usage(format!("`--hosts {value}`: {why}"))
+        let read_as = if path.is_file() { " is a file" } else { "" };
+        Failure::usage(format!("`--hosts {value}`{read_as}: {why}"))
             .hint("name hosts as `ssh` takes them, such as `--hosts a,ada@b`, or a file with one on each line")
     };
-    let path = Path::new(value);
     let text = if path.is_file() || (value.contains('/') && !value.contains("ssh://")) {
         match std::fs::metadata(path) {
             Ok(file) if file.is_file() && file.len() <= FILE_LIMIT_BYTES => read_settings(path),

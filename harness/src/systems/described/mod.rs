@@ -221,7 +221,8 @@ impl DescribedSystem {
         let system = &self.description.name;
         Err(Failure::usage(format!(
             "system `{system}` runs `{program}`, which is not an executable on this machine"
-        )))
+        ))
+        .hint("install it on the PATH, or check its path and `chmod +x` it"))
     }
 
     /// Checks `needs`, the programs of `commands` and the user of the nodes, and asks for the version.
