@@ -149,16 +149,15 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
     await_clean_hosts(&place);
 }
 
-/// The history holds a violation by then, or soon would.
 #[test]
 fn a_lost_host_is_an_error_and_nothing_is_judged() {
     let Some(place) = place() else { return };
     place.file(".hosts/b", "XDG_CACHE_HOME=$PWD/.cache/b");
     let mut harness =
-        command(&place, "run --hosts a,b --nodes 3 --bug follower-read --time 10m --seed 1");
+        command(&place, "run --hosts a,b --nodes 3 --faults none --time 10m --seed 1");
     let harness = harness.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let history = place.directory.path().join("results/latest/history.jsonl");
-    wait("no work", || std::fs::metadata(&history).is_ok_and(|file| file.len() > 200_000));
+    wait("no work", || std::fs::metadata(&history).is_ok_and(|file| file.len() > 20_000));
     let start = format!("\0agent\0{}/.cache/b/", place.directory.path().display());
     let mut agents = std::fs::read_dir("/proc").unwrap().flatten().filter(|process| {
         let read = |file| std::fs::read_to_string(process.path().join(file)).unwrap_or_default();
@@ -168,6 +167,7 @@ fn a_lost_host_is_an_error_and_nothing_is_judged() {
     kill(Pid::from_raw(agent), Signal::SIGKILL).unwrap();
     let left = Left::of(harness.wait_with_output().unwrap());
     assert!(left.code == 255 && left.stderr.contains("the host b was lost"), "{left:?}");
+    assert_eq!(json(&place, "verdict.json")["checks"].as_array().unwrap().len(), 1);
     let again = place.harness("check results/latest");
     assert!(again.code == 255 && format!("{again:?}").contains("the host b was lost"), "{again:?}");
     await_clean_hosts(&place);
