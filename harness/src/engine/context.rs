@@ -79,8 +79,8 @@ impl RunContext<'_> {
 
     /// Records how late the harness's timers were since the last sample.
     pub(super) fn sample(&mut self) {
-        self.deployment.fleet().inspect(|fleet| self.stalls.add(fleet.take_delay()));
-        let stalls = self.stalls.sample();
+        let host_delay = self.deployment.fleet().map(|fleet| fleet.take_delay());
+        let stalls = self.stalls.sample().with_host_delay(host_delay.unwrap_or_default());
         self.journal.observe(Observed::Harness {
             stall_p99_ms: stalls.stall_p99_ms,
             stall_max_ms: stalls.stall_max_ms,

@@ -100,8 +100,10 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
         let stolen = stolen.filter(|percent| *percent > 0.0).map_or(String::new(), |percent| {
             format!(", up to {percent} % of its processor time stolen")
         });
+        let machine =
+            if run.plan.hosts.is_empty() { "this machine" } else { "this machine or a host" };
         run.warn(format!(
-            "this machine was starved at times (timers up to {:.0} ms late{stolen}), which may \
+            "{machine} was starved at times (timers up to {:.0} ms late{stolen}), which may \
              have slowed the cluster",
             verdict.harness.stall_max_ms
         ));

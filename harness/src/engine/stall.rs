@@ -33,6 +33,9 @@ const MIN_TICKS: u64 = 50;
 /// The harness counts as starved after a single delay this long. An election can take about as long.
 const STARVED_MAX: Duration = Duration::from_secs(2);
 
+/// A run counts as starved after a delay of a host this long. Hosts are asked too rarely for a p99.
+const STARVED_HOST: Duration = Duration::from_millis(500);
+
 /// The machine counts as starved if CPU steal reaches this fraction.
 const STARVED_STEAL: f64 = 0.25;
 
@@ -51,6 +54,14 @@ pub struct Stalls {
     pub cpu_steal: Option<f64>,
     /// Whether the machine was so overloaded that the nodes may have lost some of this time.
     pub starved: bool,
+}
+
+impl Stalls {
+    /// Adds the longest time for which a host of the nodes, or the way to it, has stood still.
+    pub(super) fn with_host_delay(self, delay: Duration) -> Self {
+        let stall_max_ms = self.stall_max_ms.max(delay.as_micros() as f64 / 1e3);
+        Self { stall_max_ms, starved: self.starved || delay >= STARVED_HOST, ..self }
+    }
 }
 
 /// Measures delays until it is dropped.
@@ -109,11 +120,6 @@ impl StallMonitor {
                 shared.record(due.elapsed());
             }
         }
-    }
-
-    /// Adds a delay that was measured elsewhere: of a host of the nodes, or of the way to it.
-    pub(super) fn add(&self, delay: Duration) {
-        self.shared.record(delay);
     }
 
     /// Returns the measurements since the last sample, or since the start.

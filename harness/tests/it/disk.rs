@@ -160,7 +160,10 @@ fn without_fuse_the_run_is_refused_with_a_hint() {
 fn an_ordinary_user_gets_disk_faults() {
     use nix::sys::stat::{Mode, SFlag, makedev, mknod};
     use std::os::unix::{fs::PermissionsExt, process::CommandExt};
-    if !there_are_disks() || !nix::unistd::geteuid().is_root() {
+    // The root of a user namespace cannot create devices.
+    let has_all_users =
+        std::fs::read_to_string("/proc/self/uid_map").unwrap().contains("4294967295");
+    if !there_are_disks() || !nix::unistd::geteuid().is_root() || !has_all_users {
         return;
     }
     let run = std::thread::spawn(|| {

@@ -70,8 +70,9 @@ fn wait(what: &str, is_done: impl Fn() -> bool) {
 }
 
 fn await_clean_hosts(place: &Place) {
-    let runs = || files(place.directory.path(), Path::new(".cache/harness/runs"));
-    wait("the hosts are not clean", || runs().is_empty() && left_behind(place).is_empty());
+    let is_of_a_run = |path: &PathBuf| path.parent().unwrap().ends_with("harness/runs");
+    let has_runs = || files(place.directory.path(), Path::new(".cache")).iter().any(is_of_a_run);
+    wait("the hosts are not clean", || !has_runs() && left_behind(place).is_empty());
 }
 
 /// Each command of a node needs something that only that node's host has.

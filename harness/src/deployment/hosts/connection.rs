@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 /// The timeout of a call, beyond the time that it asks the agent to wait. A lost host is noticed sooner.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(30);
-/// The timeout of a call that moves an archive.
+/// The timeout of a call that moves or syncs all files of a node.
 pub(super) const TRANSFER_LIMIT: Duration = Duration::from_secs(1_800);
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the host's time is asked for before anything else.
@@ -133,7 +133,7 @@ impl Connection {
     pub(super) fn loss(&self) -> Option<Failure> {
         let failure =
             Failure::environment(format!("the host {} was lost: {}", self.host, self.ended()?));
-        Some(failure.details(self.ssh.errors()))
+        Some(failure.details(self.ssh.errors(CLOCK_INTERVAL)))
     }
 
     /// Notes that the host, or the way to it, has stood still for this long.

@@ -165,16 +165,25 @@ impl Fleet {
         &self,
         request: impl Fn(u16) -> Request,
     ) -> Result<Vec<T>, LaunchError> {
+        self.ask_all_within(CALL_LIMIT, request)
+    }
+
+    pub(super) fn ask_all_within<T: DeserializeOwned>(
+        &self,
+        limit: Duration,
+        request: impl Fn(u16) -> Request,
+    ) -> Result<Vec<T>, LaunchError> {
         let hosts = (MAIN_PART + 1..).zip(&self.hosts);
         let calls =
             Vec::from_iter(hosts.map(|(part, host)| (host, host.connection.begin(request(part)))));
-        let wait = |(host, call): (&Host, Call<'_>)| match call.wait(CALL_LIMIT) {
+        let wait = |(host, call): (&Host, Call<'_>)| match call.wait(limit) {
             Err(LaunchError::Refused(why)) => {
                 Err(LaunchError::Refused(format!("on the host {}: {why}", host.connection.host)))
             }
             other => other,
         };
-        calls.into_iter().map(wait).collect()
+        // Also after an error, so that no host is still at work when this returns.
+        Vec::from_iter(calls.into_iter().map(wait)).into_iter().collect()
     }
 
     pub(super) fn await_exit(
@@ -219,11 +228,9 @@ impl Fleet {
 
     /// Ends all nodes, and waits for the rest of their logs.
     pub(super) fn close(&self) -> Result<(), LaunchError> {
-        let calls =
-            Vec::from_iter(self.hosts.iter().map(|host| host.connection.begin(Request::Close)));
-        let closed = Vec::from_iter(calls.into_iter().map(|call| call.wait::<()>(TRANSFER_LIMIT)));
+        let closed = self.ask_all_within::<()>(TRANSFER_LIMIT, |_| Request::Close);
         self.files.values().for_each(|files| lock(&files.log).finish());
-        closed.into_iter().collect()
+        closed.map(drop)
     }
 
     /// Fetches these files of all nodes, unless that has been tried before or a host is lost.

@@ -1,6 +1,6 @@
 //! The launcher of nodes on other hosts. Each method asks the agent of a node's host, whose local launcher does the work.
 
-use super::connection::CALL_LIMIT;
+use super::connection::{CALL_LIMIT, TRANSFER_LIMIT};
 use super::fleet::Fleet;
 use super::paths;
 use super::protocol::{Audited, NodeRequest, PortableSpec, Request};
@@ -201,7 +201,7 @@ impl NodeDisks for HostLauncher {
 
     fn write_back(&self) -> Result<(), String> {
         self.fleet
-            .ask_all::<()>(|_| Request::WriteBackDisks)
+            .ask_all_within::<()>(TRANSFER_LIMIT, |_| Request::WriteBackDisks)
             .map(drop)
             .map_err(|error| error.to_string())
     }

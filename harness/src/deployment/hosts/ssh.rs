@@ -31,6 +31,8 @@ const OPTIONS: [&str; 7] = [
 ];
 /// How long a host may be silent until its agent runs.
 const START_LIMIT: Duration = Duration::from_secs(30);
+/// How long `ssh` may take to end after a start has failed.
+const END_LIMIT: Duration = Duration::from_secs(3);
 /// How much a host may print before its agent runs, in bytes.
 const BANNER_LIMIT_BYTES: u64 = 1 << 20;
 /// How many lines of the standard error are kept, and how many bytes of each.
@@ -87,7 +89,7 @@ impl Ssh {
             },
         };
         drop(to);
-        ssh.end(Duration::from_secs(3));
+        ssh.end(END_LIMIT);
         Err(failure)
     }
 
@@ -114,9 +116,9 @@ impl Ssh {
         Ok((ssh, pipe(to.into()), BufReader::new(pipe(from.into()))))
     }
 
-    /// Returns the last lines that `ssh` or the host has printed as errors. Waits a moment for the very last ones.
-    pub(super) fn errors(&self) -> Vec<String> {
-        wait_until(Duration::from_millis(200), || self.reader.is_finished());
+    /// Returns the last lines that `ssh` or the host has printed as errors. Waits up to `limit` for the very last ones.
+    pub(super) fn errors(&self, limit: Duration) -> Vec<String> {
+        wait_until(limit, || self.reader.is_finished());
         lock(&self.errors).iter().cloned().collect()
     }
 
@@ -128,7 +130,7 @@ impl Ssh {
     }
 
     fn unreachable(&self, host: &str, error: &io::Error) -> Failure {
-        let errors = self.errors();
+        let errors = self.errors(END_LIMIT);
         let says = |text: &str| errors.iter().any(|line| line.contains(text));
         let hint = if says("Could not resolve hostname") {
             "check the spelling, or give the name an address in ~/.ssh/config".to_owned()
@@ -146,7 +148,7 @@ impl Ssh {
     }
 
     fn unstarted(&self, host: &str, machine: &str, error: &io::Error) -> Failure {
-        let errors = self.errors();
+        let errors = self.errors(END_LIMIT);
         let glibc = machine.split_once(" glibc ").map(|(_, version)| version);
         let is_libc = errors.iter().any(|line| line.contains("GLIBC_"))
             || (glibc.is_none() && errors.iter().any(|line| line.contains("/harness: not found")));
