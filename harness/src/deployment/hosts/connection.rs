@@ -226,7 +226,7 @@ pub(super) fn wall_time() -> i64 {
 }
 
 impl Call<'_> {
-    /// Waits for the result. Without one in time, nobody knows what the host does, so it is lost.
+    /// Waits for the result. After a timeout the state of the host is unknown, so the host counts as lost.
     pub(super) fn wait<T: DeserializeOwned>(self, limit: Duration) -> Result<T, LaunchError> {
         let (connection, deadline) = (self.connection, Instant::now() + limit);
         self.wait_unless(&|| Instant::now() >= deadline).unwrap_or_else(|| {

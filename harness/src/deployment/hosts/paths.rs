@@ -1,6 +1,6 @@
 //! Checks that datagrams pass between all machines of a run, before it starts and while it lasts.
 //!
-//! A path that fails would be a partition that nobody has planned, and a correct system could be accused of it.
+//! A failed path would be an unplanned partition, and a correct system could be accused of it.
 
 use super::agent::PORTS;
 use super::fleet::Fleet;

@@ -18,7 +18,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
-/// Options that override the user's. Nobody could answer a prompt, and `ssh` must end by itself if it outlives both the
+/// Options that override the user's. A prompt cannot be answered, and `ssh` must end by itself if it outlives both the
 /// harness and its host.
 const OPTIONS: [&str; 7] = [
     "-T",
