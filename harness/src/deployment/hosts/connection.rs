@@ -44,7 +44,7 @@ pub(super) struct Connection {
     /// The host's address as this machine knows it.
     pub(super) address: Option<IpAddr>,
     pub(super) clock: Mutex<HostClock>,
-    /// When the host has last told its time.
+    /// When the last request for the time was answered.
     answered: Mutex<Instant>,
     /// The longest delay of the host that has not been reported yet.
     delay: Mutex<Duration>,
@@ -157,7 +157,7 @@ impl Connection {
     /// Ends the connection because of something on the host or on the way to it.
     pub(super) fn lose(&self, why: String) {
         if self.end(why) {
-            // The listener comes first, so that a caller whose call fails can ask it why.
+            // Tell the listener first, so that the loss is recorded before any call fails.
             self.listener.get().inspect(|listener| listener.lost());
             lock(&self.calls).open = None;
             self.ssh.end(Duration::ZERO);
@@ -242,7 +242,7 @@ impl Call<'_> {
     ) -> Option<Result<T, LaunchError>> {
         let Self { connection, id, reply } = self;
         let reply = loop {
-            // The nemesis calls from the runtime, whose other tasks must go on meanwhile.
+            // The nemesis calls this on the runtime, so the wait must not block other tasks.
             match tokio::task::block_in_place(|| reply.recv_timeout(CANCEL_INTERVAL)) {
                 Ok(reply) => break reply,
                 Err(RecvTimeoutError::Disconnected) => return Some(Err(connection.gone())),

@@ -1,4 +1,4 @@
-//! The launcher of nodes on other hosts. Each method asks the agent of a node's host, whose local launcher does the work.
+//! The launcher of nodes on other hosts. Each method asks the agent of a node's host, which calls its local launcher.
 
 use super::connection::{CALL_LIMIT, TRANSFER_LIMIT};
 use super::fleet::Fleet;

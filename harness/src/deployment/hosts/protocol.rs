@@ -36,7 +36,7 @@ const FRAME_LIMIT_BYTES: usize = 16 << 20;
 #[derive(Serialize, Deserialize)]
 pub(super) enum ToAgent {
     Call(u64, Request),
-    /// Nobody waits for this call any longer.
+    /// The harness has stopped waiting for this call.
     Cancel(u64),
     /// The frame's bytes continue the archive for the next [`Request::Store`].
     Archive,

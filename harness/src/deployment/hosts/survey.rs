@@ -45,7 +45,7 @@ pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
     Ok(facts)
 }
 
-/// Returns a connection to each host, whose agent has read the system and has no run yet.
+/// Returns a connection to each host. Each agent has read the system and has no run yet.
 pub(super) fn take_connections(setup: &HostSetup) -> Result<Vec<Arc<Connection>>, Failure> {
     let kept = lock(&SURVEYED).get_mut(setup).and_then(|(_, connections)| connections.take());
     kept.map_or_else(|| Ok(connect_all(setup)?.into_iter().map(|(one, _)| one).collect()), Ok)
