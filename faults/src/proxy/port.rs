@@ -31,8 +31,8 @@ use crate::network::pace::AcceptPolicy;
 use history::NodeId;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{
-    Backlog, SockFlag, SockaddrIn, accept4, bind, connect, getsockname, getsockopt, setsockopt,
-    sockopt,
+    Backlog, Shutdown, SockFlag, SockaddrIn, accept4, bind, connect, getsockname, getsockopt,
+    setsockopt, shutdown, sockopt,
 };
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -46,9 +46,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Time limit for a connection that the proxy makes to its own port. On loopback, `connect` completes at once or soon
-/// after.
-const CONNECT_LIMIT: Duration = Duration::from_millis(20);
+/// Time limit for a connection that the proxy makes to its own port. On loopback, `connect` completes at once, unless
+/// the machine is so busy that the kernel defers the packets.
+const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
 /// The dialler and the target of a port's connections. A client port has no dialler.
 #[derive(Clone, Copy, Debug)]
@@ -249,7 +249,11 @@ impl Port {
             AcceptPolicy::Serve | AcceptPolicy::Reset => {}
             AcceptPolicy::Hang => self.fill_queue(&mut state)?,
             AcceptPolicy::Refuse => {
-                state.listener = None;
+                if let Some(listener) = state.listener.take() {
+                    // Closing is not enough: a child process holds a copy of the socket between fork and exec. The
+                    // copy would keep listening, and later take a share of the connections to the next socket.
+                    shutdown(listener.as_raw_fd(), Shutdown::Both)?;
+                }
                 if let Some(caller) = self.only_caller()
                     && self.is_refused()
                 {

@@ -3,8 +3,10 @@
 
 use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, link, node, soon};
 use faults::{AcceptPolicy, ClientRule, Heal, LinkRule, NetworkPlan};
+use nix::sys::socket::{SockaddrIn, getsockname, getsockopt, sockopt};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::os::fd::{BorrowedFd, OwnedFd, RawFd};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 
@@ -84,6 +86,35 @@ async fn a_call_is_refused_and_the_port_comes_back() {
     assert_eq!((passage.closed, passage.opened), (2, 0), "seen at both ends");
     let ConnectionEnds { mut dialler, mut target } = lab.pair(1, 2).await;
     crosses(&mut dialler, &mut target, b"again").await;
+}
+
+/// Returns a copy of the socket that listens at `address`, as a child process holds one between fork and exec.
+fn copy_of_listener(address: SocketAddr) -> OwnedFd {
+    let descriptors = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+    let mut numbers = descriptors.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let copy = |number: RawFd| {
+        let bound = getsockname::<SockaddrIn>(number).ok()?;
+        // SAFETY: only the proxy has sockets at this address, and it closes none while its plan stays the same.
+        let socket = (SocketAddr::from(bound) == address)
+            .then(|| unsafe { BorrowedFd::borrow_raw(number) })?;
+        getsockopt(&socket, sockopt::AcceptConn).ok()?.then(|| socket.try_clone_to_owned().unwrap())
+    };
+    numbers.find_map(copy).expect("the port listens")
+}
+
+#[tokio::test]
+async fn a_port_follows_the_plan_while_a_child_process_is_being_started() {
+    let lab = ProxyFixture::new(2).await;
+    let _inherited = copy_of_listener(port(&lab));
+    lab.proxies.apply(calls_are(AcceptPolicy::Refuse)).await.unwrap();
+    let answer = soon("an answer", TcpStream::connect(port(&lab))).await;
+    assert_eq!(answer.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    // If the copy listened too, the kernel would give it half of these connections.
+    for _ in 0..20 {
+        lab.proxies.apply(calls_are(AcceptPolicy::Hang)).await.unwrap();
+        lab.proxies.apply(NetworkPlan::default()).await.unwrap();
+        lab.pair(1, 2).await;
+    }
 }
 
 #[tokio::test]
