@@ -106,6 +106,11 @@ mod tests {
         }
         let first = of(&blocks[0]);
         drop(blocks);
-        assert_eq!(of(&AddressBlock::reserve().unwrap()), first, "it is free again");
+        // A child that another test has just forked may hold a copy of the name for a moment.
+        let is_free_again = (0..1_000).any(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            of(&AddressBlock::reserve().unwrap()) == first
+        });
+        assert!(is_free_again);
     }
 }

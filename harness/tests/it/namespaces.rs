@@ -247,7 +247,8 @@ fn somebody_who_is_not_root_has_a_cluster_in_namespaces() {
     std::fs::set_permissions(folder.path(), open).unwrap();
     let copy = |from: &Path, name: &str| {
         let to = folder.path().join(name);
-        std::fs::copy(from, &to).unwrap();
+        // Another process writes, because a thread that forks meanwhile would keep the file open for writing.
+        assert!(Command::new("cp").arg(from).arg(&to).status().unwrap().success());
         to
     };
     let tests = copy(&std::env::current_exe().unwrap(), "tests");

@@ -252,7 +252,12 @@ mod tests {
         let end = caller.read(&mut heard);
         assert!(matches!(end, Ok(0)) || end.is_err_and(|e| e.kind() == ErrorKind::ConnectionReset));
         drop(forwarders);
-        assert_eq!(TcpStream::connect(at).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+        // A child that another test has just forked may hold a copy of the listener for a moment.
+        let deadline = Instant::now() + PATIENCE;
+        while !TcpStream::connect(at).is_err_and(|e| e.kind() == ErrorKind::ConnectionRefused) {
+            assert!(Instant::now() < deadline, "the port is still open");
+            std::thread::sleep(Duration::from_millis(10));
+        }
     }
 
     #[test]

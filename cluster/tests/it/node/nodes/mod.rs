@@ -190,7 +190,7 @@ impl Nodes {
     /// Restarts a stopped node with its old data and addresses.
     pub(crate) fn start_again(&mut self, id: NodeId) {
         let (peer, client) = self.addresses[&id];
-        self.run(id, TcpListener::bind(peer).unwrap(), TcpListener::bind(client).unwrap());
+        self.run(id, listen_again(peer), listen_again(client));
     }
 
     /// Like [`Nodes::start_again`], but tells the node to join instead of naming the initial
@@ -224,10 +224,7 @@ impl Nodes {
             let disk = Arc::new(Directory::open(&config.data)?);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
-                peer.set_nonblocking(true)?;
-                client.set_nonblocking(true)?;
-                let peer = tokio::net::TcpListener::from_std(peer)?;
-                let client = tokio::net::TcpListener::from_std(client)?;
+                let (peer, client) = (register(peer)?, register(client)?);
                 let announce = move |_: &Listening| ready.send(()).map_err(std::io::Error::other);
                 let stop = async { drop(stopped.await) };
                 serve_with(config, options, disk, Listeners { peer, client }, announce, stop).await
@@ -431,4 +428,22 @@ pub(crate) fn request(operation: request::Operation) -> Request {
 
 fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
+}
+
+/// Listens at an address that was just given up. A child that another test has forked may hold it for a moment.
+pub(crate) fn listen_again(address: SocketAddr) -> TcpListener {
+    let deadline = std::time::Instant::now() + TIMEOUT;
+    loop {
+        match TcpListener::bind(address) {
+            Ok(listener) => return listener,
+            Err(error) => assert!(std::time::Instant::now() < deadline, "{address}: {error}"),
+        }
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Hands a listener to the current runtime.
+pub(crate) fn register(listener: TcpListener) -> std::io::Result<tokio::net::TcpListener> {
+    listener.set_nonblocking(true)?;
+    tokio::net::TcpListener::from_std(listener)
 }

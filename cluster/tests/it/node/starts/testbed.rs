@@ -18,7 +18,7 @@ use cluster::wal::Directory;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::node::nodes::{Answer, Client};
+use crate::node::nodes::{Answer, Client, listen_again, register};
 
 /// The time limit of every wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -93,13 +93,14 @@ impl Testbed {
     /// Starts a node at a free place, and waits until it serves or is refused.
     pub(super) async fn start(&mut self, place: Place, config: Config) -> Result<(), NodeError> {
         let (peer, client) = self.addresses[&place];
+        let (peer, client) = (listen_again(peer), listen_again(client));
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, is_ready) = oneshot::channel();
         let thread = std::thread::spawn(move || {
             let disk = Arc::new(Directory::open(&config.data)?);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
-                let listeners = Listeners::bind(peer, client).await?;
+                let listeners = Listeners { peer: register(peer)?, client: register(client)? };
                 let announce = move || ready.send(()).map_err(|()| std::io::Error::other("gone"));
                 serve(config, disk, listeners, announce, async { drop(stopped.await) }).await
             })

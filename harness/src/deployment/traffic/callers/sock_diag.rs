@@ -262,7 +262,12 @@ mod tests {
         let stranger = SocketAddrV4::new(*from.ip(), from.port() ^ 1);
         assert_eq!(kernel.inode(at, stranger).unwrap(), None);
         drop(caller);
-        assert_eq!(kernel.inode(from, at).unwrap(), None, "it is gone");
+        // A child that another test has just forked may hold a copy of the socket for a moment.
+        let is_gone = (0..1_000).any(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(10));
+            kernel.inode(from, at).unwrap().is_none()
+        });
+        assert!(is_gone);
     }
 
     #[test]

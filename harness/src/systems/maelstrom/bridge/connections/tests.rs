@@ -3,7 +3,9 @@
 use super::super::log::Log;
 use super::*;
 use crate::systems::maelstrom::connection::Connection;
+use nix::sys::socket::{Shutdown, shutdown};
 use serde_json::{Value, json};
+use std::os::fd::AsRawFd;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 /// How long a test waits for an expected event.
@@ -34,6 +36,10 @@ async fn what_waits_for_a_peer_goes_out_once_somebody_listens_again() {
     let (stream, _) = soon(listener.accept()).await.expect("a call");
     let mut stream = BufReader::new(stream);
     assert_eq!(line(&mut stream).await, "one\n");
+    // Closing is not enough while a child that another test has just forked holds copies.
+    for socket in [stream.get_ref().as_raw_fd(), listener.as_raw_fd()] {
+        shutdown(socket, Shutdown::Both).expect("an open socket");
+    }
     drop((stream, listener));
     // A line that is written while the connection closes may be lost. The first line after the
     // close is therefore not checked.
