@@ -77,6 +77,7 @@ impl RunRecord {
 fn system(command: &RunCommand) -> String {
     let mut words = vec![command.value("system").unwrap_or("reference")];
     words.extend(["bin", "isolation", "bug"].iter().filter_map(|flag| command.value(flag)));
+    words.extend(["shards", "relays"].into_iter().filter(|flag| command.value(flag).is_some()));
     words.extend(command.arguments.iter().map(String::as_str));
     words.join(" ")
 }
@@ -89,4 +90,15 @@ fn suspects(folder: &RunFolder, document: &VerdictDocument) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let classes = receipts.into_iter().rev().map(|receipt| receipt.fault);
     classes.filter(|class| seen.insert(class.clone())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_with_shards_is_another_system() {
+        assert_eq!(system(&RunCommand::default()), "reference");
+        assert_eq!(system(&RunCommand::default().with("shards", 4)), "reference shards");
+    }
 }

@@ -82,6 +82,8 @@ fn entries(plan: &Plan, receipts: &[Receipt], observations: &[Observation]) -> V
         let target = match failover::measured(receipt) {
             // The others took over from this node, so it led, even if no probe said so.
             Some(_) => Target::Leader,
+            // The observed leader is that of the shard map, but a schedule means the leader of a busy shard.
+            None if plan.shards.is_some() => receipt.target,
             None => role(receipt, leader_at(observations, receipt.injected)),
         };
         let follows = matches!(target, Target::Follower | Target::Followers)

@@ -21,6 +21,9 @@ pub(super) fn steps(candidate: &Candidate, plan: &Plan, example: &VerdictDocumen
         if workloads::by_name(&plan.workload).is_some_and(|workload| workload.is_key_value()) {
             steps[1] += " After each election, also write a new key through the new leader, and read it through the old one.";
         }
+        if plan.shards.is_some() {
+            steps[0] += " Below, the leader and the followers are those of a busy shard.";
+        }
         steps.push(match plan.has_only_programs() {
             true => "Leave the nodes time to recover.".to_owned(),
             false => "Wait until clients get answers and all nodes have caught up.".to_owned(),
@@ -49,6 +52,8 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
             .map(|version| format!("version {version}")),
         flag("bin", "the program {}"),
         (!plan.arguments.is_empty()).then(|| format!("the arguments {}", plan.arguments.join(" "))),
+        plan.shards.map(|shards| count(shards.into(), "shard")),
+        plan.relays.map(|relays| count(relays.into(), "relay")),
         flag("bug", "the seeded bug {}"),
         flag("isolation", "isolation level {}"),
         plan.system().is_ok_and(|system| system.profile().nodes.takes_settings).then(
@@ -114,7 +119,7 @@ pub(super) fn fault(entry: &Entry, nodes: usize) -> String {
     let action = faults::registry::by_name(&entry.fault)
         .map(faults::Fault::reproduction_step)
         .unwrap_or_default();
-    let action = action.replace("LINKS", links(entry.shape.unwrap_or(PartitionShape::Isolate)));
+    let action = action.replace("LINKS", links(entry));
     let action =
         action.replace("NODES", &target(entry, nodes)).replace("TIME", &text(entry.duration));
     let heal = entry.heal.map_or("", |heal| match heal {
@@ -135,6 +140,8 @@ fn option(name: &str, value: &serde_json::Value) -> Option<String> {
     let value = value.to_string().replace('"', "");
     Some(match (name, value.as_str()) {
         (_, "false" | "0" | "null") | ("accept", "serve") | ("torn", "nothing") => return None,
+        // `links` has said it.
+        ("from", _) => return None,
         ("accept", how) => format!("new connections: {how}"),
         ("alone_percent", _) => {
             format!("for the last {value} % of that time, let it run but cut it off from its peers")
@@ -173,9 +180,14 @@ fn target(entry: &Entry, nodes: usize) -> String {
     }
 }
 
-fn links(shape: PartitionShape) -> &'static str {
-    match shape {
-        PartitionShape::Isolate => "all traffic between NODES and the other nodes",
+fn links(entry: &Entry) -> &'static str {
+    match entry.shape.unwrap_or(PartitionShape::Isolate) {
+        PartitionShape::Isolate => match entry.how["from"].as_str() {
+            Some("replicas") => "all traffic between NODES and the other replicas of its shard",
+            Some("other-nodes") => "all traffic between NODES and the nodes outside its shard",
+            Some("map") => "all traffic between NODES and the leader of the shard map",
+            _ => "all traffic between NODES and the other nodes",
+        },
         PartitionShape::Halves => {
             "all traffic between the largest minority that includes NODES and the other nodes"
         }

@@ -2,7 +2,7 @@
 
 use super::candidate::Candidate;
 use super::search::{Trials, shrink};
-use super::steps::fault;
+use super::steps::{fault, steps};
 use crate::commands::batch::RunCommand;
 use crate::values::exit::Failure;
 use faults::{Entry, Random, Target, Trigger};
@@ -91,4 +91,15 @@ fn steps_refer_to_each_other_after_a_fault_is_removed() {
             "400ms after step 3, kill the node of step 4 with SIGKILL, and restart on the same data after 50ms.",
         ]
     );
+}
+
+#[test]
+fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
+    let plan = RunCommand::default().with("faults", "none").with("shards", 4).resolve().unwrap();
+    let mut faults = start(&["partition"]).faults;
+    faults[0].how = serde_json::json!({"from": "map"});
+    let example = crate::verdicts::VerdictDocument::provisional("run");
+    let steps = steps(&Candidate::from_plan(&plan).with_faults(faults), &plan, &example);
+    assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");
+    assert!(steps[3].ends_with("and the leader of the shard map for 50ms."), "{steps:?}");
 }
