@@ -21,6 +21,8 @@ use tokio::task::JoinSet;
 
 /// How long a run may take beyond its work phase. This exceeds the sum of the time limits of all other phases.
 const GRACE: Duration = Duration::from_secs(600);
+/// The same with `--hosts`, where a failed run also copies the data of its nodes back.
+const GRACE_WITH_HOSTS: Duration = Duration::from_secs(2 * 3_600);
 
 /// The runs in progress, each with a caller-supplied tag. Dropping the pool kills them.
 pub(crate) struct RunPool<T> {
@@ -51,8 +53,9 @@ impl<T: Send + 'static> RunPool<T> {
     pub(crate) fn add(&mut self, tag: T, command: RunCommand, time: Duration) {
         let command = command.with("results", self.results.display());
         let command = command.with_switch("json", true).with_switch("quiet", true);
+        let grace = if command.value("hosts").is_some() { GRACE_WITH_HOSTS } else { GRACE };
         let run = async move {
-            let ended = execute(&command, time + GRACE).await;
+            let ended = execute(&command, time + grace).await;
             (tag, ended.unwrap_or_else(|why| error_document("", &Failure::environment(why))))
         };
         self.running.spawn_on(run, self.runtime.handle());

@@ -71,7 +71,7 @@ impl Nodes {
         launcher.on_exit(Box::new(move |ProcessExit { node, pid, status }| {
             let exited = FromAgent::Exited { node, pid, status };
             // If the harness is gone, the main thread notices that too.
-            let _ = followed.send(Some(node)).and_then(|_| harness.send(&exited, &[]));
+            let _ = followed.send_last_lines(node).and_then(|()| harness.send(&exited, &[]));
         }));
         Ok(Self {
             system,

@@ -10,12 +10,14 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How often the length of each file is read.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// How much of one file is sent at a time, so that a flood of output holds up neither other logs nor the news of an exit.
+/// How much of one file is sent at a time, so that a flood of output does not hold up the other logs.
 const TURN_BYTES: u64 = 1 << 20;
+/// For how long the backlog of a log may hold up the news of an exit.
+const BACKLOG_LIMIT: Duration = Duration::from_secs(2);
 
 /// The way to the harness. A sender waits while the harness does not read, so nothing piles up here.
 pub(super) struct Outbox(Mutex<Option<Pipe>>);
@@ -56,6 +58,13 @@ impl Tails {
         Ok(tails)
     }
 
+    /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
+    pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
+        let deadline = Instant::now() + BACKLOG_LIMIT;
+        while self.send(Some(node))? && Instant::now() < deadline {}
+        Ok(())
+    }
+
     /// Sends what one node, or else every node, has written so far. Returns whether more is left of a very long backlog.
     pub(super) fn send(&self, only: Option<NodeId>) -> io::Result<bool> {
         let mut has_more = false;
@@ -82,5 +91,21 @@ impl Tails {
             has_more |= *sent == end && end < length;
         }
         Ok(has_more)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_line_of_a_long_log_is_sent_before_the_exit() {
+        let folder = tempfile::tempdir().unwrap();
+        let [log, sent] = ["log", "sent"].map(|name| folder.path().join(name));
+        fs::write(&log, "\n".repeat(TURN_BYTES as usize) + "the reason").unwrap();
+        let pipe = Pipe { end: File::create(&sent).unwrap().into(), limit: BACKLOG_LIMIT };
+        let files = BTreeMap::from([((NodeId(1), OutputFile::Log), (log, Mutex::new(0)))]);
+        Tails { files, outbox: Arc::new(Outbox::new(pipe)) }.send_last_lines(NodeId(1)).unwrap();
+        assert!(fs::read(sent).unwrap().ends_with(b"the reason"));
     }
 }
