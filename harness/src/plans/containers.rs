@@ -23,11 +23,12 @@ impl Plan {
         Some(Vec::from_iter(names).join(", "))
     }
 
-    /// Records the containers as they are today. The plan's warning becomes `warning`, with what has changed.
-    pub(super) fn renew_containers(&mut self, system: &dyn System, warning: Option<String>) {
+    /// Records the containers as they are today. Adds what has changed to the plan's warning.
+    pub(super) fn renew_containers(&mut self, system: &dyn System) {
         let before = std::mem::replace(&mut self.containers, record(system));
         if let (Some(before), Some(now)) = (before, &self.containers) {
-            let warnings: Vec<String> = warning.into_iter().chain(changes(&before, now)).collect();
+            let warnings =
+                Vec::from_iter(self.warning.take().into_iter().chain(changes(&before, now)));
             self.warning = (!warnings.is_empty()).then(|| warnings.join("; "));
         }
     }

@@ -235,8 +235,8 @@ impl Plan {
     }
 
     /// Checks that a plan from a file can be run: its names are known, and its schedule, which may be edited by hand,
-    /// stays within the fault budget. This also re-evaluates whether nodes share a network, because that depends on
-    /// this machine.
+    /// stays within the fault budget. This also renews what depends on the machines: the version of the system, and
+    /// whether nodes share a network.
     ///
     /// # Errors
     /// When the plan cannot be run.
@@ -244,7 +244,8 @@ impl Plan {
         let system = self.system()?;
         system.check(Setting::Nodes(self.nodes))?;
         let (installation, shared_network) = self.machines()?.check(system)?;
-        self.renew_containers(system, installation.warning);
+        Installation { version: self.version, warning: self.warning } = installation;
+        self.renew_containers(system);
         self.shared_network = shared_network;
         let workload = find_workload(&self.workload, system)?;
         // The file that describes the system may have changed since the plan was written.
