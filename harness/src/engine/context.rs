@@ -4,11 +4,11 @@ use super::audits::Audits;
 use super::client_notes::RunNotes;
 use super::nemesis_hooks::NemesisHooks;
 use super::promises::Collector;
+use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, Options};
 use crate::deployment::{Deployment, DeploymentRecord, NodeEvent, NodeExit};
 use crate::engine::observer::{ClusterView, Observer};
-use crate::engine::stall::StallMonitor;
 use crate::engine::worker::WorkerContext;
 use crate::plans::Plan;
 use crate::records::event::{Event, Phase, Sink};
@@ -45,7 +45,7 @@ pub(super) struct RunContext<'a> {
     pub(super) nemesis_hooks: NemesisHooks,
     pub(super) audits: Audits,
     pub(super) signals: Signals,
-    pub(super) stalls: StallMonitor,
+    pub(super) sampler: Arc<Sampler>,
     pub(super) stamper: Stamper,
     /// An auxiliary service that the system needs. It is kept alive as long as the nodes.
     pub(super) companion: Option<Companion>,
@@ -72,22 +72,9 @@ impl RunContext<'_> {
     pub(super) fn enter(&mut self, phase: Phase) {
         tracing::debug!(?phase, "entering a phase");
         // Sample first, so that the delays so far are attributed to the previous phase.
-        self.sample();
+        self.sampler.sample();
         self.journal.observe(Observed::Phase { phase });
         self.emit(Event::Started(phase));
-    }
-
-    /// Records how late the harness's timers were since the last sample.
-    pub(super) fn sample(&mut self) {
-        let host_delay = self.deployment.fleet().map(|fleet| fleet.take_delay());
-        let stalls = self.stalls.sample().with_host_delay(host_delay.unwrap_or_default());
-        self.journal.observe(Observed::Harness {
-            stall_p99_ms: stalls.stall_p99_ms,
-            stall_max_ms: stalls.stall_max_ms,
-            cpu_idle: stalls.cpu_idle,
-            cpu_steal: stalls.cpu_steal,
-            starved: stalls.starved,
-        });
     }
 
     /// Checks that no write to the run's files has failed so far.

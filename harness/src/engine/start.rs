@@ -6,13 +6,13 @@ use super::context::RunContext;
 use super::nemesis_hooks::NemesisHooks;
 use super::observer::shards::ShardObserver;
 use super::opening::show_wait;
+use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
 use crate::deployment::hosts::HostRecord;
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{Deployment, DeploymentRecord, NodePaths, Settings};
 use crate::engine::observer::{Nodes, Observer};
-use crate::engine::stall::StallMonitor;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::plans::Plan;
 use crate::records::event::{Event, Phase, Sink};
@@ -64,14 +64,14 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let Files { header, recorder, journal, receipts } = files;
     let revisions = revisions(host, settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
-    let stalls = StallMonitor::start().map_err(no_thread)?;
+    let sampler = Sampler::start(Arc::clone(&journal)).map_err(no_thread)?;
     let stamper = stamper(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
-    tokio::spawn(stalls.probe());
 
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let deployment = deploy(supervisor, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
+    sampler.include(deployment.fleet());
     let collector = super::promises::collect(&deployment, folder, Arc::clone(&recorder));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
@@ -113,7 +113,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         nemesis_hooks,
         audits,
         signals,
-        stalls,
+        sampler,
         stamper,
         companion,
     };

@@ -21,8 +21,8 @@ use workloads::{Generator, Settings};
 
 /// How often to update the live line.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
-/// How often to sample the harness's timer delays.
-const STALL_SAMPLE: Duration = Duration::from_secs(2);
+/// How often to check for a stuck cluster, and for files that cannot be written.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long healing may take if the run ends early.
 const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
 /// How long healing may take at the planned end of the run, apart from slow restarts. The nemesis needs
@@ -224,8 +224,8 @@ async fn await_end(
     let (leak, not_a_client) = (run.audits.leak(), run.notes.not_a_client());
     tokio::pin!(interrupted, watch_nodes, watch, leak, not_a_client, broken_assertion);
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
-    let mut sample = tokio::time::interval(STALL_SAMPLE);
-    sample.reset();
+    let mut checks = tokio::time::interval(CHECK_INTERVAL);
+    checks.reset();
     loop {
         tokio::select! {
             biased;
@@ -244,13 +244,12 @@ async fn await_end(
             },
             Some(ended) = workers.join_next() => check(ended)?,
             _ = progress.tick() => emit_progress(run, start),
-            _ = sample.tick() => {
+            _ = checks.tick() => {
                 // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
                 if fail_fast && run.nemesis_hooks.waiting_time() > run.plan.recovery_limit {
                     run.warn("the work ended early, because the cluster was not seen to recover".to_owned());
                     return Ok(EndReason::Complete);
                 }
-                run.sample();
                 run.check_files()?;
             }
         }

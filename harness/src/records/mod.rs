@@ -21,6 +21,7 @@ mod observation;
 pub mod recorder;
 mod revision;
 pub(crate) mod shards;
+pub mod stall;
 mod statement;
 
 pub use counts::{CallerStats, Counters};

@@ -58,9 +58,9 @@ pub use crate::{
     commands::{client, generate, hunt, list, serve, shrink, simulate},
     commands::{help as manual, report as export},
     deployment::disk_server as disk,
-    engine::{observer, stall, worker},
+    engine::{observer, worker},
     output::{drawing, report},
-    records::{self as results, event, fatal_error, recorder},
+    records::{self as results, event, fatal_error, recorder, stall},
     values::{duration, exit, seed},
 };
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// A file `.hosts/NAME` changes that host. As with a real host, the command outlives a killed `ssh`.
@@ -84,6 +84,7 @@ prepare = 'echo "prepared on ${HOST:-no host}"; touch $HARNESS_DATA/made'
 ready = 'test -e $HARNESS_DATA/made -a -e conf && grep -q ":1B59 " /proc/net/tcp'
 probe = 'if grep -q n1 conf; then echo "{\"role\":\"leader\"}"; else echo "{\"role\":\"follower\"}"; fi'
 stop = 'kill -0 $HARNESS_PID && touch stopped'
+version = ['sh', '-c', 'echo "1.0-$HOST"']
 start_limit = "60s"
 files.conf = "{node} in {folder}"
 "#;
@@ -94,9 +95,10 @@ files.conf = "{node} in {folder}"
     );
     let words =
         "run --system udp.toml --schedule cut.toml --clients 6 --rate 100 --time 2s --seed 1";
-    let without_data = |all: BTreeSet<PathBuf>| {
-        Vec::from_iter(all.into_iter().filter(|path| !path.iter().any(|part| part == "data")))
-    };
+    // These depend on the verdict, and on whether an answer was late.
+    let is_optional = |path: &Path| path.iter().any(|part| part == "data" || part == "clients.log");
+    let usual =
+        |all: BTreeSet<PathBuf>| Vec::from_iter(all.into_iter().filter(|path| !is_optional(path)));
     let checks = || {
         Vec::from_iter(
             json(&place, "verdict.json")["checks"]
@@ -107,16 +109,21 @@ files.conf = "{node} in {folder}"
         )
     };
     assert!(matches!(run(&place, words).code, 0 | 2));
-    let here = (without_data(run_files(&place)), checks());
+    let here = (usual(run_files(&place)), checks());
 
     let left = run(&place, &format!("{words} --hosts a,b"));
     assert!(matches!(left.code, 0 | 2), "{left:?}");
-    assert_eq!((without_data(run_files(&place)), checks()), here);
+    assert_eq!((usual(run_files(&place)), checks()), here);
     assert!(here.0.contains(&"nodes/n2/work/stopped".into()));
     assert!(left.stderr.contains("a: n1 n3 · cache "), "{left:?}");
     assert!(place.read("results/latest/nodes/n2/log").starts_with("prepared on b\n"));
     assert!(place.read("results/latest/faults.jsonl").contains("\"effective\":true"));
     assert!(json(&place, "network.json")["packets"]["held"].as_u64() > Some(0));
+
+    assert_eq!(json(&place, "deployment.json")["version"], "1.0-a");
+    let left = run(&place, "run --replay results/latest --hosts c");
+    assert!(matches!(left.code, 0 | 2) && !left.stderr.contains("1.0-a"), "{left:?}");
+    assert_eq!(json(&place, "deployment.json")["version"], "1.0-c");
     await_clean_hosts(&place);
 }
 
@@ -150,12 +157,10 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
     await_clean_hosts(&place);
 }
 
-#[test]
-fn a_lost_host_is_an_error_and_nothing_is_judged() {
-    let Some(place) = place() else { return };
+/// Starts a long run on the hosts a and b. Returns the harness and the agent of b once the clients are at work.
+fn start_long_run(place: &Place) -> (Child, Pid) {
     place.file(".hosts/b", "XDG_CACHE_HOME=$PWD/.cache/b");
-    let mut harness =
-        command(&place, "run --hosts a,b --nodes 3 --faults none --time 10m --seed 1");
+    let mut harness = command(place, "run --hosts a,b --nodes 3 --faults none --time 10m --seed 1");
     let harness = harness.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let history = place.directory.path().join("results/latest/history.jsonl");
     wait("no work", || std::fs::metadata(&history).is_ok_and(|file| file.len() > 20_000));
@@ -165,7 +170,38 @@ fn a_lost_host_is_an_error_and_nothing_is_judged() {
         read("cmdline").contains(&start) && read("comm") == "harness\n"
     });
     let agent = agents.next().unwrap().file_name().to_str().unwrap().parse().unwrap();
-    kill(Pid::from_raw(agent), Signal::SIGKILL).unwrap();
+    (harness, Pid::from_raw(agent))
+}
+
+/// The host is never silent for long, but everything on it is late.
+#[test]
+fn an_overloaded_host_counts_as_a_busy_machine() {
+    let Some(place) = place() else { return };
+    let (mut harness, agent) = start_long_run(&place);
+    let is_starved = |line: &str| {
+        let sample: Value = serde_json::from_str(line).unwrap_or_default();
+        sample["starved"] == true && sample["stall_p99_ms"].as_f64() >= Some(150.0)
+    };
+    let deadline = Instant::now() + PATIENCE;
+    let mut is_seen = false;
+    while !is_seen && Instant::now() < deadline {
+        for (signal, millis) in [(Signal::SIGSTOP, 200), (Signal::SIGCONT, 30)] {
+            kill(agent, signal).unwrap();
+            std::thread::sleep(Duration::from_millis(millis));
+        }
+        is_seen = place.read("results/latest/cluster.jsonl").lines().any(is_starved);
+    }
+    harness.kill().unwrap();
+    harness.wait().unwrap();
+    assert!(is_seen, "{}", place.read("results/latest/cluster.jsonl"));
+    await_clean_hosts(&place);
+}
+
+#[test]
+fn a_lost_host_is_an_error_and_nothing_is_judged() {
+    let Some(place) = place() else { return };
+    let (harness, agent) = start_long_run(&place);
+    kill(agent, Signal::SIGKILL).unwrap();
     let left = Left::of(harness.wait_with_output().unwrap());
     assert!(left.code == 255 && left.stderr.contains("the host b was lost"), "{left:?}");
     assert_eq!(json(&place, "verdict.json")["checks"].as_array().unwrap().len(), 1);

@@ -9,6 +9,7 @@ use super::ssh::{self, Ssh};
 use crate::deployment::launcher::LaunchError;
 use crate::deployment::lock;
 use crate::records::recorder::ring::machine_time;
+use crate::records::stall::Stalls;
 use crate::values::exit::Failure;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -46,8 +47,8 @@ pub(super) struct Connection {
     pub(super) clock: Mutex<HostClock>,
     /// When the last request for the time was answered.
     answered: Mutex<Instant>,
-    /// The longest delay of the host that has not been reported yet.
-    delay: Mutex<Duration>,
+    /// The worst delays of the host that have not been recorded yet.
+    stalls: Mutex<Stalls>,
     pub(super) listener: OnceLock<Box<dyn Listener>>,
     pub(super) ssh: Ssh,
     to_agent: Mutex<Option<Pipe>>,
@@ -81,7 +82,7 @@ impl Connection {
             address: ssh::configured_address(host),
             clock: Mutex::default(),
             answered: Mutex::new(Instant::now()),
-            delay: Mutex::default(),
+            stalls: Mutex::default(),
             listener: OnceLock::new(),
             ssh,
             to_agent: Mutex::new(Some(to_agent)),
@@ -138,13 +139,17 @@ impl Connection {
 
     /// Notes that the host, or the way to it, has stood still for this long.
     pub(super) fn note_delay(&self, delay: Duration) {
-        let mut longest = lock(&self.delay);
-        *longest = delay.max(*longest);
+        self.note_stalls(Stalls::from_silence(delay));
     }
 
-    /// Returns the longest delay since the last call.
-    pub(super) fn take_delay(&self) -> Duration {
-        std::mem::take(&mut lock(&self.delay))
+    fn note_stalls(&self, stalls: Stalls) {
+        let mut worst = lock(&self.stalls);
+        *worst = worst.worst(stalls);
+    }
+
+    /// Returns the worst delays since the last call.
+    pub(super) fn take_stalls(&self) -> Stalls {
+        std::mem::take(&mut lock(&self.stalls))
     }
 
     /// Fails all calls, and tells the agent to end.
@@ -196,7 +201,10 @@ impl Connection {
                 let _ = self.forget(id).map(|caller| caller.try_send(reply));
                 Ok(())
             }
-            (FromAgent::Heartbeat, _) => Ok(()),
+            (FromAgent::Heartbeat(stalls), _) => {
+                self.note_stalls(stalls);
+                Ok(())
+            }
             (other, bytes) => self.listener.get().map_or(Ok(()), |one| one.take(other, &bytes)),
         };
         loop {

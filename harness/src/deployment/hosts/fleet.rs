@@ -9,6 +9,7 @@ use crate::deployment::{Clock, NodeProcess, Settings, lock};
 use crate::records::RunFolder;
 use crate::records::logs::StampedLog;
 use crate::records::recorder::ring::{self, machine_time};
+use crate::records::stall::Stalls;
 use crate::values::exit::Failure;
 use faults::packets::MAIN_PART;
 use history::{Nanos, NodeId};
@@ -221,9 +222,10 @@ impl Fleet {
         }
     }
 
-    /// Returns for how long a host, or a way between two machines, has stood still since the last call.
-    pub(crate) fn take_delay(&self) -> Duration {
-        self.hosts.iter().map(|host| host.connection.take_delay()).max().unwrap_or_default()
+    /// Returns the worst delays of the hosts, and of the ways between the machines, since the last call.
+    pub(crate) fn take_stalls(&self) -> Stalls {
+        let stalls = self.hosts.iter().map(|host| host.connection.take_stalls());
+        stalls.fold(Stalls::default(), Stalls::worst)
     }
 
     /// Ends all nodes, and waits for the rest of their logs.
@@ -328,7 +330,7 @@ impl Listener for Inbox {
                 fleet.changed.notify_all();
                 Ok(())
             }
-            FromAgent::Reply(..) | FromAgent::Heartbeat => Ok(()),
+            FromAgent::Reply(..) | FromAgent::Heartbeat(_) => Ok(()),
         };
         stored.map_err(|error| {
             io::Error::other(format!("its files cannot be written to the run folder: {error}"))

@@ -6,6 +6,7 @@
 
 use crate::deployment::launcher::{ExitStatus, NodeSignal, Step};
 use crate::deployment::leak::Leak;
+use crate::records::stall::Stalls;
 use crate::systems::{FixedAddresses, Isolation, NodeSettings, NodeSpec};
 use faults::CpuShare;
 use faults::clock::Skew;
@@ -45,7 +46,8 @@ pub(super) enum ToAgent {
 #[derive(Serialize, Deserialize)]
 pub(super) enum FromAgent {
     Reply(u64, Result<Value, Refusal>),
-    Heartbeat,
+    /// Comes every second, with how busy the host has been since the last one.
+    Heartbeat(Stalls),
     Exited {
         node: NodeId,
         pid: i32,

@@ -20,6 +20,7 @@ use crate::deployment::launcher::LaunchError;
 use crate::deployment::lock;
 use crate::records::RunFolder;
 use crate::records::recorder::ring::machine_time;
+use crate::records::stall::StallMonitor;
 use crate::systems::System;
 use crate::values::exit::{Exit, Failure};
 use cache::Cache;
@@ -79,9 +80,9 @@ fn serve(folder: &Path) -> io::Result<()> {
     let _ = faults::disk::namespace::IdMaps::new().gain_capabilities();
     writeln!(output, "{MARK}ready")?;
     let outbox = Arc::new(Outbox::new(output));
-    let heart = Arc::clone(&outbox);
+    let (heart, mut monitor) = (Arc::clone(&outbox), StallMonitor::start()?);
     std::thread::Builder::new().name("heartbeat".to_owned()).spawn(move || {
-        while heart.send(&FromAgent::Heartbeat, &[]).is_ok() {
+        while heart.send(&FromAgent::Heartbeat(monitor.sample()), &[]).is_ok() {
             std::thread::sleep(HEARTBEAT_INTERVAL);
         }
     })?;

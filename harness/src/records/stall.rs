@@ -3,13 +3,13 @@
 //! If the harness itself is not scheduled, the cluster looks slow although it is not. A run therefore measures its
 //! own delays. One thread and one task of the async runtime repeatedly sleep for a few milliseconds and record how
 //! late they wake up. The thread measures the machine, and the task measures the runtime that the clients use.
-//! `/proc/stat` adds how busy the processors were.
+//! `/proc/stat` adds how busy the processors were. The agent on each host of the nodes runs such a thread too.
 //!
 //! Delays never change a safety verdict, because late timestamps are still correct. They are reported, and a missed
 //! recovery is unknown instead of invalid if the machine was [starved](Stalls::starved) for long enough to explain it.
 
 use crate::values::histogram::Histogram;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -23,8 +23,9 @@ const PERIOD: Duration = Duration::from_millis(5);
 /// interval.
 const STARVED_P99: Duration = Duration::from_millis(50);
 
-/// The minimum number of wake-ups for a meaningful p99. With fewer, the p99 is ignored.
-const MIN_SAMPLES: u64 = 100;
+/// The p99 of a shorter sample is ignored, because it is just the longest delay. The number of wake-ups cannot decide
+/// that: the busier the machine is, the fewer there are.
+const MIN_LENGTH: Duration = Duration::from_millis(500);
 
 /// The minimum number of clock ticks for computing the idle and steal fractions. The ticks of all processors are
 /// summed, and a tick usually takes 10 ms.
@@ -33,14 +34,14 @@ const MIN_TICKS: u64 = 50;
 /// The harness counts as starved after a single delay this long. An election can take about as long.
 const STARVED_MAX: Duration = Duration::from_secs(2);
 
-/// A run counts as starved after a delay of a host this long. Hosts are asked too rarely for a p99.
+/// A run counts as starved after a host has been silent for this long.
 const STARVED_HOST: Duration = Duration::from_millis(500);
 
 /// The machine counts as starved if CPU steal reaches this fraction.
 const STARVED_STEAL: f64 = 0.25;
 
 /// Measurements over one part of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Stalls {
     /// The median wake-up delay, in milliseconds.
     pub stall_p50_ms: f64,
@@ -57,10 +58,22 @@ pub struct Stalls {
 }
 
 impl Stalls {
-    /// Adds the longest time for which a host of the nodes, or the way to it, has stood still.
-    pub(super) fn with_host_delay(self, delay: Duration) -> Self {
-        let stall_max_ms = self.stall_max_ms.max(delay.as_micros() as f64 / 1e3);
-        Self { stall_max_ms, starved: self.starved || delay >= STARVED_HOST, ..self }
+    /// Describes a host, or the way to it, that has stood still for this long.
+    pub(crate) fn from_silence(silence: Duration) -> Self {
+        Self { stall_max_ms: millis(silence), starved: silence >= STARVED_HOST, ..Self::default() }
+    }
+
+    /// Returns the worse of the two for each figure.
+    pub(crate) fn worst(self, other: Self) -> Self {
+        let both = |a: Option<f64>, b| a.into_iter().chain(b);
+        Self {
+            stall_p50_ms: self.stall_p50_ms.max(other.stall_p50_ms),
+            stall_p99_ms: self.stall_p99_ms.max(other.stall_p99_ms),
+            stall_max_ms: self.stall_max_ms.max(other.stall_max_ms),
+            cpu_idle: both(self.cpu_idle, other.cpu_idle).reduce(f64::min),
+            cpu_steal: both(self.cpu_steal, other.cpu_steal).reduce(f64::max),
+            starved: self.starved || other.starved,
+        }
     }
 }
 
@@ -69,6 +82,7 @@ pub struct StallMonitor {
     shared: Arc<Shared>,
     thread: Option<JoinHandle<()>>,
     last: Option<CpuTicks>,
+    sampled: Instant,
 }
 
 struct Shared {
@@ -104,12 +118,20 @@ impl StallMonitor {
                 probe.record(due.elapsed());
             }
         })?;
-        Ok(Self { shared, thread: Some(thread), last: CpuTicks::read() })
+        Ok(Self { shared, thread: Some(thread), last: CpuTicks::read(), sampled: Instant::now() })
     }
 
     /// Returns the task that measures the runtime. It must be spawned on the runtime that the clients use, and ends
     /// when the monitor is dropped.
     pub fn probe(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.probe_with(|| ())
+    }
+
+    /// Like [`probe`](Self::probe), and calls `woken` after each delay has been recorded.
+    pub(crate) fn probe_with<F: Fn() + Send>(
+        &self,
+        woken: F,
+    ) -> impl Future<Output = ()> + Send + use<F> {
         let shared = Arc::clone(&self.shared);
         async move {
             // tokio's timer has a resolution of 1 ms, so shorter delays do not count.
@@ -118,6 +140,7 @@ impl StallMonitor {
                 let due = Instant::now() + PERIOD + grain;
                 tokio::time::sleep(PERIOD).await;
                 shared.record(due.elapsed());
+                woken();
             }
         }
     }
@@ -129,6 +152,7 @@ impl StallMonitor {
             &mut *self.shared.lateness.lock().unwrap_or_else(PoisonError::into_inner),
         );
         let (p50, p99, max) = (lateness.quantile(0.5), lateness.quantile(0.99), lateness.max());
+        let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
         let processors = CpuTicks::read();
         let used = self.last.zip(processors).map(|(from, to)| to.since(from));
         let used = used.filter(|used| used.total >= MIN_TICKS);
@@ -141,7 +165,7 @@ impl StallMonitor {
             stall_max_ms: millis(max),
             cpu_idle: idle.map(round_to_thousandth),
             cpu_steal: steal.map(round_to_thousandth),
-            starved: (lateness.count() >= MIN_SAMPLES && p99 >= STARVED_P99)
+            starved: (length >= MIN_LENGTH && p99 >= STARVED_P99)
                 || max >= STARVED_MAX
                 || steal.is_some_and(|steal| steal >= STARVED_STEAL),
         }
@@ -217,6 +241,25 @@ mod tests {
         assert_eq!((used.share(used.idle), used.share(used.steal)), (0.3, 0.2));
         assert_eq!(CpuTicks::parse("intr 1 2 3"), None);
         assert_eq!(CpuTicks::parse("cpu 1 2"), None);
+    }
+
+    #[test]
+    fn a_machine_that_wakes_up_rarely_is_starved() {
+        // Without the thread, whose punctual wake-ups would count too.
+        let shared = Arc::new(Shared { stop: AtomicBool::new(true), lateness: Mutex::default() });
+        let sampled = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
+        let mut monitor = StallMonitor { shared, thread: None, last: None, sampled };
+        (0..10).for_each(|_| monitor.shared.record(Duration::from_millis(195)));
+        assert!(monitor.sample().starved);
+    }
+
+    #[test]
+    fn only_a_long_silence_of_a_host_starves_the_run() {
+        let own = Stalls { stall_max_ms: 7.0, cpu_idle: Some(0.5), ..Stalls::default() };
+        let with = |millis| own.worst(Stalls::from_silence(Duration::from_millis(millis)));
+        assert_eq!(with(1), own);
+        assert_eq!(with(400), Stalls { stall_max_ms: 400.0, ..own });
+        assert_eq!(with(900), Stalls { stall_max_ms: 900.0, starved: true, ..own });
     }
 
     #[test]

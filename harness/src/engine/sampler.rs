@@ -1,0 +1,104 @@
+//! Records how busy this machine and the hosts are, at each change of phase and every two seconds in between.
+//!
+//! A sample holds only the longest of its delays. Samples must therefore be short, or repeated stalls would count as
+//! one.
+
+use crate::deployment::hosts::Fleet;
+use crate::records::Observed;
+use crate::records::recorder::Journal;
+use crate::records::stall::StallMonitor;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Takes samples until it is dropped.
+pub(super) struct Sampler(Mutex<State>);
+
+struct State {
+    monitor: StallMonitor,
+    journal: Arc<Journal>,
+    fleet: Option<Arc<Fleet>>,
+    /// When the next sample is due. `None` once the nodes have stopped.
+    due: Option<Instant>,
+}
+
+impl Sampler {
+    /// Starts on the current runtime, which must be the one that the clients use.
+    pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
+        let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
+        let sampler = Arc::new(Self(Mutex::new(State { monitor, journal, fleet: None, due })));
+        let weak = Arc::downgrade(&sampler);
+        // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
+        tokio::spawn(sampler.lock().monitor.probe_with(move || {
+            let Some(sampler) = weak.upgrade() else { return };
+            let mut state = sampler.lock();
+            if state.due.is_some_and(|due| due <= Instant::now()) {
+                state.sample();
+            }
+        }));
+        Ok(sampler)
+    }
+
+    /// Includes the hosts of the nodes in the samples.
+    pub(super) fn include(&self, fleet: Option<&Arc<Fleet>>) {
+        self.lock().fleet = fleet.cloned();
+    }
+
+    /// Records the delays since the last sample.
+    pub(super) fn sample(&self) {
+        self.lock().sample();
+    }
+
+    /// Takes a sample, and from then on only those that are asked for.
+    pub(super) fn finish(&self) {
+        let mut state = self.lock();
+        state.sample();
+        (state.due, state.fleet) = (None, None);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn sample(&mut self) {
+        let own = self.monitor.sample();
+        let stalls = self.fleet.as_ref().map_or(own, |fleet| own.worst(fleet.take_stalls()));
+        self.due = self.due.map(|_| Instant::now() + INTERVAL);
+        self.journal.observe(Observed::Harness {
+            stall_p99_ms: stalls.stall_p99_ms,
+            stall_max_ms: stalls.stall_max_ms,
+            cpu_idle: stalls.cpu_idle,
+            cpu_steal: stalls.cpu_steal,
+            starved: stalls.starved,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::records::recorder::Recorder;
+    use history::Header;
+
+    #[tokio::test]
+    async fn each_of_two_stalls_is_recorded_in_a_sample_of_its_own() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let recorder = Recorder::start(tempfile::tempfile().unwrap(), &Header::new("kv")).unwrap();
+        let journal = Journal::start(Arc::new(recorder), file.reopen().unwrap()).unwrap();
+        let _sampler = Sampler::start(Arc::new(journal)).unwrap();
+        for _ in 0..2 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            std::thread::sleep(INTERVAL + Duration::from_millis(100));
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        let lines = std::fs::read_to_string(file.path()).unwrap();
+        let samples =
+            lines.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let long = samples.filter(|sample| sample["stall_max_ms"].as_f64() >= Some(2_000.0));
+        assert!(long.count() >= 2, "{lines}");
+    }
+}
