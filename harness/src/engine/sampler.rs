@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// Takes samples until it is dropped.
-pub(super) struct Sampler(Mutex<State>);
+pub(super) struct Sampler(Mutex<SamplerState>);
 
-struct State {
+struct SamplerState {
     monitor: StallMonitor,
     journal: Arc<Journal>,
     fleet: Option<Arc<Fleet>>,
@@ -28,7 +28,8 @@ impl Sampler {
     /// Starts on the current runtime, which must be the one that the clients use.
     pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
         let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
-        let sampler = Arc::new(Self(Mutex::new(State { monitor, journal, fleet: None, due })));
+        let sampler =
+            Arc::new(Self(Mutex::new(SamplerState { monitor, journal, fleet: None, due })));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
         tokio::spawn(sampler.lock().monitor.probe_with(move || {
@@ -58,12 +59,12 @@ impl Sampler {
         (state.due, state.fleet) = (None, None);
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, SamplerState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
+impl SamplerState {
     fn sample(&mut self) {
         let own = self.monitor.sample();
         let stalls = self.fleet.as_ref().map_or(own, |fleet| own.worst(fleet.take_stalls()));
@@ -83,6 +84,7 @@ mod tests {
     use super::*;
     use crate::records::recorder::Recorder;
     use history::Header;
+    use serde_json::Value;
 
     #[tokio::test]
     async fn each_of_two_stalls_is_recorded_in_a_sample_of_its_own() {
@@ -90,15 +92,21 @@ mod tests {
         let recorder = Recorder::start(tempfile::tempfile().unwrap(), &Header::new("kv")).unwrap();
         let journal = Journal::start(Arc::new(recorder), file.reopen().unwrap()).unwrap();
         let _sampler = Sampler::start(Arc::new(journal)).unwrap();
-        for _ in 0..2 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-            std::thread::sleep(INTERVAL + Duration::from_millis(100));
-        }
+        let long_samples = || {
+            let lines = std::fs::read_to_string(file.path()).unwrap();
+            let samples = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+            samples.filter(|sample| sample["stall_max_ms"].as_f64() >= Some(2_000.0)).count()
+        };
+        // Lets the probe begin its first sleep.
+        tokio::task::yield_now().await;
         tokio::time::sleep(Duration::from_millis(20)).await;
-        let lines = std::fs::read_to_string(file.path()).unwrap();
-        let samples =
-            lines.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
-        let long = samples.filter(|sample| sample["stall_max_ms"].as_f64() >= Some(2_000.0));
-        assert!(long.count() >= 2, "{lines}");
+        for stalls in 1..=2 {
+            std::thread::sleep(INTERVAL + Duration::from_millis(100));
+            let deadline = Instant::now() + Duration::from_secs(10);
+            while long_samples() < stalls {
+                assert!(Instant::now() < deadline, "stall {stalls} is in no sample");
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        }
     }
 }
