@@ -191,8 +191,9 @@ impl<W: RunObserver> RealEnvironment<W> {
         for node in self.deployment.nodes() {
             let Some(address) = self.deployment.address(node) else { continue };
             let administrator = Arc::clone(self.administrator()?);
+            let limit = VIEW_LIMIT + self.deployment.travel_time();
             asked.spawn(async move {
-                let view = administrator.view(address, VIEW_LIMIT).await.ok()?;
+                let view = administrator.view(address, limit).await.ok()?;
                 Some((address, view))
             });
         }
@@ -360,13 +361,14 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
             let administrator = self.administrator()?;
             let address = self.deployment.address(node);
             let address = address.ok_or_else(|| failed(format!("{node} is not running")))?;
-            let before = administrator.view(address, VIEW_LIMIT).await.map_err(failed)?.snapshot;
+            let limit = VIEW_LIMIT + self.deployment.travel_time();
+            let before = administrator.view(address, limit).await.map_err(failed)?.snapshot;
             administrator.snapshot(address, CALL_LIMIT).await.map_err(failed)?;
             // The call returns when the snapshot file is complete. The status shows whether the
             // node uses it.
             let mut after = before;
             for _ in 0..40 {
-                after = administrator.view(address, VIEW_LIMIT).await.map_err(failed)?.snapshot;
+                after = administrator.view(address, limit).await.map_err(failed)?.snapshot;
                 if after > before {
                     break;
                 }

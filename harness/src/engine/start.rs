@@ -342,6 +342,10 @@ impl Nodes for DirectNodes {
     fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
         self.0.probe(address)
     }
+
+    fn travel_time(&self) -> Duration {
+        self.0.travel_time()
+    }
 }
 
 /// Creates the clients of the workers, which connect through the proxies.

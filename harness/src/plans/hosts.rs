@@ -1,10 +1,26 @@
 //! What a plan takes from the machines of its nodes: this one, or those of `--hosts`.
 
+use super::rounds::USUAL_ATTEMPT;
 use super::{Plan, Request, machine};
 use crate::deployment::hosts::{self, HostFacts, HostSetup};
-use crate::systems::{Addressing, Installation, Side, System};
+use crate::systems::{Addressing, Installation, Side, System, Timing};
+use crate::values::duration::text;
 use crate::values::exit::Failure;
 use faults::{Capability, Fault};
+use std::time::Duration;
+
+/// How long a timeout must be, in round trips to the farthest host.
+struct RoundTrips {
+    /// A default is raised to this.
+    usual: u32,
+    /// With less, a correct system may never get anything done, so the run is refused.
+    least: u32,
+}
+
+/// A message between two nodes may cross the network twice, and a vote needs an answer.
+const ELECTION: RoundTrips = RoundTrips { usual: 10, least: 5 };
+/// An attempt may be forwarded to a leader, which needs one or more rounds of consensus.
+const ATTEMPT: RoundTrips = RoundTrips { usual: 25, least: 8 };
 
 /// The hosts of a run, each with its facts. There are none if the nodes run on this machine.
 #[derive(Clone, Debug, Default)]
@@ -77,6 +93,49 @@ impl Machines {
         Ok((Installation { version: facts.version.clone(), warning }, None))
     }
 
+    /// Returns a default timing, made as much slower as the distance of the hosts requires.
+    pub(super) fn timing(&self, usual: Timing) -> Timing {
+        let factor = self.factor(usual.election, &ELECTION);
+        Timing { heartbeat: usual.heartbeat * factor, election: usual.election * factor }
+    }
+
+    /// Returns the default of `--attempt`.
+    pub(super) fn attempt(&self) -> Duration {
+        USUAL_ATTEMPT * self.factor(USUAL_ATTEMPT, &ATTEMPT)
+    }
+
+    /// The factor is whole, so that near hosts and small changes of the round trip leave the plan as it is.
+    fn factor(&self, usual: Duration, needed: &RoundTrips) -> u32 {
+        let round_trip = self.farthest().map_or(Duration::ZERO, |(_, round_trip)| round_trip);
+        ((round_trip * needed.usual).div_duration_f64(usual).ceil() as u32).max(1)
+    }
+
+    fn farthest(&self) -> Option<(&str, Duration)> {
+        let hosts = self.hosts.iter().map(|(host, facts)| (host.as_str(), facts.round_trip));
+        hosts.max_by_key(|(_, round_trip)| *round_trip)
+    }
+
+    /// Checks that the timeouts of a plan leave time for the ways to the hosts.
+    pub(super) fn admit_timeouts(&self, plan: &Plan, system: &dyn System) -> Result<(), Failure> {
+        let Some((host, round_trip)) = self.farthest() else { return Ok(()) };
+        let election = system.profile().nodes.takes_settings.then_some(plan.election);
+        for (flag, given, needed) in
+            [("--election", election, ELECTION), ("--attempt", Some(plan.attempt), ATTEMPT)]
+        {
+            if let Some(given) = given.filter(|given| *given < round_trip * needed.least) {
+                let given = text(given);
+                return Err(Failure::usage(format!(
+                    "`{flag} {given}` is too short for the host {host}, whose round trip takes {}",
+                    millis(round_trip)
+                ))
+                .hint(format!(
+                    "start a new run without `{flag}`; its default follows the distance"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that the machines allow faults of this class. The error says why not.
     pub(super) fn allow(&self, fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
         for (host, facts) in &self.hosts {
@@ -133,13 +192,16 @@ impl Plan {
         self.hosts.iter().enumerate().map(describe).collect()
     }
 
-    /// Like [`placement`](Self::placement), with the folder that stays on each host.
+    /// Like [`placement`](Self::placement), with the round trip to each host and the folder that stays there.
     pub(crate) fn host_notes(&self) -> Vec<String> {
-        let caches =
-            self.machines().unwrap_or_default().hosts.into_iter().map(|(_, facts)| facts.cache);
-        let note = |(nodes, cache): (String, std::path::PathBuf)| {
-            format!("{nodes} · cache {}", cache.display())
+        let note = |(nodes, (_, facts)): (String, (String, HostFacts))| {
+            format!("{nodes} · {} · cache {}", millis(facts.round_trip), facts.cache.display())
         };
-        self.placement().into_iter().zip(caches).map(note).collect()
+        let hosts = self.machines().unwrap_or_default().hosts;
+        self.placement().into_iter().zip(hosts).map(note).collect()
     }
+}
+
+fn millis(duration: Duration) -> String {
+    format!("{:.1} ms", duration.as_secs_f64() * 1e3)
 }

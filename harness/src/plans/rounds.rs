@@ -4,6 +4,7 @@
 //! offers, and the timing of faults and clients is scaled to match.
 
 use super::Request;
+use super::hosts::Machines;
 use super::{Plan, choice};
 use crate::systems::{System, Timing};
 use crate::values::exit::Failure;
@@ -27,11 +28,13 @@ pub(super) fn timing(
     request: &Request,
     system: &dyn System,
     nodes: u16,
+    machines: &Machines,
     given: Timing,
 ) -> Option<Timing> {
     let is_typed =
         request.election.is_some() || request.heartbeat.is_some() || request.slow_node.is_some();
-    let timing = system.profile().nodes.fastest_timing.filter(|_| !is_typed).unwrap_or(given);
+    let fastest = system.profile().nodes.fastest_timing.filter(|_| !is_typed);
+    let timing = fastest.map_or(given, |fastest| machines.timing(fastest));
     let is_possible = request.faults.as_deref() == Some("all")
         && nodes >= 3
         && system.profile().nodes.takes_settings
@@ -89,7 +92,7 @@ impl Plan {
             // With shards, a node finds the new leader by itself, and an attempt takes several rounds of consensus.
             let attempt =
                 if self.shards.is_some() { self.election * 5 } else { self.election * 5 / 3 };
-            self.attempt = attempt.min(USUAL_ATTEMPT);
+            self.attempt = attempt.min(self.attempt);
             self.deadline = self.attempt * ATTEMPTS;
         }
         if system.profile().clients.has_leases && choice::has_leases(self.seed) {

@@ -5,6 +5,7 @@ use history::Nanos;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 use workloads::BoxFuture;
 
 /// The workloads whose histories say which values each key of the store had.
@@ -17,6 +18,8 @@ pub(crate) type TryBackup =
 
 /// The settings of one backup and its restore.
 pub(crate) struct BackupTrial<'a> {
+    /// How much longer a call to a node may take than on one machine.
+    pub(crate) travel_time: Duration,
     pub(crate) mode: BackupMode,
     /// The addresses at which clients reach the nodes.
     pub(crate) nodes: Vec<SocketAddr>,

@@ -115,7 +115,10 @@ files.conf = "{node} in {folder}"
     assert!(matches!(left.code, 0 | 2), "{left:?}");
     assert_eq!((usual(run_files(&place)), checks()), here);
     assert!(here.0.contains(&"nodes/n2/work/stopped".into()));
-    assert!(left.stderr.contains("a: n1 n3 · cache "), "{left:?}");
+    assert!(
+        left.stderr.contains("a: n1 n3 · ") && left.stderr.contains(" ms · cache "),
+        "{left:?}"
+    );
     assert!(place.read("results/latest/nodes/n2/log").starts_with("prepared on b\n"));
     assert!(place.read("results/latest/faults.jsonl").contains("\"effective\":true"));
     assert!(json(&place, "network.json")["packets"]["held"].as_u64() > Some(0));
@@ -154,6 +157,34 @@ fn a_failure_brings_back_data_and_messages_on_the_clock_of_the_run() {
     let stamps = place.read("results/latest/nodes/n2/log.times");
     let (first, _): (u64, u64) = serde_json::from_str(stamps.lines().nth(1).unwrap()).unwrap();
     assert!((1..PATIENCE.as_nanos() as u64).contains(&first), "{stamps}");
+    await_clean_hosts(&place);
+}
+
+/// Holds back everything that the harness sends through `ssh` for 60 ms.
+const FAR: &str = r#"mkfifo .way$$
+exec 4<&0
+while dd bs=64k count=1 of=.bytes$$ && [ -s .bytes$$ ] && sleep 0.06 && cat .bytes$$; do :; done <&4 >.way$$ 2>/dev/null &
+exec <.way$$ 4<&-
+"#;
+
+#[test]
+fn timeouts_grow_with_the_distance_of_a_host() {
+    let Some(place) = place() else { return };
+    place.file(".hosts/far", FAR);
+    let words = "run --nodes 1 --faults none --time 1s --seed 1";
+    // This run also fills the cache that the hosts share.
+    let left = run(&place, &format!("{words} --hosts a --election 200ms --results near"));
+    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    let left = run(&place, "run --replay near/latest --hosts far");
+    let refusal = "`--election 200ms` is too short for the host far";
+    assert!(left.code == 254 && left.stderr.contains(refusal), "{left:?}");
+
+    let left = run(&place, &format!("{words} --hosts far"));
+    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    let plan = json(&place, "plan.json");
+    let time = |name: &str| harness::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
+    assert!(time("election") >= Duration::from_millis(600), "{plan}");
+    assert!(time("attempt") >= Duration::from_millis(1_500), "{plan}");
     await_clean_hosts(&place);
 }
 

@@ -46,6 +46,7 @@ impl<W: RunObserver> Backups for RealEnvironment<W> {
             };
             let addresses = self.deployment.client_addresses();
             let trial = BackupTrial {
+                travel_time: self.deployment.travel_time(),
                 mode,
                 first: first.and_then(|node| addresses.get(&node).copied()),
                 nodes: addresses.into_values().collect(),

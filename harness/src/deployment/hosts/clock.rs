@@ -4,6 +4,8 @@
 //! question and answer, so the middle of the two is wrong by at most half the round trip. That error grows with the age
 //! of a sample, because clocks drift. A sample is kept only if it is better than the aged one before it.
 
+use std::time::Duration;
+
 /// The drift between two steady clocks is at most one part in so many: 500 ppm, the limit of NTP's corrections.
 const DRIFT_DIVISOR: u64 = 2_000;
 /// Beyond this many samples, every second one is dropped.
@@ -30,6 +32,8 @@ pub(super) struct HostClock {
     samples: Vec<Sample>,
     /// The largest error of any conversion so far.
     largest_error: u64,
+    /// The error of the best sample.
+    smallest_error: Option<u64>,
     /// How far the host's wall clock was ahead of this machine's, at the last sample.
     pub(super) wall_ahead: i64,
 }
@@ -38,6 +42,7 @@ impl HostClock {
     /// Notes that the host's clock read `host` between `asked` and `answered`.
     pub(super) fn add(&mut self, asked: u64, host: u64, answered: u64, wall_ahead: i64) {
         let error = answered.saturating_sub(asked).div_ceil(2);
+        self.smallest_error = Some(error.min(self.smallest_error.unwrap_or(error)));
         if self.samples.last().is_some_and(|last| host < last.host || last.error_at(host) < error) {
             return;
         }
@@ -55,6 +60,11 @@ impl HostClock {
         let Some(best) = around.min_by_key(|sample| sample.error_at(host)) else { return host };
         self.largest_error = self.largest_error.max(best.error_at(host));
         (best.own.saturating_add(host)).saturating_sub(best.host)
+    }
+
+    /// Returns the shortest round trip so far.
+    pub(super) fn round_trip(&self) -> Duration {
+        Duration::from_nanos(2 * self.smallest_error.unwrap_or(0))
     }
 
     /// Returns how far the host's steady clock is ahead, and the largest error of that figure and of all conversions.

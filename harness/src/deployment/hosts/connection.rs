@@ -26,7 +26,7 @@ pub(super) const CALL_LIMIT: Duration = Duration::from_secs(30);
 pub(super) const TRANSFER_LIMIT: Duration = Duration::from_secs(1_800);
 const CLOCK_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the host's time is asked for before anything else.
-const FIRST_SAMPLES: usize = 3;
+const FIRST_SAMPLES: usize = 5;
 /// How often a waiting call checks whether it is still wanted.
 const CANCEL_INTERVAL: Duration = Duration::from_millis(20);
 

@@ -222,6 +222,12 @@ impl Fleet {
         }
     }
 
+    /// Returns the round trip to the farthest host.
+    pub(super) fn round_trip(&self) -> Duration {
+        let round_trips = self.hosts.iter().map(|host| lock(&host.connection.clock).round_trip());
+        round_trips.max().unwrap_or_default()
+    }
+
     /// Returns the worst delays of the hosts, and of the ways between the machines, since the last call.
     pub(crate) fn take_stalls(&self) -> Stalls {
         let stalls = self.hosts.iter().map(|host| host.connection.take_stalls());

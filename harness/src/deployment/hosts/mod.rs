@@ -55,6 +55,10 @@ use launcher::HostLauncher;
 use protocol::{NodeRequest, Orders, Request};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A call opens a connection and greets the node, which may ask its peers.
+const ROUND_TRIPS_PER_CALL: u32 = 5;
 
 /// Starts the nodes on the hosts, and waits until they are ready.
 pub(super) fn start(
@@ -140,6 +144,11 @@ impl Deployment {
     /// Returns the hosts of the nodes, unless the nodes run on this machine.
     pub(crate) fn fleet(&self) -> Option<&Arc<Fleet>> {
         self.launcher().fleet()
+    }
+
+    /// Returns how much longer a call to a node may take than on one machine, including a new connection.
+    pub(crate) fn travel_time(&self) -> Duration {
+        self.fleet().map_or(Duration::ZERO, |fleet| fleet.round_trip() * ROUND_TRIPS_PER_CALL)
     }
 
     /// Returns the failure of the run, if a host has been lost.

@@ -189,6 +189,8 @@ pub(crate) struct HostFacts {
     pub(crate) obstacles: BTreeMap<String, String>,
     /// The folder that stays on the host.
     pub(crate) cache: PathBuf,
+    /// The shortest round trip to the host. The harness measures it.
+    pub(crate) round_trip: Duration,
 }
 
 /// Why a host cannot run the nodes of a system, and hints on what to do.

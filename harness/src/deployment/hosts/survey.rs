@@ -130,7 +130,8 @@ fn examine(
             let why = format!("the system cannot be copied to the host {host}: {error}");
             connection.loss().unwrap_or(Failure::environment(why))
         })?;
-    answer.map_err(|(why, hints)| {
+    let round_trip = lock(&connection.clock).round_trip();
+    answer.map(|facts| HostFacts { round_trip, ..facts }).map_err(|(why, hints)| {
         hints.into_iter().fold(Failure::usage(format!("on the host {host}: {why}")), Failure::hint)
     })
 }

@@ -50,6 +50,11 @@ pub trait Nodes: Send + Sync {
 
     /// Returns a client that asks the node at `address` for its status.
     fn probe(&self, address: SocketAddr) -> Box<dyn Probe>;
+
+    /// Returns how much longer an answer may take than on one machine.
+    fn travel_time(&self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// A leader and its term.
@@ -277,8 +282,9 @@ impl NodePoller {
         }
         let (_, probe) = self.probe.as_mut()?;
         let asked = lock(&self.view.safety).answers();
-        let answer = tokio::time::timeout(2 * LIMIT, probe.status(LIMIT)).await;
-        match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * LIMIT))) {
+        let limit = LIMIT + self.nodes.travel_time();
+        let answer = tokio::time::timeout(2 * limit, probe.status(limit)).await;
+        match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * limit))) {
             Ok(status) => {
                 let found =
                     probe.raft_state().and_then(|state| lock(&self.view.safety).add(state, asked));

@@ -7,7 +7,7 @@ pub(crate) use ranges::check_range;
 use super::Request;
 use super::hosts::Machines;
 use super::programs::Programs;
-use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
+use super::rounds::USUAL_RATE;
 use super::schedule_file::WrittenSchedule;
 use super::subject::find_system;
 use super::workload::{find_consistency, find_operations, find_workload};
@@ -26,7 +26,8 @@ use workloads::Workload;
 
 /// The number of nodes, unless the seed chooses it.
 const USUAL_NODES: u16 = 5;
-const DEADLINE: Duration = Duration::from_secs(2);
+/// The deadline of an operation, in multiples of the default of `--attempt`.
+const DEADLINE_ATTEMPTS: u32 = 4;
 /// The minimum heartbeat interval and election timeout. Scheduling delays would dominate shorter ones.
 const SHORTEST_TIMING: Duration = Duration::from_millis(5);
 const SEGMENT_BYTES: u64 = 4 << 20;
@@ -68,15 +69,14 @@ impl Plan {
         let name = Programs::workload_name(request).unwrap_or(profile.clients.default_workload);
         let workload = subject.workload.map_or_else(|| find_workload(name, system), Ok)?;
         let nodes = find_nodes(request, system, seed);
-        ranges::check_ranges(request, system, nodes)?;
-        system.check(Setting::Nodes(nodes))?;
-        system.check(Setting::Clients { clients: request.clients, nodes })?;
+        check_sizes(request, system, nodes)?;
         let machines = Machines::of(request, system, nodes)?;
         let (Installation { version, warning }, shared_network) = machines.check(system)?;
-        let timing = find_timing(request, system)?;
+        let timing = find_timing(request, system, &machines)?;
+        let attempt = request.attempt.unwrap_or(machines.attempt());
         let bug =
             request.bug.as_deref().map(|name| find_bug(name, system, workload)).transpose()?;
-        let round_timing = rounds::timing(request, system, nodes, timing);
+        let round_timing = rounds::timing(request, system, nodes, &machines, timing);
         let (timing, in_rounds) = (round_timing.unwrap_or(timing), round_timing.is_some());
         let needed = bug.as_ref().and_then(|bug| bug.lease_drift_ppm);
         let lease_drift_ppm = find_lease_drift(request, system)?.or(needed);
@@ -107,8 +107,8 @@ impl Plan {
             keys: request.keys,
             retire_operations: RETIRE_OPERATIONS,
             retire_unknown: RETIRE_UNKNOWN,
-            deadline: DEADLINE.max(request.attempt.unwrap_or(USUAL_ATTEMPT)),
-            attempt: request.attempt.unwrap_or(USUAL_ATTEMPT),
+            deadline: attempt.max(machines.attempt() * DEADLINE_ATTEMPTS),
+            attempt,
             heartbeat: timing.heartbeat,
             election: timing.election,
             segment_bytes: SEGMENT_BYTES,
@@ -133,7 +133,7 @@ impl Plan {
             subject,
         };
         plan.add_faults(request, system, in_rounds).and_then(|()| plan.admit_programs())?;
-        Ok(plan)
+        machines.admit_timeouts(&plan, system).map(|()| plan)
     }
 
     /// Loads or draws the schedule, and adapts the settings of the nodes to it.
@@ -243,7 +243,9 @@ impl Plan {
     pub fn check(&mut self) -> Result<(), Failure> {
         let system = self.system()?;
         system.check(Setting::Nodes(self.nodes))?;
-        let (installation, shared_network) = self.machines()?.check(system)?;
+        let machines = self.machines()?;
+        let (installation, shared_network) = machines.check(system)?;
+        machines.admit_timeouts(self, system)?;
         Installation { version: self.version, warning: self.warning } = installation;
         self.renew_containers(system);
         self.shared_network = shared_network;
@@ -331,16 +333,26 @@ fn check_entry(entry: &faults::Entry, work: Duration) -> Result<(), String> {
     Ok(())
 }
 
-fn find_timing(request: &Request, system: &dyn System) -> Result<Timing, Failure> {
-    let usual = system.profile().nodes.timing;
+fn check_sizes(request: &Request, system: &dyn System, nodes: u16) -> Result<(), Failure> {
+    ranges::check_ranges(request, system, nodes)?;
+    system.check(Setting::Nodes(nodes))?;
+    system.check(Setting::Clients { clients: request.clients, nodes })
+}
+
+fn find_timing(
+    request: &Request,
+    system: &dyn System,
+    machines: &Machines,
+) -> Result<Timing, Failure> {
+    let nodes = &system.profile().nodes;
+    let follows_hosts = nodes.takes_settings && request.election.is_none();
+    let usual = if follows_hosts { machines.timing(nodes.timing) } else { nodes.timing };
     let given = [
         ("--heartbeat", request.heartbeat.is_some()),
         ("--election", request.election.is_some()),
         ("--snapshot-every", request.snapshot_every.is_some()),
     ];
-    if let Some((flag, _)) =
-        given.iter().find(|(_, given)| *given && !system.profile().nodes.takes_settings)
-    {
+    if let Some((flag, _)) = given.iter().find(|(_, given)| *given && !nodes.takes_settings) {
         let message = format!("`{flag}`: system `{}` does not take it", system.name());
         return Err(Failure::usage(message).hint("set it in the command that starts its nodes"));
     }

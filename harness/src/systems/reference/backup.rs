@@ -70,7 +70,7 @@ pub(super) fn try_backup(
 async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, BackupError> {
     let first = match trial.first {
         Some(first) => Some(first),
-        None => lagging_node(&trial.nodes).await,
+        None => lagging_node(trial).await,
     };
     let mut source = Source::new(trial.nodes.clone());
     source.nodes.sort_by_key(|node| Some(*node) != first);
@@ -103,14 +103,14 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
 }
 
 /// Returns the node that has applied least, of those that answer.
-async fn lagging_node(nodes: &[SocketAddr]) -> Option<SocketAddr> {
-    let answers = ask_revisions(nodes, Consistency::Stale).join_all().await;
+async fn lagging_node(trial: &BackupTrial<'_>) -> Option<SocketAddr> {
+    let answers = ask_revisions(trial, Consistency::Stale).join_all().await;
     answers.into_iter().flatten().min().map(|(_, node)| node)
 }
 
 async fn read_revision(trial: &BackupTrial<'_>) -> Option<ReadRevision> {
     let from = (trial.now)();
-    let mut answers = ask_revisions(&trial.nodes, Consistency::Linearizable);
+    let mut answers = ask_revisions(trial, Consistency::Linearizable);
     while let Some(answer) = answers.join_next().await {
         if let Ok(Some((revision, _))) = answer {
             return Some((from, (trial.now)(), revision));
@@ -121,15 +121,16 @@ async fn read_revision(trial: &BackupTrial<'_>) -> Option<ReadRevision> {
 
 /// Asks all nodes at once for the revision at which they read.
 fn ask_revisions(
-    nodes: &[SocketAddr],
+    trial: &BackupTrial<'_>,
     consistency: Consistency,
 ) -> JoinSet<Option<(u64, SocketAddr)>> {
+    let limit = REVISION_LIMIT + trial.travel_time;
     let ask = |&node: &SocketAddr| async move {
         let range =
             proto::Range { limit: 1, consistency: consistency.into(), ..Default::default() };
-        Some((read_range(node, range, REVISION_LIMIT).await?.applied, node))
+        Some((read_range(node, range, limit).await?.applied, node))
     };
-    nodes.iter().map(ask).collect()
+    trial.nodes.iter().map(ask).collect()
 }
 
 async fn read_range(node: SocketAddr, range: proto::Range, limit: Duration) -> Option<RangeResult> {

@@ -5,6 +5,7 @@ use crate::deployment::hosts::protocol::{HostFacts, SystemCopy};
 use crate::systems::{self, Installation, Selection, Side, System};
 use crate::values::exit::Failure;
 use faults::{Capability, Fault};
+use std::time::Duration;
 
 /// Returns the system and the facts of this host.
 ///
@@ -31,7 +32,8 @@ pub(super) fn survey(
     let obstacle =
         |fault: &&dyn Fault| Some((fault.name().to_owned(), check(*fault, system).err()?));
     let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
-    Ok((system, HostFacts { version, warning, obstacles, cache: cache.root.clone() }))
+    let (cache, round_trip) = (cache.root.clone(), Duration::ZERO);
+    Ok((system, HostFacts { version, warning, obstacles, cache, round_trip }))
 }
 
 fn check(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {

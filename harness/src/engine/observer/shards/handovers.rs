@@ -32,7 +32,14 @@ impl ShardObserver {
                 return Ok(group);
             }
             let answer = match self.map_leader().and_then(|node| self.deployment.address(node)) {
-                Some(address) => (self.calls.hand_over)(address, request.clone(), CALL_LIMIT).await,
+                Some(address) => {
+                    (self.calls.hand_over)(
+                        address,
+                        request.clone(),
+                        CALL_LIMIT + self.deployment.travel_time(),
+                    )
+                    .await
+                }
                 None => Err(HandoverError::Busy("no node leads".to_owned())),
             };
             match answer {

@@ -155,8 +155,8 @@ impl ShardObserver {
         if let Some(address) = self.deployment.address(node) {
             let open = connection.take().filter(|(known, _)| *known == address);
             let reader = open.map_or_else(|| (self.calls.reader)(address), |(_, reader)| reader);
-            answer =
-                reader(with_digests, if with_digests { DIGEST_LIMIT } else { LIMIT }).await.ok();
+            let limit = if with_digests { DIGEST_LIMIT } else { LIMIT };
+            answer = reader(with_digests, limit + self.deployment.travel_time()).await.ok();
             // A connection that fell silent may stay silent after the node has recovered.
             *connection = answer.is_some().then_some((address, reader));
         }

@@ -38,7 +38,7 @@ use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperat
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// The maximum backoff between attempts.
 const LONGEST_PAUSE: Duration = Duration::from_millis(160);
-/// How long to wait for a member to name the leader.
+/// How long to wait for a member to name the leader, unless a fifth of an attempt is longer.
 const LOCATE_LIMIT: Duration = Duration::from_millis(100);
 /// How long to avoid a member after an attempt on it times out, even if it is named as the leader.
 const TIMEOUT_COOLDOWN: Duration = Duration::from_secs(1);
@@ -144,7 +144,7 @@ impl EtcdClient {
             (left >= SHORTEST_ATTEMPT).then_some(left)
         };
         while let Some(before) = left() {
-            self.locate(before.min(LOCATE_LIMIT)).await;
+            self.locate(before.min(LOCATE_LIMIT.max(self.attempt / 5))).await;
             let Some(now) = left() else { break };
             let error = match self.attempt(&mut send, now.min(self.attempt)).await {
                 Ok(answer) => return Ok(answer),
