@@ -22,6 +22,9 @@ const ELECTION: RoundTrips = RoundTrips { usual: 10, least: 5 };
 /// An attempt may be forwarded to a leader, which needs one or more rounds of consensus.
 const ATTEMPT: RoundTrips = RoundTrips { usual: 25, least: 8 };
 
+/// The longest round trip to a host. Keep-alives and the detection of stalls give an answer 500 ms.
+const FARTHEST: Duration = Duration::from_millis(400);
+
 /// The hosts of a run, each with its facts. There are none if the nodes run on this machine.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Machines {
@@ -59,7 +62,20 @@ impl Machines {
         })?;
         system.check_side(Side::Clients)?;
         let hosts = setup.hosts.iter().cloned().zip(hosts::survey(setup)?).collect();
-        Ok(Self { hosts, unused: Vec::new() })
+        let machines = Self { hosts, unused: Vec::new() };
+        machines.admit_distance().map(|()| machines)
+    }
+
+    fn admit_distance(&self) -> Result<(), Failure> {
+        match self.farthest() {
+            Some((host, round_trip)) if round_trip > FARTHEST => Err(Failure::usage(format!(
+                "the round trip to the host {host} takes {}, and the limit is {}",
+                millis(round_trip),
+                text(FARTHEST)
+            ))
+            .hint("start the harness on a machine that is nearer to the hosts")),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn names(&self) -> Vec<String> {
@@ -204,4 +220,22 @@ impl Plan {
 
 fn millis(duration: Duration) -> String {
     format!("{:.1} ms", duration.as_secs_f64() * 1e3)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_that_is_too_far_away_is_refused_by_name() {
+        let admit = |millis| {
+            let facts = |round_trip| HostFacts { round_trip, ..HostFacts::default() };
+            let hosts = [("far", Duration::from_millis(millis)), ("near", Duration::ZERO)];
+            let hosts = hosts.map(|(name, round_trip)| (name.to_owned(), facts(round_trip)));
+            Machines { hosts: hosts.into(), unused: Vec::new() }.admit_distance()
+        };
+        assert!(admit(400).is_ok());
+        let refusal = admit(401).unwrap_err().to_string();
+        assert!(refusal.contains("to the host far takes 401.0 ms"), "{refusal}");
+    }
 }

@@ -185,6 +185,8 @@ fn timeouts_grow_with_the_distance_of_a_host() {
     let time = |name: &str| harness::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
     assert!(time("election") >= Duration::from_millis(600), "{plan}");
     assert!(time("attempt") >= Duration::from_millis(1_500), "{plan}");
+    let growth = time("deadline") - Duration::from_secs(2);
+    assert_eq!(time("recovery_limit"), 100 * time("election") + growth, "{plan}");
     await_clean_hosts(&place);
 }
 

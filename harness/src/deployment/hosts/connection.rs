@@ -220,7 +220,8 @@ impl Connection {
         let answer =
             self.begin(Request::Time).wait_unless::<(u64, i64)>(&|| Instant::now() >= deadline);
         let answered = machine_time();
-        self.note_delay(lock(&self.answered).elapsed().saturating_sub(CLOCK_INTERVAL));
+        let usual = CLOCK_INTERVAL + lock(&self.clock).round_trip();
+        self.note_delay(lock(&self.answered).elapsed().saturating_sub(usual));
         let Some(Ok((host, wall))) = answer else { return };
         *lock(&self.answered) = Instant::now();
         let wall_ahead = wall - own_wall - ((answered - asked) / 2).cast_signed();

@@ -180,7 +180,7 @@ pub(super) enum Place {
 }
 
 /// What a host offers to the nodes of a system.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
     /// The version of the system on the host.
     pub(crate) version: Option<String>,

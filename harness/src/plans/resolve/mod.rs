@@ -7,7 +7,7 @@ pub(crate) use ranges::check_range;
 use super::Request;
 use super::hosts::Machines;
 use super::programs::Programs;
-use super::rounds::USUAL_RATE;
+use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
 use super::schedule_file::WrittenSchedule;
 use super::subject::find_system;
 use super::workload::{find_consistency, find_operations, find_workload};
@@ -118,7 +118,7 @@ impl Plan {
             pre_vote: find_pre_vote(request, system)?,
             slow_node: request.slow_node,
             bug: bug.map(|bug| bug.name.to_owned()),
-            recovery_limit: profile.faults.recovery.limit(timing.election),
+            recovery_limit: find_recovery_limit(system, timing, &machines),
             recovery_unclaimed: !profile.faults.recovery.is_claimed,
             fault_budget: claimed_budget(system, nodes, lease_drift_ppm),
             faults: classes,
@@ -337,6 +337,12 @@ fn check_sizes(request: &Request, system: &dyn System, nodes: u16) -> Result<(),
     ranges::check_ranges(request, system, nodes)?;
     system.check(Setting::Nodes(nodes))?;
     system.check(Setting::Clients { clients: request.clients, nodes })
+}
+
+/// An operation that hangs after the last heal may take its whole deadline, so the limit grows as the deadline does.
+fn find_recovery_limit(system: &dyn System, timing: Timing, machines: &Machines) -> Duration {
+    let growth = (machines.attempt() - USUAL_ATTEMPT) * DEADLINE_ATTEMPTS;
+    system.profile().faults.recovery.limit(timing.election) + growth
 }
 
 fn find_timing(
