@@ -23,7 +23,7 @@ const PERIOD: Duration = Duration::from_millis(5);
 /// interval.
 const STARVED_P99: Duration = Duration::from_millis(50);
 
-/// The p99 of a shorter sample is ignored, because it is just the longest delay. The number of wake-ups cannot decide
+/// The p99 of a shorter sample is ignored, because it rests on too few delays. The number of wake-ups cannot decide
 /// that: the busier the machine is, the fewer there are.
 const MIN_LENGTH: Duration = Duration::from_millis(500);
 
@@ -151,7 +151,10 @@ impl StallMonitor {
         let lateness = std::mem::take(
             &mut *self.shared.lateness.lock().unwrap_or_else(PoisonError::into_inner),
         );
-        let (p50, p99, max) = (lateness.quantile(0.5), lateness.quantile(0.99), lateness.max());
+        // With fewer than 100 wake-ups, the p99 would be the longest delay, and one stall would look like lasting load.
+        let all_but_one = 1.0 - 1.5 / lateness.count().max(2) as f64;
+        let p99 = lateness.quantile(all_but_one.min(0.99));
+        let (p50, max) = (lateness.quantile(0.5), lateness.max());
         let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
         let processors = CpuTicks::read();
         let used = self.last.zip(processors).map(|(from, to)| to.since(from));
@@ -243,14 +246,24 @@ mod tests {
         assert_eq!(CpuTicks::parse("cpu 1 2"), None);
     }
 
-    #[test]
-    fn a_machine_that_wakes_up_rarely_is_starved() {
+    fn sample_of(delays_ms: &[u64]) -> Stalls {
         // Without the thread, whose punctual wake-ups would count too.
         let shared = Arc::new(Shared { stop: AtomicBool::new(true), lateness: Mutex::default() });
         let sampled = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
         let mut monitor = StallMonitor { shared, thread: None, last: None, sampled };
-        (0..10).for_each(|_| monitor.shared.record(Duration::from_millis(195)));
-        assert!(monitor.sample().starved);
+        delays_ms.iter().for_each(|delay| monitor.shared.record(Duration::from_millis(*delay)));
+        monitor.sample()
+    }
+
+    #[test]
+    fn a_machine_that_wakes_up_rarely_is_starved() {
+        assert!(sample_of(&[195; 10]).starved);
+    }
+
+    #[test]
+    fn one_stall_among_few_wake_ups_is_no_lasting_load() {
+        let seen = sample_of(&[[0; 80].as_slice(), &[600]].concat());
+        assert!(seen.stall_p99_ms < 1.0 && seen.stall_max_ms == 600.0, "{seen:?}");
     }
 
     #[test]

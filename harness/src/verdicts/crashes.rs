@@ -54,7 +54,7 @@ pub fn crashes(facts: &Facts<'_>) -> Check {
         let rest = if more == 0 { String::new() } else { format!(", and {more} more") };
         (Verdict::Invalid, format!("{first}{rest}"))
     } else if let Some(first) = starved.first() {
-        (Verdict::Unknown, format!("{first}; but the harness itself was starved"))
+        (Verdict::Unknown, format!("{first}; but a machine of the run was starved"))
     } else if ready == 0 {
         (Verdict::Unknown, "nothing was recorded of the nodes".to_owned())
     } else if !permitted.is_empty() {

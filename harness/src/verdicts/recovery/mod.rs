@@ -145,7 +145,7 @@ fn missed_limit(facts: &Facts<'_>, waits: &[Wait], message: String) -> (Verdict,
     if !waits.is_empty()
         && waits.iter().all(|wait| starvation::explains(facts, *wait, facts.recovery_limit))
     {
-        (Verdict::Unknown, format!("{message}; but the harness itself was starved"))
+        (Verdict::Unknown, format!("{message}; but a machine of the run was starved"))
     } else if !facts.recovery_claimed {
         (Verdict::Unknown, format!("{message}; but the system claims no limit"))
     } else {
