@@ -103,3 +103,11 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
     assert!(steps[0].contains(", with 4 shards, "), "{steps:?}");
     assert!(steps[3].ends_with("and the leader of the shard map for 50ms."), "{steps:?}");
 }
+
+#[test]
+fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
+    let mut plan = RunCommand::default().with("faults", "none").resolve().unwrap();
+    assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), None);
+    plan.hosts = vec!["a".to_owned()];
+    assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), Some("300ms"));
+}
