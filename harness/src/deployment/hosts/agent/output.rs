@@ -16,7 +16,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How much of one file is sent at a time, so that a flood of output does not hold up the other logs.
 const TURN_BYTES: u64 = 1 << 20;
-/// For how long the backlog of a log may hold up the news of an exit.
+/// For how long the backlog of a log may hold up the news of an exit. The supervisor's replies wait behind that news,
+/// so nodes that end together share this time.
 const BACKLOG_LIMIT: Duration = Duration::from_secs(2);
 
 /// The way to the harness. A sender waits while the harness does not read, so nothing piles up here.
@@ -39,6 +40,8 @@ impl Outbox {
 pub(super) struct Tails {
     files: BTreeMap<(NodeId, OutputFile), (PathBuf, Mutex<u64>)>,
     outbox: Arc<Outbox>,
+    /// When an exit last began to wait for a backlog.
+    backlog_since: Mutex<Option<Instant>>,
 }
 
 impl Tails {
@@ -48,7 +51,7 @@ impl Tails {
         outbox: Arc<Outbox>,
     ) -> io::Result<Arc<Self>> {
         let files = files.map(|(key, path)| (key, (path, Mutex::new(0)))).collect();
-        let tails = Arc::new(Self { files, outbox });
+        let tails = Arc::new(Self { files, outbox, backlog_since: Mutex::default() });
         let followed = Arc::clone(&tails);
         std::thread::Builder::new().name("tails".to_owned()).spawn(move || {
             while followed.send(None).is_ok() {
@@ -60,8 +63,13 @@ impl Tails {
 
     /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
     pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
-        let deadline = Instant::now() + BACKLOG_LIMIT;
-        while self.send(Some(node))? && Instant::now() < deadline {}
+        if !self.send(Some(node))? {
+            return Ok(());
+        }
+        let mut shared = lock(&self.backlog_since);
+        shared.take_if(|since| since.elapsed() > 3 * BACKLOG_LIMIT);
+        let since = shared.get_or_insert_with(Instant::now);
+        while since.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
         Ok(())
     }
 
@@ -98,14 +106,29 @@ impl Tails {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_last_line_of_a_long_log_is_sent_before_the_exit() {
+    /// Returns whether the end of a long log is sent, if an earlier exit began to wait so long ago.
+    fn sends_the_reason(earlier: Option<Duration>) -> bool {
         let folder = tempfile::tempdir().unwrap();
         let [log, sent] = ["log", "sent"].map(|name| folder.path().join(name));
         fs::write(&log, "\n".repeat(TURN_BYTES as usize) + "the reason").unwrap();
         let pipe = Pipe { end: File::create(&sent).unwrap().into(), limit: BACKLOG_LIMIT };
-        let files = BTreeMap::from([((NodeId(1), OutputFile::Log), (log, Mutex::new(0)))]);
-        Tails { files, outbox: Arc::new(Outbox::new(pipe)) }.send_last_lines(NodeId(1)).unwrap();
-        assert!(fs::read(sent).unwrap().ends_with(b"the reason"));
+        let tails = Tails {
+            files: BTreeMap::from([((NodeId(1), OutputFile::Log), (log, Mutex::new(0)))]),
+            outbox: Arc::new(Outbox::new(pipe)),
+            backlog_since: Mutex::new(earlier.and_then(|age| Instant::now().checked_sub(age))),
+        };
+        tails.send_last_lines(NodeId(1)).unwrap();
+        fs::read(sent).unwrap().ends_with(b"the reason")
+    }
+
+    #[test]
+    fn the_last_line_of_a_long_log_is_sent_before_the_exit() {
+        assert!(sends_the_reason(None));
+        assert!(sends_the_reason(Some(4 * BACKLOG_LIMIT)));
+    }
+
+    #[test]
+    fn nodes_that_end_together_share_the_wait_for_their_logs() {
+        assert!(!sends_the_reason(Some(BACKLOG_LIMIT)));
     }
 }
