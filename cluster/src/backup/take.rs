@@ -180,6 +180,10 @@ impl<P: FnMut(Progress)> Transfer<'_, P> {
         for &node in self.source.nodes.iter().cycle() {
             let mut has_served = false;
             let Some(problem) = self.receive(node, &mut has_served).await? else { break };
+            // The request names no place to resume at, so the cluster takes no backups at all.
+            if problem.is_final && !has_served && !self.writer.lock().contents.has_state {
+                return Err(BackupError::Refused(problem.reason));
+            }
             (self.progress)(Progress::Waiting { reason: format!("{node}: {}", problem.reason) });
             if has_served {
                 served = Instant::now();

@@ -8,7 +8,7 @@ use crate::commands::cli::RunArgs;
 use crate::engine::{self, RunResult, Signals};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::style::Style;
-use crate::output::terminal::{self, Terminal, summary};
+use crate::output::terminal::{self, Terminal, status, summary};
 use crate::plans::Plan;
 use crate::records::RunFolder;
 use crate::records::event::{Event, Sink};
@@ -266,9 +266,12 @@ fn show_failed(args: &RunArgs, document: &VerdictDocument) {
 }
 
 fn announce(plan: &Plan, screen: &dyn Sink) {
+    let layers = [(plan.shards, "shard"), (plan.relays, "relay")].into_iter();
+    let layers = layers
+        .filter_map(|(number, noun)| Some(format!(" · {}", status::count(number?.into(), noun))));
     let planned = Event::Planned {
         workload: plan.workload.clone(),
-        system: plan.system_name(),
+        system: plan.system_name() + &layers.collect::<String>(),
         nodes: plan.nodes,
         clients: plan.clients.total(),
         seed: plan.seed.to_string(),

@@ -19,6 +19,11 @@ fn an_operator_splits_a_shard_and_adds_a_node() {
     assert_eq!(run("shards").code, 0, "it waits for the first leaders");
     let watch = run("watch");
     assert!(watch.code == 254 && watch.stderr.contains("has no watches"), "{watch:?}");
+    let backup = run("backup copy.bak");
+    assert!(backup.code == 254 && backup.stderr.contains("has no backups"), "{backup:?}");
+    assert!(!place.directory.path().join("copy.bak").exists());
+    let snapshot = run("snapshot");
+    assert!(snapshot.stderr.contains("only the ordinary group"), "{snapshot:?}");
     assert_eq!(run("txn put apple 1 put zebra 2").code, 0);
     assert_eq!(
         run("shards split t").stdout,
@@ -56,6 +61,7 @@ fn a_run_with_shards_is_recorded_judged_again_and_reported() {
     let left = place.harness(&format!("run {words} --election 1s"));
     // A starved machine may leave the verdict unknown.
     assert!(matches!(left.code, 0 | 2), "{left:?}");
+    assert!(left.stderr.contains("append on reference · 2 shards · 3 nodes"), "{left:?}");
     assert!(place.read("results/latest/report.html").contains("keys na..</td>"));
     let replica = |node: &str| {
         let replica = json!({"group": 1, "leads": true, "term": 999, "leader": node, "applied": 0,

@@ -5,7 +5,9 @@
 use super::endpoints::Endpoints;
 use super::printer::Printer;
 use crate::output::terminal::progress::{Progress, busy};
+use crate::output::terminal::to_stderr;
 use crate::systems::reference::members::{self, CallError};
+use crate::systems::reference::shards::calls;
 use crate::values::exit::{Exit, Failure};
 use serde_json::json;
 use std::net::SocketAddr;
@@ -47,6 +49,11 @@ pub(super) async fn execute(
         let exit = if is_unknown { Exit::Unknown } else { Exit::Error };
         let hint = "the command can be repeated; `--nodes` chooses the nodes";
         return Err(Failure { exit, ..failure }.details(lines).hint(hint));
+    }
+    if let Some(address) = endpoints.addresses.first()
+        && let Ok(Some(_)) = calls::list(*address, endpoints.attempt()).await
+    {
+        to_stderr("this covers only the ordinary group; the shards write their own checkpoints\n");
     }
     printer.print(&(lines.join("\n") + "\n"), &json!({ "nodes": nodes })).map(|()| Exit::Valid)
 }

@@ -53,7 +53,7 @@ table! {
         "the key or value is over the node's limit, which no retry changes";
     /// The request is malformed (DEFINITELY_NOT_APPLIED).
     MALFORMED = "malformed", Definite, Stop,
-        "the node could not make sense of the attempt, which no retry changes";
+        "the node does not accept such a request, which no retry changes";
     /// Another leader's entry was committed in place of the request (DEFINITELY_NOT_APPLIED).
     SUPERSEDED = "superseded", Definite, Retry,
         "another leader's entry was committed in its place, so it will never be applied";
