@@ -133,7 +133,7 @@ impl Ssh {
         let errors = self.errors(END_LIMIT);
         let says = |text: &str| errors.iter().any(|line| line.contains(text));
         let hint = if says("Could not resolve hostname") {
-            "check the spelling, or give the name an address in ~/.ssh/config".to_owned()
+            "check the spelling of the host or of the file of hosts, or give the host an address in ~/.ssh/config".to_owned()
         } else if says("Host key verification failed") {
             format!("run `ssh {host}` once, and check the key that the host shows")
         } else if says("Permission denied") {

@@ -37,7 +37,8 @@ impl Access<'_> {
             (Some(Value::Null), ..) => format!("delete by {process}"),
             (Some(value), ..) => format!("write of {} by {process}", shown(value)),
             (_, Some(element), _) => format!("append of {} by {process}", shown(element)),
-            (.., found) => format!("read of {} by {process}", shown(found.unwrap_or(&Value::Null))),
+            (.., None | Some(Value::Null)) => format!("read by {process} that found no value"),
+            (.., Some(found)) => format!("read of {} by {process}", shown(found)),
         }
     }
 
