@@ -7,6 +7,7 @@ use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Returns the time since the start of the run, on the recorder's clock.
 pub type Clock = Arc<dyn Fn() -> Nanos + Send + Sync>;
@@ -42,6 +43,8 @@ pub struct Settings {
     pub(crate) hosts: Option<HostSetup>,
     /// Whether hosts put the data of their nodes on simulated disks. On this machine, the supervisor decides that.
     pub(crate) has_disks: bool,
+    /// The plan's time for a recovery. With distant hosts, it is longer than the one that a system file claims.
+    pub(crate) recovery_limit: Duration,
 }
 
 /// The paths of a node's files.

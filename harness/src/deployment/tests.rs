@@ -177,6 +177,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         capture: None,
         hosts: None,
         has_disks: false,
+        recovery_limit: Duration::ZERO,
     };
     let launcher = FakeLauncher { machine: Arc::clone(machine), logs };
     Deployment::launch(settings, Arc::new(|| Nanos(0)), &drop, |settings, running| {

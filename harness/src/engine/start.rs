@@ -312,6 +312,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
         capture: None,
         hosts: plan.host_setup(),
         has_disks: plan.has_disk_faults(),
+        recovery_limit: plan.recovery_limit,
     })
 }
 

@@ -41,6 +41,7 @@ impl From<Settings> for crate::deployment::Settings {
             capture: None,
             hosts: None,
             has_disks: false,
+            recovery_limit: std::time::Duration::ZERO,
         }
     }
 }

@@ -146,6 +146,17 @@ fn a_restart_that_never_ends_breaks_only_a_limit_that_is_claimed() {
     let crashes = check(&place, "crashes");
     let message = crashes["message"].as_str().unwrap();
     assert!(message.starts_with("n2 did not become ready after a restart"), "{}", left.stdout);
+
+    // With distant hosts, the plan has a longer limit than the file.
+    let file = "results/latest/plan.json";
+    let mut plan: Value = serde_json::from_str(&place.read(file)).unwrap();
+    plan["recovery_limit"] = "4s".into();
+    place.file(file, plan.to_string());
+    place.harness("run --replay results/latest");
+    let crashes = check(&place, "crashes");
+    let at = crashes["message"].as_str().unwrap().split(' ').find_map(|word| word.parse().ok());
+    assert!(at >= Some(4.0), "{crashes}");
+
     let Some((place, left)) = run(&format!("{stuck}start_limit = '4s'"), words) else { return };
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     assert_eq!(check(&place, "crashes")["verdict"], "valid");

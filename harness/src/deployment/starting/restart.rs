@@ -42,7 +42,8 @@ struct FaultEvent {
 impl Deployment {
     /// Returns how long a restart may take, if that can be longer than the nemesis expects.
     pub(crate) fn restart_limit(&self) -> Duration {
-        self.under_test().lifecycle().map_or(Duration::ZERO, restart_limit)
+        let lifecycle = self.under_test().lifecycle();
+        lifecycle.map_or(Duration::ZERO, |lifecycle| self.inner.restart_limit(lifecycle))
     }
 
     /// Notes that a fault of this class begins or ends.
@@ -60,11 +61,13 @@ impl Deployment {
     }
 }
 
-fn restart_limit(lifecycle: &Lifecycle) -> Duration {
-    lifecycle.claimed_restart_limit().unwrap_or(lifecycle.start_limit())
-}
-
 impl Inner {
+    /// The verdict judges a late restart by the plan's limit, so a node must get at least that time.
+    fn restart_limit(&self, lifecycle: &Lifecycle) -> Duration {
+        let claimed = lifecycle.claimed_restart_limit();
+        claimed.map_or(lifecycle.start_limit(), |limit| limit.max(self.settings.recovery_limit))
+    }
+
     /// Starts a node unless it is running, and waits until it is ready.
     pub(in crate::deployment) fn restart(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
         let system = self.settings.system;
@@ -87,7 +90,7 @@ impl Inner {
         running: Option<NodeProcess>,
         lifecycle: &Lifecycle,
     ) -> Result<NodeProcess, DeployError> {
-        let limit = restart_limit(lifecycle);
+        let limit = self.restart_limit(lifecycle);
         let last_exit = lock(&self.process_log).last_cause(node);
         let process = match running {
             Some(process) if lock(&self.process_log).addresses(node).is_some() => {
