@@ -22,7 +22,7 @@ const ELECTION: RoundTrips = RoundTrips { usual: 10, least: 5 };
 /// An attempt may be forwarded to a leader, which needs one or more rounds of consensus.
 const ATTEMPT: RoundTrips = RoundTrips { usual: 25, least: 8 };
 
-/// The longest round trip to a host. Keep-alives and the detection of stalls give an answer 500 ms.
+/// The longest round trip to a host. A keep-alive waits 500 ms for its answer.
 const FARTHEST: Duration = Duration::from_millis(400);
 
 /// The hosts of a run, each with its facts. There are none if the nodes run on this machine.

@@ -63,6 +63,11 @@ impl Stalls {
         Self { stall_max_ms: millis(silence), starved: silence >= STARVED_HOST, ..Self::default() }
     }
 
+    /// Takes an agent's sample. One stall of a host starves the run as soon as a silence of that length does.
+    pub(crate) fn from_host(sample: Self) -> Self {
+        Self { starved: sample.starved || sample.stall_max_ms >= millis(STARVED_HOST), ..sample }
+    }
+
     /// Returns the worse of the two for each figure.
     pub(crate) fn worst(self, other: Self) -> Self {
         let both = |a: Option<f64>, b| a.into_iter().chain(b);
@@ -152,6 +157,7 @@ impl StallMonitor {
             &mut *self.shared.lateness.lock().unwrap_or_else(PoisonError::into_inner),
         );
         // With fewer than 100 wake-ups, the p99 would be the longest delay, and one stall would look like lasting load.
+        // That matters for the short samples of an agent. With the task as a second probe, a stall is recorded twice.
         let all_but_one = 1.0 - 1.5 / lateness.count().max(2) as f64;
         let p99 = lateness.quantile(all_but_one.min(0.99));
         let (p50, max) = (lateness.quantile(0.5), lateness.max());
@@ -264,6 +270,14 @@ mod tests {
     fn one_stall_among_few_wake_ups_is_no_lasting_load() {
         let seen = sample_of(&[[0; 80].as_slice(), &[600]].concat());
         assert!(seen.stall_p99_ms < 1.0 && seen.stall_max_ms == 600.0, "{seen:?}");
+    }
+
+    #[test]
+    fn one_long_stall_of_a_host_starves_the_run() {
+        let of_host =
+            |stall_max_ms| Stalls::from_host(Stalls { stall_max_ms, ..Stalls::default() });
+        assert_eq!([of_host(499.0).starved, of_host(500.0).starved], [false, true]);
+        assert!(Stalls::from_host(sample_of(&[195; 10])).starved);
     }
 
     #[test]

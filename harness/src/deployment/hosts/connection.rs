@@ -202,7 +202,7 @@ impl Connection {
                 Ok(())
             }
             (FromAgent::Heartbeat(stalls), _) => {
-                self.note_stalls(stalls);
+                self.note_stalls(Stalls::from_host(stalls));
                 Ok(())
             }
             (other, bytes) => self.listener.get().map_or(Ok(()), |one| one.take(other, &bytes)),
