@@ -17,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// How much of one file is sent at a time, so that a flood of output does not hold up the other logs.
 const TURN_BYTES: u64 = 1 << 20;
 /// For how long the backlog of a log may hold up the news of an exit. The supervisor's replies wait behind that news,
-/// so nodes that end together share this time.
+/// so nodes that end together share this time. It comes back at half the speed of the clock.
 const BACKLOG_LIMIT: Duration = Duration::from_secs(2);
 
 /// The way to the harness. A sender waits while the harness does not read, so nothing piles up here.
@@ -40,8 +40,8 @@ impl Outbox {
 pub(super) struct Tails {
     files: BTreeMap<(NodeId, OutputFile), (PathBuf, Mutex<u64>)>,
     outbox: Arc<Outbox>,
-    /// When an exit last began to wait for a backlog.
-    backlog_since: Mutex<Option<Instant>>,
+    /// How much of [`BACKLOG_LIMIT`] was used, and when.
+    waited: Mutex<(Duration, Instant)>,
 }
 
 impl Tails {
@@ -51,7 +51,8 @@ impl Tails {
         outbox: Arc<Outbox>,
     ) -> io::Result<Arc<Self>> {
         let files = files.map(|(key, path)| (key, (path, Mutex::new(0)))).collect();
-        let tails = Arc::new(Self { files, outbox, backlog_since: Mutex::default() });
+        let waited = Mutex::new((Duration::ZERO, Instant::now()));
+        let tails = Arc::new(Self { files, outbox, waited });
         let followed = Arc::clone(&tails);
         std::thread::Builder::new().name("tails".to_owned()).spawn(move || {
             while followed.send(None).is_ok() {
@@ -63,13 +64,10 @@ impl Tails {
 
     /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
     pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
-        if !self.send(Some(node))? {
-            return Ok(());
-        }
-        let mut shared = lock(&self.backlog_since);
-        shared.take_if(|since| since.elapsed() > 3 * BACKLOG_LIMIT);
-        let since = shared.get_or_insert_with(Instant::now);
-        while since.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
+        let mut waited = lock(&self.waited);
+        let (used, began) = (waited.0.saturating_sub(waited.1.elapsed() / 2), Instant::now());
+        while used + began.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
+        *waited = (used + began.elapsed(), Instant::now());
         Ok(())
     }
 
@@ -106,8 +104,8 @@ impl Tails {
 mod tests {
     use super::*;
 
-    /// Returns whether the end of a long log is sent, if an earlier exit began to wait so long ago.
-    fn sends_the_reason(earlier: Option<Duration>) -> bool {
+    /// Returns what an exit sends of a long log, if earlier exits have waited for `used`, and did so `age` ago.
+    fn sent_at_exit(used: Duration, age: Duration) -> Vec<u8> {
         let folder = tempfile::tempdir().unwrap();
         let [log, sent] = ["log", "sent"].map(|name| folder.path().join(name));
         fs::write(&log, "\n".repeat(TURN_BYTES as usize) + "the reason").unwrap();
@@ -115,20 +113,21 @@ mod tests {
         let tails = Tails {
             files: BTreeMap::from([((NodeId(1), OutputFile::Log), (log, Mutex::new(0)))]),
             outbox: Arc::new(Outbox::new(pipe)),
-            backlog_since: Mutex::new(earlier.and_then(|age| Instant::now().checked_sub(age))),
+            waited: Mutex::new((used, Instant::now().checked_sub(age).unwrap())),
         };
         tails.send_last_lines(NodeId(1)).unwrap();
-        fs::read(sent).unwrap().ends_with(b"the reason")
+        assert!(lock(&tails.waited).0 > Duration::ZERO, "the wait is charged");
+        fs::read(sent).unwrap()
     }
 
     #[test]
     fn the_last_line_of_a_long_log_is_sent_before_the_exit() {
-        assert!(sends_the_reason(None));
-        assert!(sends_the_reason(Some(4 * BACKLOG_LIMIT)));
+        assert!(sent_at_exit(Duration::ZERO, Duration::ZERO).ends_with(b"the reason"));
+        assert!(sent_at_exit(BACKLOG_LIMIT, 2 * BACKLOG_LIMIT).ends_with(b"the reason"));
     }
 
     #[test]
     fn nodes_that_end_together_share_the_wait_for_their_logs() {
-        assert!(!sends_the_reason(Some(BACKLOG_LIMIT)));
+        assert!(sent_at_exit(10 * BACKLOG_LIMIT, Duration::ZERO).is_empty());
     }
 }
