@@ -47,6 +47,7 @@ fn arguments() {
         ),
         ("run --time", "`--time` needs a value", ""),
         ("run --tmie 3s", "unknown argument `--tmie`", "did you mean `--time`?"),
+        ("run --faults kill pause", "unknown argument `pause`", "list by commas"),
         ("run --replay nowhere", "cannot open nowhere", "harness list runs"),
         ("run --replay x --seed 3", "cannot be used together", ""),
         ("run --schedule x --faults kill", "cannot be used together", ""),

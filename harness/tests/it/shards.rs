@@ -26,7 +26,7 @@ fn an_operator_splits_a_shard_and_adds_a_node() {
     assert!(snapshot.stderr.contains("only the ordinary group"), "{snapshot:?}");
     assert_eq!(run("txn put apple 1 put zebra 2").code, 0);
     assert_eq!(
-        run("shards split t").stdout,
+        run("shards split t n1").stdout,
         "group 3 on nodes 1 serves the keys from \"t\" until the end\n"
     );
     assert_eq!(run("get zebra").stdout, "2\n");
@@ -63,12 +63,20 @@ fn a_run_with_shards_is_recorded_judged_again_and_reported() {
     assert!(matches!(left.code, 0 | 2), "{left:?}");
     assert!(left.stderr.contains("append on reference · 2 shards · 3 nodes"), "{left:?}");
     assert!(place.read("results/latest/report.html").contains("keys na..</td>"));
+    let file = "results/latest/shards.jsonl";
+    let shard = json!({"group": 1, "start": "", "end": "bb", "nodes": ["n1"]});
+    let map = json!({"version": 99, "shards": [shard]});
+    let line = json!({"time": 1, "type": "map", "node": "n1", "map": map});
+    place.file(file, format!("{}{line}\n", place.read(file)));
+    place.harness("report results/latest");
+    let page = place.read("results/latest/report.html");
+    assert!(page.contains("<td>keys ..na</td><td>keys ..bb</td>"), "the last map counts");
+    assert!(page.contains("<td>keys na..</td><td>no keys</td>"));
     let replica = |node: &str| {
         let replica = json!({"group": 1, "leads": true, "term": 999, "leader": node, "applied": 0,
             "phase": "serving", "keys": 0, "prepared": 0, "undelivered": 0});
         format!("{}\n", json!({"time": 1, "type": "replica", "node": node, "replica": replica}))
     };
-    let file = "results/latest/shards.jsonl";
     place.file(file, place.read(file) + &replica("n1") + &replica("n2"));
     let left = place.harness("check results/latest --json");
     assert!(left.code == 1 && left.stdout.contains("n1 and n2 both led term 999"), "{left:?}");

@@ -7,6 +7,10 @@ use clap::{CommandFactory, Parser};
 use std::error::Error as _;
 use std::ffi::OsString;
 
+/// The hint for a word that belongs to no flag.
+const STRAY_WORD: &str = "separate the items of a list by commas, and quote a value that has \
+                          spaces; `harness --help` lists the verbs and options";
+
 /// Parses the command line. The inner `Err` is a text to print on stdout, such as help or version.
 ///
 /// # Errors
@@ -26,7 +30,10 @@ fn to_failure(error: &clap::Error) -> Failure {
     let value = context(error, ContextKind::InvalidValue).unwrap_or_default();
     let what = argument.clone().unwrap_or_else(|| "an argument".to_owned());
     let failure = match error.kind() {
-        ErrorKind::UnknownArgument => Failure::usage(format!("unknown argument {what}")),
+        ErrorKind::UnknownArgument => {
+            let failure = Failure::usage(format!("unknown argument {what}"));
+            if what.starts_with("`-") { failure } else { failure.hint(STRAY_WORD) }
+        }
         ErrorKind::InvalidSubcommand => {
             let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
             let verbs = verbs();

@@ -3,7 +3,7 @@
 use super::backup::BackupArgs;
 use super::members::MembersArgs;
 use super::shards::ShardsArgs;
-use super::values::{address, period};
+use super::values::{address, node_number, period};
 use crate::values::exit::Failure;
 use clap::{Args, Subcommand, value_parser};
 use std::net::SocketAddr;
@@ -93,6 +93,7 @@ pub(super) enum ClientCommand {
     /// Hand the leadership to another voter
     Transfer {
         /// The number of the next leader [default: the voter with the longest log]
+        #[arg(value_parser = node_number)]
         id: Option<u64>,
     },
     /// Let each node of `--nodes` take a snapshot and discard its old log

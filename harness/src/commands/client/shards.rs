@@ -5,14 +5,14 @@
 use super::endpoints::Endpoints;
 use super::members::{Survey, table};
 use super::printer::Printer;
-use super::values::period;
+use super::values::{node_number, period};
 use crate::output::terminal::progress::{Progress, busy};
 use crate::output::terminal::to_stderr;
 use crate::systems::HandoverError;
 use crate::systems::reference::shards::calls::{self, ListShardsResponse, ShardPlacement};
 use crate::values::duration;
 use crate::values::exit::{Exit, Failure};
-use clap::{Args, Subcommand, value_parser};
+use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::json;
 use std::net::SocketAddr;
@@ -46,7 +46,7 @@ struct HandoverArgs {
     /// For a split, the first key of the new shard; for a move, any key of the shard
     key: String,
     /// The numbers of the new group's nodes, separated by commas [default: the voters with the fewest shards]
-    #[arg(value_name = "NODES", value_delimiter = ',', value_parser = value_parser!(u64).range(1..))]
+    #[arg(value_name = "NODES", value_delimiter = ',', value_parser = node_number)]
     ids: Vec<u64>,
     /// How long to wait for an earlier handover to end, and for this one
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = period)]

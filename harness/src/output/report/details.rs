@@ -4,8 +4,9 @@ use super::markup::{facts, paragraphs, position, table};
 use super::page::Page;
 use crate::output::terminal::status::thousands;
 use crate::records::RunFolder;
-use crate::records::shards::{self, GroupHistory};
+use crate::records::shards::{self, GroupHistory, ShardEvent};
 use crate::values::text::printable;
+use faults::{Shard, ShardMap};
 use maud::{Markup, html};
 
 /// The maximum number of groups in the table, and of leaders in a row.
@@ -15,8 +16,12 @@ const SHARD_ROWS_LIMIT: usize = 300;
 pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
     let records = folder.and_then(|folder| shards::read(folder).ok()).unwrap_or_default();
     let groups = shards::groups(&records);
+    let last = records.iter().rev().find_map(|record| match &record.what {
+        ShardEvent::Map { map, .. } => Some(map),
+        _ => None,
+    });
     let rows =
-        html! { @for group in groups.values().take(SHARD_ROWS_LIMIT) { (group_row(group)) } };
+        html! { @for group in groups.values().take(SHARD_ROWS_LIMIT) { (group_row(group, last)) } };
     html! {
         @if !groups.is_empty() {
             section id="shards" {
@@ -26,13 +31,17 @@ pub(super) fn shards(folder: Option<&RunFolder>) -> Markup {
                     "The client puts two letters before each key, which decide its shard."
                     @if groups.len() > SHARD_ROWS_LIMIT { " Only the first groups are listed." }
                 }
-                (table(&["group", "first range", "nodes", "handover", "leaders"], rows))
+                (table(&["group", "first range", "range at the end", "nodes", "handover", "leaders"], rows))
             }
         }
     }
 }
 
-fn group_row(GroupHistory { shard, handover, leaders }: &GroupHistory) -> Markup {
+fn group_row(
+    GroupHistory { shard, handover, leaders }: &GroupHistory,
+    last: Option<&ShardMap>,
+) -> Markup {
+    let kept = last.and_then(|map| map.shards.iter().find(|kept| kept.group == shard.group));
     let seconds = |time: &history::Nanos| format!("{:.2} s", time.as_seconds());
     let handover = handover.map_or("founded".to_owned(), |one| {
         let end = one.end.as_ref().map_or("no end seen".to_owned(), seconds);
@@ -47,6 +56,7 @@ fn group_row(GroupHistory { shard, handover, leaders }: &GroupHistory) -> Markup
         tr {
             td { (shard.group) }
             td { (printable(&shard.keys())) }
+            td { (printable(&kept.map_or("no keys".to_owned(), Shard::keys))) }
             td { @for node in &shard.nodes { (node) " " } }
             td { (handover) }
             td { (leaders.join(", ")) }

@@ -1,7 +1,7 @@
 //! The command line of `harness client members`.
 
-use crate::commands::client::values::{address, period};
-use clap::{Args, Subcommand, value_parser};
+use crate::commands::client::values::{address, new_node_number, node_number, period};
+use clap::{Args, Subcommand};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub(super) enum MembersCommand {
     /// Add a node as a learner, and print the command that starts it
     Add {
         /// A number that no node of this cluster has ever had
-        #[arg(value_parser = value_parser!(u64).range(1..))]
+        #[arg(value_parser = new_node_number)]
         id: u64,
         /// The address at which the other nodes reach the new one
         #[arg(value_parser = peer_address)]
@@ -29,6 +29,7 @@ pub(super) enum MembersCommand {
     /// Wait until a learner has caught up, and make it a voter
     Promote {
         /// The number of the learner
+        #[arg(value_parser = node_number)]
         id: u64,
         #[command(flatten)]
         wait: WaitArgs,
@@ -36,14 +37,16 @@ pub(super) enum MembersCommand {
     /// Remove a voter or a learner, unless the remaining voters would have no majority
     Remove {
         /// The number of the member
+        #[arg(value_parser = node_number)]
         id: u64,
     },
     /// Add a new node, wait until it has caught up, and exchange a voter for it
     Replace {
         /// The number of the voter that leaves
+        #[arg(value_parser = node_number)]
         old: u64,
         /// A number that no node of this cluster has ever had
-        #[arg(value_parser = value_parser!(u64).range(1..))]
+        #[arg(value_parser = new_node_number)]
         new: u64,
         /// The address at which the other nodes reach the new one [default: that of the old node]
         #[arg(long, value_parser = peer_address)]
