@@ -42,8 +42,8 @@ impl Driver {
         };
         let stored = store.read(&MAP_KEY);
         if stored.is_none() && store.key_count() > 0 {
-            let message = "this cluster has no shards, because its first leader ran without \
-                           `--shards`: to get shards, found a new cluster with the flag on every \
+            let message = "this cluster has no shards, because a leader without `--shards` \
+                           has stored keys: to get shards, found a new cluster with the flag on every \
                            node; to keep this one, replace the node with one that has an empty \
                            data directory and is started without the flag";
             return Err(NodeError::Config(message.to_owned()));
