@@ -345,8 +345,7 @@ async fn conclude(
     if live.len() > 1 {
         let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));
         // A system file does not promise that followers catch up in the absence of writes.
-        let limit =
-            (!crate::systems::is_file(run.plan.adapter())).then_some(run.plan.recovery_limit);
+        let limit = (!run.plan.has_client_program()).then_some(run.plan.recovery_limit);
         debug!(?limit, "asking the nodes for digests");
         let observed = replicas::observe(&nodes, &live, limit).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));

@@ -272,7 +272,7 @@ fn worker_context(
         observers,
         next: AtomicUsize::new(0),
     };
-    let clients = with_reuse(Arc::new(clients), crate::systems::is_file(plan.adapter()));
+    let clients = with_reuse(Arc::new(clients), plan.has_client_program());
     WorkerContext { workload, recorder, clients, deadline: plan.deadline }
 }
 

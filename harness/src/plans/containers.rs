@@ -1,8 +1,8 @@
 //! What a plan says about the containers of a compose file.
 
 use super::Plan;
-use crate::systems::System;
 use crate::systems::compose::ProjectRecord;
+use crate::systems::{self, System};
 
 /// Returns what the plan records about the containers of a system, if it has any.
 pub(super) fn record(system: &dyn System) -> Option<ProjectRecord> {
@@ -14,6 +14,11 @@ impl Plan {
     /// compose file, or else [`Self::system`].
     pub(crate) fn adapter(&self) -> &str {
         self.containers.as_ref().and_then(|one| one.built_in.as_deref()).unwrap_or(&self.system)
+    }
+
+    /// Returns whether the user wrote the client, so that a strange answer may be the client's mistake.
+    pub(crate) fn has_client_program(&self) -> bool {
+        systems::built_in(self.adapter()).is_none()
     }
 
     /// Returns which container is which node, or the system's own note on its names. It calls no program.
