@@ -75,7 +75,7 @@ pub struct Violation {
     /// A summary of the earlier operations that are left out, or `None` if the counterexample
     /// starts in the initial state.
     pub earlier: Option<Earlier>,
-    /// The algorithm that found the violation.
+    /// The algorithm that found the violation, or the caller's name for a rule that it checks itself.
     pub by: &'static str,
     /// Whether the counterexample is minimal: removing any operation would invalidate the proof. If
     /// false, the counterexample is still a proof, but a smaller one may exist.

@@ -17,7 +17,7 @@
 //! | `generator` | which operations do clients invoke? |
 //! | `client` | how does an operation reach the system? |
 //! | `decode`, `linearizable` | how is a history judged by a sequential specification? |
-//! | `promise`, `isolation` | how is a history judged by invariants, or by isolation levels? |
+//! | `promise`, `rule`, `isolation` | how is a history judged by invariants, or by isolation levels? |
 //! | `builtin` | which workloads are there? |
 //! | `analysis` | what else does a history show? |
 
@@ -32,6 +32,7 @@ mod options;
 mod promise;
 mod properties;
 mod released;
+mod rule;
 mod workload;
 
 pub use analysis::alternatives::{Alternatives, alternatives};
@@ -39,7 +40,7 @@ pub use analysis::coverage::{
     CasCounts, Concurrency, FunctionCounts, WorkloadCoverage, workload_coverage,
 };
 pub use analysis::judge::{counterexample_header, judge};
-pub use analysis::mistakes::explain;
+pub use analysis::mistakes::{explain, explain_mistakes};
 pub use analysis::notation::{Notation, misspelled_mismatches, notation};
 pub use analysis::observations::{
     UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed_with,
@@ -68,6 +69,7 @@ pub use linearizable::Linearizable;
 pub use options::JudgeOptions;
 pub use properties::{AnswerSource, Culprit, Object, PlantedViolation, Properties};
 pub use released::*;
+pub use rule::Rule;
 pub use workload::{Workload, perform};
 
 /// The error code of a compare-and-set that found another value. This is an observation, unlike any other `fail`.

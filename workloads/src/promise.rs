@@ -6,6 +6,7 @@
 //! a read shows an element that was never added, the violation also lists the adds of the read's
 //! other elements. Without these adds, the other elements would be reported as well.
 
+use crate::Rule;
 use checker::{CheckResult, Verdict, Violation};
 use history::{History, NodeId, Operation, Outcome, value_text};
 use serde_json::Value;
@@ -18,12 +19,21 @@ pub(crate) const FINAL: &str = "final";
 /// A violation of the workload's promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PromiseViolation {
+    pub(crate) rule: Rule,
     /// A summary of the violation in a few words.
     pub(crate) message: String,
     /// The operations that prove the violation, by the index of their invocation.
     pub(crate) operations: Vec<u64>,
     /// An explanation of the violation, in sentences.
     pub(crate) sentences: Vec<String>,
+}
+
+impl PromiseViolation {
+    /// Creates a violation whose message is the summary of its rule.
+    pub(crate) fn new(rule: Rule, proof: &[&Operation], sentence: String) -> Self {
+        let operations = proof.iter().map(|operation| operation.index).collect();
+        Self { rule, message: rule.summary().to_owned(), operations, sentences: vec![sentence] }
+    }
 }
 
 /// The result of examining a history.
@@ -62,7 +72,7 @@ fn violation(finding: PromiseViolation) -> Violation {
     let mut operations = finding.operations;
     operations.sort_unstable();
     operations.dedup();
-    direct_violation("the workload itself", operations, finding.sentences)
+    direct_violation(finding.rule.code(), operations, finding.sentences)
 }
 
 /// Returns a violation that needs no order of the operations.
@@ -98,10 +108,9 @@ impl ImpossibleAnswers {
     /// `is not a whole number`.
     pub(crate) fn record(&mut self, operation: &Operation, why: &str) {
         self.count += 1;
-        self.first.get_or_insert_with(|| PromiseViolation {
-            message: String::new(),
-            operations: vec![operation.index],
-            sentences: vec![wrong_answer(operation, operation.f.as_str(), why)],
+        self.first.get_or_insert_with(|| {
+            let sentence = wrong_answer(operation, operation.f.as_str(), why);
+            PromiseViolation::new(Rule::ImpossibleAnswer, &[operation], sentence)
         });
     }
 

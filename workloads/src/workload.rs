@@ -124,6 +124,12 @@ pub trait Workload: Sync {
         None
     }
 
+    /// Returns the operation of a counterexample that has the wrong answer, by the index of its invocation. It is
+    /// asked only if [`Properties::culprit`] is unknown.
+    fn culprit(&self, _counterexample: &[&Operation]) -> Option<u64> {
+        None
+    }
+
     /// Creates a judge for a history that is still being recorded, if the workload supports this. The judge starts with
     /// the initial value in `header`. The `limits` apply to each key.
     fn online(&self, header: &Header, limits: Limits) -> Option<Box<dyn OnlineJudge>> {

@@ -8,6 +8,7 @@ use super::history::{DataType, KeyId, TxnId, ValueId};
 const SHOWN: usize = 6;
 /// How many cases of a proof are shown.
 const CASES_SHOWN: usize = 12;
+const NO_ORDER: &str = "No order of these transactions fits all of this.";
 
 impl Anomaly {
     /// Explains the anomaly, one fact per sentence. This shows one order of the writes;
@@ -19,8 +20,7 @@ impl Anomaly {
 
 impl Cases {
     /// Explains an anomaly. A cycle gets one entry for each step, in the order of the steps, then
-    /// the conclusion, and then one entry for each other case. A step that supposes an order of
-    /// writes begins with "If".
+    /// the conclusion, and then one entry for each other case.
     pub fn explain(&self, anomaly: &Anomaly, names: &Names<'_>) -> Vec<String> {
         let steps = match &anomaly.proof {
             Proof::Cycle(steps) => steps,
@@ -31,27 +31,52 @@ impl Cases {
                 return vec![names.conflict(anomaly.kind, *key, first, second)];
             }
         };
-        let cases = self.of(anomaly);
-        let basis = |step: &Step| {
-            let known = cases.first().and_then(|case| case.iter().find(|(other, _)| other == step));
-            known.map_or_else(|| names.basis(anomaly.kind, step), |(_, basis)| basis.clone())
-        };
-        let first: Case = steps.iter().map(|step| (step.clone(), basis(step))).collect();
-        let mut sentences = names.case(&first);
+        let (cases, first) = (self.of(anomaly), self.first(anomaly, steps, names.data_type));
+        let mut sentences = names.case(&first, true);
         if supposes(&first) {
             let others = cases.iter().take(CASES_SHOWN).skip(1);
-            sentences.extend(others.map(|case| names.case(case).join(" ")));
-            sentences.push(match cases.len() {
-                1..=CASES_SHOWN => "Every order of the writes is one of these cases.".into(),
-                _ => "Every other order of the writes leads to a cycle, too.".into(),
-            });
+            sentences.extend(others.map(|case| names.case(case, false).join(" ")));
+            sentences.push(String::from(match cases.len() {
+                1..=CASES_SHOWN => {
+                    "There is no other case: whichever write took effect last, a read contradicts it."
+                }
+                _ => "Every other order of the writes leads to a cycle, too.",
+            }));
         }
         sentences
+    }
+
+    /// Returns whether the cycle of an anomaly supposes an order of writes, so that it is only one case of the proof.
+    pub fn supposes(&self, anomaly: &Anomaly, data_type: DataType) -> bool {
+        matches!(&anomaly.proof, Proof::Cycle(steps) if supposes(&self.first(anomaly, steps, data_type)))
+    }
+
+    /// Returns the steps of an anomaly's own cycle, each with its basis.
+    fn first(&self, anomaly: &Anomaly, steps: &[Step], data_type: DataType) -> Case {
+        let known = self.of(anomaly).first().map_or(&[][..], |case| case);
+        let is_register = data_type == DataType::Register;
+        let basis = |step: &Step| match (known.iter().find(|(one, _)| one == step), &step.reason) {
+            (Some((_, basis)), _) => basis.clone(),
+            (_, Reason::Write { .. }) if is_register => Basis::Supposed,
+            (_, Reason::Write { .. }) if anomaly.kind == AnomalyKind::CyclicVersions => {
+                Basis::Supposed
+            }
+            (_, Reason::Overwrite { read, .. }) if is_register && !read.is_empty() => {
+                Basis::Supposed
+            }
+            _ => Basis::Shown,
+        };
+        steps.iter().map(|step| (step.clone(), basis(step))).collect()
     }
 }
 
 fn supposes(case: &Case) -> bool {
     case.iter().any(|(_, basis)| matches!(basis, Basis::Supposed))
+}
+
+/// The fact of such a step already says what follows from it.
+fn is_overwrite(step: &Step) -> bool {
+    matches!(step.reason, Reason::Overwrite { .. })
 }
 
 impl Names<'_> {
@@ -62,52 +87,49 @@ impl Names<'_> {
         }
     }
 
-    /// Returns the basis of a step whose cases are unknown.
-    fn basis(&self, kind: AnomalyKind, step: &Step) -> Basis {
-        let is_register = self.data_type == DataType::Register;
-        match &step.reason {
-            Reason::Write { .. } if is_register || kind == AnomalyKind::CyclicVersions => {
-                Basis::Supposed
+    /// Returns a sentence for each step of a cycle, and the conclusion. Only the first case says after each fact what
+    /// follows from it.
+    fn case(&self, case: &Case, is_first: bool) -> Vec<String> {
+        let missed = case.iter().filter(|(step, _)| is_overwrite(step));
+        let end = match &missed.collect::<Vec<_>>()[..] {
+            _ if supposes(case) => "In that case, no order of the transactions fits.".to_owned(),
+            [(only, _)] => {
+                let [reader, writer] = [only.from, only.to].map(self.transaction);
+                format!("{NO_ORDER} {reader} should have seen {writer}'s write, but did not.")
             }
-            Reason::Overwrite { read, .. } if is_register && !read.is_empty() => Basis::Supposed,
-            _ => Basis::Shown,
-        }
+            _ => NO_ORDER.to_owned(),
+        };
+        case.iter().map(|(step, basis)| self.step(step, basis, is_first)).chain([end]).collect()
     }
 
-    /// Returns a sentence for each step of a cycle, and the conclusion.
-    fn case(&self, case: &Case) -> Vec<String> {
-        let mut sentences: Vec<_> =
-            case.iter().map(|(step, basis)| self.step(step, basis)).collect();
-        if let Some((first, _)) = case.first() {
-            let so = if supposes(case) { "In that case," } else { "So" };
-            let first = (self.transaction)(first.from);
-            sentences.push(format!("{so} {first} would have come before itself."));
-        }
-        sentences
-    }
-
-    fn step(&self, step: &Step, basis: &Basis) -> String {
+    /// Beside a time axis, "came before" would read as a statement about the clock, so a step says "must be ordered".
+    fn step(&self, step: &Step, basis: &Basis, concludes: bool) -> String {
         let fact = self.fact(step);
         let [from, to] = [step.from, step.to].map(self.transaction);
+        let order = format!("{from} must be ordered before {to}");
+        let so = if concludes { format!(", so {order}") } else { String::new() };
         match (&step.reason, basis) {
-            (Reason::Write { .. }, Basis::Supposed) => {
-                format!("If {fact}, {from} came before {to}.")
-            }
+            (Reason::Write { .. }, Basis::Supposed) => format!("If {fact}, {order}."),
             (Reason::Write { key, .. }, Basis::Follows(cause)) => {
-                format!("{fact}, because {}.", self.cause(*key, cause))
+                let so = if is_overwrite(cause) { "" } else { &so };
+                format!("{fact}, because {}{so}.", self.cause(*key, cause))
+            }
+            (Reason::Write { key, earlier, later }, _) if self.data_type == DataType::List => {
+                let [earlier, later] = [*earlier, *later].map(|value| (self.value)(*key, value));
+                let key = (self.key)(*key);
+                format!("The list in {key} has {from}'s {earlier} ahead of {to}'s {later}{so}.")
             }
             (Reason::Overwrite { key, read, written }, Basis::Supposed) => {
                 let (read, written) = (self.content(*key, read), (self.value)(*key, *written));
-                format!("If {read} was written to {} before {written}: {fact}.", (self.key)(*key))
+                format!("If {read} took effect on {} before {written}: {fact}.", (self.key)(*key))
             }
             (Reason::Overwrite { key, read, .. }, Basis::Follows(cause)) => {
                 let (read, writer) = (self.content(*key, read), (self.transaction)(cause.from));
-                format!(
-                    "{fact}. That is newer than {writer}'s {read}, because {}.",
-                    self.cause(*key, cause)
-                )
+                let cause = self.cause(*key, cause);
+                format!("{fact}. That is newer than {writer}'s {read}, because {cause}.")
             }
-            _ => format!("{fact}."),
+            (Reason::Overwrite { .. }, _) => format!("{fact}."),
+            _ => format!("{fact}{so}."),
         }
     }
 
@@ -139,10 +161,12 @@ impl Names<'_> {
                 let (name, written) = ((self.key)(*key), (self.value)(*key, *written));
                 let read = self.content(*key, read);
                 format!(
-                    "{from} read {name} as {read}, so it came before {to}, which {verb} {written}"
+                    "{from} read {name} as {read}, so it must be ordered before {to}, which {verb} {written}"
                 )
             }
-            Reason::Process => format!("{from} and {to} ran one after the other in one process"),
+            Reason::Process => {
+                format!("{from} and {to} were run one after the other by the same client")
+            }
             Reason::RealTime => format!("{from} had ended before {to} began"),
         }
     }

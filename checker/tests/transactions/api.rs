@@ -68,9 +68,9 @@ fn a_violation_is_explained() {
     assert_eq!(
         report.anomalies[0].explain(&names),
         [
-            "T0 read x as [], so it came before T1, which appended 20.",
-            "T1 read y as [], so it came before T0, which appended 10.",
-            "So T0 would have come before itself.",
+            "T0 read x as [], so it must be ordered before T1, which appended 20.",
+            "T1 read y as [], so it must be ordered before T0, which appended 10.",
+            "No order of these transactions fits all of this.",
         ]
     );
 }

@@ -137,11 +137,12 @@ fn both_orders_of_two_writes_are_refuted() {
     assert_eq!(
         found,
         [
-            "G-single-item: If 1 was written to x before 2: T4 read x as 1, so it came before T2, which wrote 2. \
-          T2 wrote 2 to z, and T4 read it. In that case, T4 would have come before itself. \
-          If 2 was written to x before 1: T3 read x as 2, so it came before T1, which wrote 1. \
-          T1 wrote 1 to y, and T3 read it. In that case, T3 would have come before itself. \
-          Every order of the writes is one of these cases."
+            "G-single-item: If 1 took effect on x before 2: T4 read x as 1, so it must be ordered before T2, which wrote 2. \
+          T2 wrote 2 to z, and T4 read it, so T2 must be ordered before T4. \
+          In that case, no order of the transactions fits. \
+          If 2 took effect on x before 1: T3 read x as 2, so it must be ordered before T1, which wrote 1. \
+          T1 wrote 1 to y, and T3 read it. In that case, no order of the transactions fits. \
+          There is no other case: whichever write took effect last, a read contradicts it."
         ]
     );
 }
@@ -197,9 +198,9 @@ fn the_shortest_cycle_is_the_proof() {
     ]);
     assert_eq!(
         found,
-        ["G2-item: T1 read z as [], so it came before T2, which appended 1. \
-          T2 read y as [], so it came before T1, which appended 1. \
-          So T1 would have come before itself."]
+        ["G2-item: T1 read z as [], so it must be ordered before T2, which appended 1. \
+          T2 read y as [], so it must be ordered before T1, which appended 1. \
+          No order of these transactions fits all of this."]
     );
 }
 

@@ -17,7 +17,7 @@ use crate::verdicts::judging::{
     self, CheckInput, CheckOptions, CheckOutput, ReadLimits, certificate, error_document,
     is_finished, save,
 };
-use crate::verdicts::{Verdict, VerdictDocument};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument};
 use std::path::{Path, PathBuf};
 
 /// Judges the histories and runs in `args` and prints the results.
@@ -164,11 +164,11 @@ fn certify(
     document: &mut VerdictDocument,
 ) -> Result<(), Failure> {
     let Some(check) = document.checks.first_mut() else { return Ok(()) };
-    let why = match (check.verdict, check.name.as_str()) {
-        (Verdict::Valid, "linearizable") => {
+    let why = match (check.verdict, check.known_name()) {
+        (Verdict::Valid, Some(CheckName::Linearizable)) => {
             return certificate::write(path, &recorded.history.header, orders);
         }
-        (Verdict::Valid, "isolation") if !orders.is_empty() => {
+        (Verdict::Valid, Some(CheckName::Isolation)) if !orders.is_empty() => {
             return certificate::write(path, &recorded.history.header, orders);
         }
         (Verdict::Valid, _) => "this workload is not judged by an order of its operations",
@@ -197,7 +197,7 @@ fn judge_and_save(
     let folder = RunFolder::open(path).map_err(|e| Failure::usage(e.to_string()))?;
     let limits = ReadLimits::new(options);
     let recorded = CheckInput::from_folder_within(&folder, &limits);
-    if let Some(output) = judging::unread(path, "history", &limits) {
+    if let Some(output) = judging::unread(path, CheckName::History, &limits) {
         return Ok((output, summary::Context::default()));
     }
     let recorded = recorded?;

@@ -1,4 +1,5 @@
-//! The paths and types of earlier releases, as aliases and thin conversions. Nothing else in the crate uses them.
+//! The paths and types of earlier releases, as aliases and thin conversions. Nothing else in the crate uses them,
+//! except for the methods in `verdicts` that read old files.
 //!
 //! A released struct with public fields cannot get another field without breaking its callers. Where a type has to
 //! grow, the crate uses a successor, and the released type is declared here with `predecessor!`. When a successor gets
@@ -51,6 +52,7 @@ pub mod plan;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::systems`")]
 pub mod system;
+mod verdicts;
 
 #[doc(hidden)]
 #[deprecated(note = "use the parts that the crate's documentation lists")]

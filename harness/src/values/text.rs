@@ -10,6 +10,24 @@ const SENTENCE_LIMIT: usize = 1_500;
 const CUT_WORD_LIMIT: usize = 24;
 /// An invisible character that ends right-to-left text. Without it, `a → b` could be displayed as `b → a`.
 const LEFT_TO_RIGHT_MARK: char = '\u{200e}';
+/// The words around the count of [`and_more`].
+const MORE: [&str; 2] = [", and ", " more"];
+
+/// Returns the first of `texts`, and says how many more there are.
+pub(crate) fn first_of(texts: &[String]) -> Option<String> {
+    Some(and_more(texts.first()?, texts.len() - 1))
+}
+
+/// Says after a text how many more there are, if any.
+pub(crate) fn and_more(text: &str, count: usize) -> String {
+    if count == 0 { text.to_owned() } else { format!("{text}{}{count}{}", MORE[0], MORE[1]) }
+}
+
+/// Removes what [`and_more`] has added.
+pub(crate) fn without_more(text: &str) -> &str {
+    let counted = text.strip_suffix(MORE[1]).and_then(|rest| rest.rsplit_once(MORE[0]));
+    counted.map_or(text, |(first, _)| first)
+}
 
 /// Escapes the control characters in a sentence or message, and limits its length.
 pub(crate) fn printable(text: &str) -> String {

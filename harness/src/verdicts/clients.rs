@@ -1,6 +1,6 @@
 //! The check `clients`: external client programs must follow their protocol.
 
-use super::{Check, Facts, Verdict};
+use super::{Check, CheckName, Facts, Verdict};
 use crate::records::Observed;
 
 /// The maximum length of a check's message that fits on a terminal line, in characters.
@@ -23,14 +23,14 @@ pub fn clients(facts: &Facts<'_>) -> Check {
         facts.observations.iter().filter_map(|one| found(&one.what)).collect();
     let Some(first) = findings.first() else {
         let message = "every client gave one answer per request";
-        return Check::new("clients", Verdict::Valid, message);
+        return Check::of(CheckName::Clients, Verdict::Valid, message);
     };
     let more = match findings.len() {
         1 => String::new(),
         count => format!(" (and {} more)", count - 1),
     };
     let first = shorten(first, MESSAGE_LIMIT - more.len());
-    let mut check = Check::new("clients", Verdict::Unknown, format!("{first}{more}"));
+    let mut check = Check::of(CheckName::Clients, Verdict::Unknown, format!("{first}{more}"));
     check.hints.push(
         "what clients wrote to their standard error is in clients.log; `harness help systems` says what they may write"
             .to_owned(),

@@ -3,7 +3,7 @@
 use super::causes::advice;
 use super::facts::{completed, ok_operations};
 use super::judging::outages::crashes_majority;
-use super::{Check, Coverage, Facts, FaultCoverage, Injection, Mark, Verdict};
+use super::{Check, CheckName, Coverage, Facts, FaultCoverage, Injection, Mark, Reason, Verdict};
 use crate::records::Counters;
 use crate::records::Observed;
 use crate::records::event::Phase;
@@ -12,11 +12,6 @@ use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use workloads::Properties;
-
-/// What the message says about a run with operations that ended early.
-pub(super) const ENDED_BEFORE_READS: &str = "the run ended before its final reads";
-/// What the message says about a run of programs that ended early.
-pub(super) const ENDED_BEFORE_CHECKS: &str = "the run ended before its final checks";
 
 /// The warning about `sync` and `syncfs`. The kernel does not forward these calls to a FUSE server, and a user-defined
 /// system may rely on them.
@@ -53,7 +48,11 @@ pub(super) fn coverage_of(
     }
     missing.extend(missing_part(facts).map(str::to_owned));
     let work = format!("{} ok during faults", coverage.ok_during_faults);
-    conclude(facts, coverage, &missing, &work)
+    let (mut check, coverage) = conclude(facts, coverage, &missing, &work);
+    let has_ended_early =
+        !facts.observations.is_empty() && facts.phase(Phase::FinalReads).is_none();
+    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
+    (check, coverage)
 }
 
 /// Like [`coverage`], for a run without operations. `missing` says what its work lacks, and `work` describes it.
@@ -98,9 +97,9 @@ fn conclude(
     work: &str,
 ) -> (Check, Coverage) {
     let check = if missing.is_empty() {
-        Check::new("coverage", Verdict::Valid, describe(facts, &coverage, work))
+        Check::of(CheckName::Coverage, Verdict::Valid, describe(facts, &coverage, work))
     } else {
-        let mut check = Check::new("coverage", Verdict::Unknown, missing.join(", "));
+        let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, missing.join(", "));
         check.hints = advice::for_coverage(facts, &coverage);
         check
     };
@@ -122,7 +121,7 @@ fn missing_part(facts: &Facts<'_>) -> Option<&'static str> {
         return None;
     }
     let Some(reads) = facts.phase(Phase::FinalReads) else {
-        return Some(ENDED_BEFORE_READS);
+        return Some("the run ended before its final reads");
     };
     if facts.phase(Phase::Stop).is_none() {
         return Some("the run ended in its final reads");
@@ -144,12 +143,15 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
     let has_leaders = facts.has_leaders();
     let changed = facts.nodes < 2 || coverage.leader_changes > 0;
     if !facts.requested.is_empty() && has_leaders && !changed {
-        check.warnings.push(
+        check.warn_of_time(
             "no change of leader was observed; a longer `--time` or other faults would show more"
                 .to_owned(),
         );
     }
-    check.warnings.extend(never_killed(facts).filter(|_| !has_leaders));
+    never_killed(facts)
+        .into_iter()
+        .filter(|_| !has_leaders)
+        .for_each(|one| check.warn_of_time(one));
     let lost_data = coverage.faults.get("power-loss").is_some_and(|class| class.effective > 0);
     if lost_data && !facts.own_clients {
         check.warnings.push(UNSEEN_SYNCS.to_owned());
@@ -164,8 +166,8 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
 
 /// Sets the `coverage` verdict to unknown if the next round kept waiting for the cluster to recover, so that most of
 /// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
-pub(crate) fn note_stalled_rounds(
-    checks: &mut [Check],
+pub(super) fn note_stalled_rounds(
+    check: &mut Check,
     facts: &Facts<'_>,
     rounds: &[faults::Round],
     planned: Duration,
@@ -184,9 +186,8 @@ pub(crate) fn note_stalled_rounds(
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
         facts.phase(Phase::Settle).is_some() && end - start < planned.as_secs_f64();
-    if (is_mostly_idle || has_ended_early)
-        && let Some(check) = checks.iter_mut().find(|check| check.name == "coverage")
-    {
+    if is_mostly_idle || has_ended_early {
+        check.set_reason(None);
         check.verdict = Verdict::Unknown;
         check.message = format!(
             "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"

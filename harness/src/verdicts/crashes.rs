@@ -1,9 +1,10 @@
 //! The check `crashes`: no node may exit unless a fault explains it.
 
 use super::causes::starvation::{self, Wait};
-use super::{Check, Facts, Verdict};
+use super::{Check, CheckName, Facts, Verdict};
 use crate::records::fatal_error;
 use crate::records::{ExitCause, Observed};
+use crate::values::text::first_of;
 use history::Nanos;
 use std::time::Duration;
 
@@ -49,10 +50,8 @@ pub fn crashes(facts: &Facts<'_>) -> Check {
             _ => {}
         }
     }
-    let (ruling, message) = if let Some(first) = unexplained.first() {
-        let more = unexplained.len() - 1;
-        let rest = if more == 0 { String::new() } else { format!(", and {more} more") };
-        (Verdict::Invalid, format!("{first}{rest}"))
+    let (ruling, message) = if let Some(message) = first_of(&unexplained) {
+        (Verdict::Invalid, message)
     } else if let Some(first) = starved.first() {
         (Verdict::Unknown, format!("{first}; but a machine of the run was starved"))
     } else if ready == 0 {
@@ -67,7 +66,7 @@ pub fn crashes(facts: &Facts<'_>) -> Check {
     } else {
         (Verdict::Valid, format!("every exit was injected ({by_fault})"))
     };
-    Check::new("crashes", ruling, message)
+    Check::of(CheckName::Crashes, ruling, message)
         .fact("by_fault", by_fault)
         .fact("permitted", permitted)
         .fact("unexplained", unexplained)

@@ -3,11 +3,62 @@
 use crate::values::verdict::Verdict;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use workloads::Rule;
 
 /// The fact of a check that has the time of each of its violations, if they have no operations.
 const MOMENTS: &str = "moments";
+/// The fact of a check that has the code of its [`Reason`].
+const REASON: &str = "reason";
+/// The fact of a check that has the positions of the warnings that only say that the run was short.
+const TIME_WARNINGS: &str = "time_warnings";
+
+/// The checks that the harness makes or treats specially. A workload may give its check another name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum CheckName {
+    Linearizable,
+    Isolation,
+    Watches,
+    Assertions,
+    Programs,
+    Crashes,
+    Recovery,
+    Coverage,
+    Power,
+    Replicas,
+    Restores,
+    Clients,
+    Protocol,
+    Revisions,
+    Planted,
+    Messages,
+    Shards,
+    Promises,
+    History,
+    Run,
+}
+
+/// Why a check did not pass. Code decides by the reason, and never by the message. `docs/verdict.md` explains each
+/// reason under its code, which never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Reason {
+    RefusedChange,
+    UnwrittenState,
+    ContradictedChange,
+    IllegalOrder,
+    WrongAnswer,
+    NodeBehind,
+    StuckChange,
+    NotServed,
+    DifferentStates,
+    EndedEarly,
+    UnmatchedAnswers,
+    #[serde(skip)]
+    Broken(Rule),
+}
 
 /// The result of judging a run or history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -51,6 +102,11 @@ impl VerdictDocument {
             seconds: Seconds::default(),
             run: run.to_owned(),
         }
+    }
+
+    /// Returns the final document with these checks, and without figures.
+    pub(crate) fn of(run: &str, checks: Vec<Check>) -> Self {
+        Self { verdict: Self::worst(&checks), provisional: false, checks, ..Self::provisional(run) }
     }
 
     /// Returns the worst verdict of the checks, or unknown if there are no checks.
@@ -126,11 +182,61 @@ impl Check {
         self
     }
 
+    /// Like [`Self::new`], for a check that the harness knows.
+    pub(crate) fn of(name: CheckName, verdict: Verdict, message: impl Into<String>) -> Self {
+        Self::new(json!(name).as_str().unwrap_or_default(), verdict, message)
+    }
+
+    /// Returns the name, if the harness knows it.
+    pub(crate) fn known_name(&self) -> Option<CheckName> {
+        CheckName::deserialize(json!(self.name)).ok()
+    }
+
+    pub(crate) fn is(&self, name: CheckName) -> bool {
+        self.known_name() == Some(name)
+    }
+
+    /// Replaces the reason.
+    pub(crate) fn set_reason(&mut self, reason: Option<Reason>) {
+        match reason {
+            Some(Reason::Broken(rule)) => self.facts.insert(REASON.to_owned(), rule.code().into()),
+            Some(reason) => self.facts.insert(REASON.to_owned(), json!(reason)),
+            None => self.facts.remove(REASON),
+        };
+    }
+
+    /// Returns the code of the reason, which a later version may have written.
+    pub(crate) fn code(&self) -> Option<&str> {
+        self.facts.get(REASON)?.as_str()
+    }
+
+    pub(crate) fn reason(&self) -> Option<Reason> {
+        let rule = Rule::from_code(self.code()?).map(Reason::Broken);
+        rule.or_else(|| Reason::deserialize(&self.facts[REASON]).ok())
+    }
+
+    /// Adds a warning that only says that the run was short.
+    pub(crate) fn warn_of_time(&mut self, warning: String) {
+        self.push_fact(TIME_WARNINGS, self.warnings.len() as u64);
+        self.warnings.push(warning);
+    }
+
+    /// Returns the warnings that do not come from [`Self::warn_of_time`].
+    pub(crate) fn other_warnings(&self) -> impl Iterator<Item = &String> {
+        let of_time = self.facts.get(TIME_WARNINGS).and_then(Value::as_array);
+        let is_other = move |at: &usize| of_time.is_none_or(|all| !all.contains(&json!(at)));
+        (0..self.warnings.len()).filter(is_other).map(|at| &self.warnings[at])
+    }
+
+    fn push_fact(&mut self, name: &str, number: u64) {
+        let list = self.facts.entry(name).or_insert(json!([])).as_array_mut();
+        list.into_iter().for_each(|list| list.push(number.into()));
+    }
+
     /// Adds a violation that has no operations, but happened at `time`. A check has only such violations, or none.
     pub(crate) fn add_violation_at(&mut self, time: Nanos, violation: Violation) {
         self.violations.push(violation);
-        let moments = self.facts.entry(MOMENTS).or_insert_with(|| Value::Array(Vec::new()));
-        moments.as_array_mut().into_iter().for_each(|moments| moments.push(time.0.into()));
+        self.push_fact(MOMENTS, time.0);
     }
 
     /// Returns when a violation without operations happened.
@@ -153,7 +259,7 @@ pub struct UnknownKey {
 }
 
 /// Something that no correct system could have done, with its counterexample.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Violation {
     /// The key; `None` if the history has no keys.
     pub key: Option<String>,
@@ -180,6 +286,20 @@ pub struct Violation {
     /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
+}
+
+impl Violation {
+    /// Classifies a violation of linearizability that has blocked operations. The reason does not depend on which
+    /// operation observed the wrong state, because that is a matter of chance.
+    pub(crate) fn order_reason(&self) -> Option<Reason> {
+        let mut failed = self.operations.iter().filter(|row| row.outcome == OutcomeKind::Fail);
+        let is_refused = failed.any(|row| row.error.as_deref() != Some(workloads::MISMATCH));
+        self.blocked.first().map(|_| match (&self.operations[..], &self.earlier) {
+            _ if is_refused => Reason::RefusedChange,
+            ([_], None) => Reason::UnwrittenState,
+            _ => Reason::ContradictedChange,
+        })
+    }
 }
 
 /// A violation as the terminal and the report present it. Long keys and values are shortened.

@@ -1,14 +1,8 @@
 //! The checks that decide the verdict of a run or a foreign history.
 //!
-//! Every check is a pure function of recorded facts. Each run has five checks: the workload's own (such as
-//! `linearizable`), `crashes`, `recovery`, `coverage` and `power`. Four more only apply to some systems: `replicas`
-//! if nodes report digests of their states, `protocol` if the harness reads the messages between nodes, `clients` if
-//! clients are external programs, and `revisions` if answers carry revisions of the whole store. `harness run` and
-//! `harness check` call the same functions on the same files, so a run can be judged again at any time. The worst
-//! verdict wins. No check reads a clock or the counters of seeded bugs.
-//!
-//! A run with the user's own assertions or programs also has the checks of `promises`, and a run with the fault
-//! `restore` has the check `restores` (in `workload`). A run with shards has the check `shards` (in `replicas`).
+//! Every check is a pure function of recorded facts, and `list_checks` in [`judging`] says which checks a run has.
+//! `harness run` and `harness check` call the same functions on the same files, so a run can be judged again at any
+//! time. The worst verdict wins. No check reads a clock or the counters of seeded bugs.
 //!
 //! Read `document` first, which is `verdict.json`. [`judging`] loads the files and calls the checks; it is the only
 //! part that does I/O.
@@ -39,13 +33,13 @@ pub use crate::values::verdict::Verdict;
 pub(crate) use causes::redirect::is_redirect;
 pub use clients::clients;
 pub use coverage::coverage;
-pub(crate) use coverage::note_stalled_rounds;
 pub use crashes::crashes;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
     UnknownKey, VerdictDocument, Violation,
 };
+pub(crate) use document::{CheckName, Reason};
 pub use facts::{Facts, Injection};
 pub use injection::{detail, injections};
 pub use planted::planted;
@@ -55,5 +49,4 @@ pub use recovery::recovery;
 pub use replicas::replicas;
 pub(crate) use replicas::shards::ShardComparison;
 pub use revisions::{name_known_bug, name_lease_bug, revisions};
-pub(crate) use workload::restores::restores;
 pub use workload::{isolation, workload};

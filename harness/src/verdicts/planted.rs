@@ -1,6 +1,6 @@
 //! The check `planted` (`--prove`): a history that would hide most violations does not pass.
 
-use super::{Check, Verdict};
+use super::{Check, CheckName, Verdict};
 use history::{History, Outcome};
 use serde_json::{Map, json};
 use workloads::{JudgeOptions, PlantedCounts, Workload};
@@ -41,7 +41,7 @@ fn judge_counts(counts: &[PlantedCounts], advice: String, is_stopped: bool) -> C
         message += &format!(" · {kind} {caught}/{planted}");
         kinds.insert((*kind).to_owned(), json!({ "planted": planted, "caught": caught }));
     }
-    let mut check = Check::new("planted", Verdict::Unknown, message);
+    let mut check = Check::of(CheckName::Planted, Verdict::Unknown, message);
     if planted < LEAST_PLANTED && !is_stopped {
         check.message = format!(
             "the history has places for only {planted} violations; {LEAST_PLANTED} are needed"

@@ -10,7 +10,7 @@
 //! Messages that were dropped because the receiver was too slow do not affect the verdict either, because a network
 //! may lose messages too. They are reported, because a node that never retransmits may fail other checks as a result.
 
-use super::{Check, Facts, Verdict};
+use super::{Check, CheckName, Facts, Verdict};
 use crate::records::Observed;
 use crate::records::lost_output::LostOutput;
 use history::NodeId;
@@ -63,7 +63,7 @@ pub fn protocol(facts: &Facts<'_>) -> Check {
         None => (Verdict::Valid, "every line that was read was a message".to_owned()),
     };
     let message = format!("{message}{}", details(&lost, is_complete));
-    let check = Check::new("protocol", ruling, message).fact("broken", broken);
+    let check = Check::of(CheckName::Protocol, ruling, message).fact("broken", broken);
     let check = check.fact("lines", breaking).fact("unread", unread);
     check.fact("killed_lives", lost.killed_lives).fact("dropped", lost.dropped)
 }

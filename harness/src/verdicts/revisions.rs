@@ -6,11 +6,12 @@
 //! the same revision. Each broken rule is an exact proof that needs no search, even if the values of every single key
 //! look correct. If no rule is broken, the history may still be invalid for other reasons.
 
-use super::{Check, Injection, Verdict};
+use super::{Check, CheckName, Injection, Reason, Verdict};
 use crate::records::Revision;
+use crate::values::text::and_more;
 use faults::Capability;
 use std::collections::BTreeMap;
-use workloads::Properties;
+use workloads::{Properties, Rule};
 
 /// The maximum number of contradictions to report.
 const MAX_REPORTED: usize = 10;
@@ -27,20 +28,19 @@ pub fn revisions(revisions: &[Revision]) -> Check {
         .collect();
     let highest = revisions.iter().map(|one| one.revision).max().unwrap_or_default();
     let count = revisions.len();
-    let (ruling, message) = match (contradictions.first(), found.len()) {
-        (Some(first), 1) => (Verdict::Invalid, first.clone()),
-        (Some(first), more) => (Verdict::Invalid, format!("{first}, and {} more", more - 1)),
-        (None, _) if count == 0 => {
+    let (ruling, message) = match contradictions.first() {
+        Some(first) => (Verdict::Invalid, and_more(first, found.len() - 1)),
+        None if count == 0 => {
             (Verdict::Unknown, "no answer carried a revision, so nothing was seen".to_owned())
         }
-        (None, _) => (
+        None => (
             Verdict::Valid,
             format!(
                 "none of {count} answers had a lower revision than an earlier one, up to {highest}"
             ),
         ),
     };
-    Check::new("revisions", ruling, message)
+    Check::of(CheckName::Revisions, ruling, message)
         .fact("answers", count)
         .fact("highest", highest)
         .fact("contradictions", contradictions)
@@ -67,9 +67,9 @@ pub fn name_known_bug(
     {
         return;
     }
+    let names = [CheckName::Linearizable, CheckName::Isolation, CheckName::Revisions];
     let explained = |check: &&mut Check| {
-        check.verdict == Verdict::Invalid
-            && ["linearizable", "isolation", "revisions"].contains(&&*check.name)
+        check.verdict == Verdict::Invalid && names.iter().any(|name| check.is(*name))
     };
     for check in checks.iter_mut().filter(explained) {
         check.message.push_str(&format!("; probably a known bug: {bug}"));
@@ -78,7 +78,8 @@ pub fn name_known_bug(
 
 /// Adds `bug`, a known bug of the tested version, to the message of a check that found a lease or lock ending early.
 pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
-    for check in checks.iter_mut().filter(|check| check.message.contains("ended before its time")) {
+    let early = Some(Reason::Broken(Rule::LeaseEndedEarly));
+    for check in checks.iter_mut().filter(|check| check.reason() == early) {
         check.message.push_str(&format!("; probably a known bug: {bug}"));
     }
 }

@@ -5,7 +5,7 @@
 //! a node lacks an element, so the figure is a lower bound. The figures never change a verdict.
 
 use super::facts::{completed, ok_operations};
-use super::{Check, Verdict};
+use super::{Check, CheckName, Verdict};
 use crate::records::RunFolder;
 use crate::values::text::duration;
 use history::{History, NodeId, Operation, Outcome};
@@ -22,7 +22,7 @@ pub(crate) fn check(folder: &RunFolder, history: &History) -> Option<Check> {
     let messages = network["messages"].as_u64().filter(|_| !history.operations.is_empty())?;
     let per_operation = messages as f64 / history.operations.len() as f64;
     let text = format!("{per_operation:.2} between nodes per operation");
-    let mut check = Check::new("messages", Verdict::Valid, text)
+    let mut check = Check::of(CheckName::Messages, Verdict::Valid, text)
         .fact("messages", messages)
         .fact("messages_per_operation", per_operation);
     if !SPREADING.contains(&history.header.workload.as_str()) {

@@ -419,15 +419,15 @@ fn rounds_that_stop_early_are_no_pass() {
     for (healed, planned, expected) in
         [(28, 30, Verdict::Valid), (3, 30, Verdict::Unknown), (20, 31, Verdict::Unknown)]
     {
-        let mut checks = [super::Check::new("coverage", Verdict::Valid, "")];
+        let mut check = super::Check::new("coverage", Verdict::Valid, "");
         let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
-        super::note_stalled_rounds(
-            &mut checks,
+        coverage::note_stalled_rounds(
+            &mut check,
             &facts(&history, &injections, &phases, &[]),
             &rounds,
             Duration::from_secs(planned),
         );
-        assert_eq!(checks[0].verdict, expected);
+        assert_eq!(check.verdict, expected);
     }
 }
 

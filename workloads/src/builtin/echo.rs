@@ -9,7 +9,7 @@ use crate::promise::{
     shortened,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
+use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload};
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -87,11 +87,8 @@ impl Workload for Echo {
             wrong += 1;
             let (caller, sent) = (process_and_node(operation), shortened(&operation.input));
             let said = shortened(answer_field(answer, "echo"));
-            first.get_or_insert_with(|| PromiseViolation {
-                message: String::new(),
-                operations: vec![operation.index],
-                sentences: vec![format!("{caller} sent {sent} and received {said}.")],
-            });
+            let sentence = format!("{caller} sent {sent} and received {said}.");
+            first.get_or_insert(PromiseViolation::new(Rule::WrongEcho, &[operation], sentence));
         }
         let found = match first {
             Some(finding) => WorkloadVerdict::Invalid(vec![PromiseViolation {

@@ -16,7 +16,7 @@ use crate::promise::{
     answer_field, explain_failure, failed, pluralized, precedes, process_and_node, shortened,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
+use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload};
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -251,7 +251,8 @@ fn verdict(
                     ));
                     sentences.extend(explain_failure(add));
                 }
-                PromiseViolation { message: String::new(), operations, sentences }
+                let (rule, message) = (Rule::WrongSum, String::new());
+                PromiseViolation { rule, message, operations, sentences }
             });
         }
     }

@@ -19,7 +19,9 @@ use crate::promise::{
     truncated,
 };
 use crate::properties::{AnswerSource, Culprit, Object, Properties};
-use crate::{Caller, Datum, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
+use crate::{
+    Caller, Datum, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload,
+};
 use checker::CheckResult;
 use history::{History, NodeId, Operation};
 use serde_json::{Value, json};
@@ -308,8 +310,7 @@ impl SetHistory<'_> {
             );
             PromiseViolation {
                 message: format!("{from} lost: acknowledged, but missing at the end"),
-                operations: vec![add.index, read.index],
-                sentences: vec![sentence],
+                ..PromiseViolation::new(Rule::ElementLost, &[add, read], sentence)
             }
         });
         LostElements { acknowledged: acknowledged.len(), first }
@@ -322,6 +323,7 @@ impl SetHistory<'_> {
             let (element, reader) =
                 (truncated(element.to_string()), process_and_node(read.operation));
             Some(PromiseViolation {
+                rule: Rule::InitialElementLost,
                 message: format!("{element} is lost: present at first, but missing at the end"),
                 operations: vec![read.operation.index],
                 sentences: vec![format!("The final read of {reader} does not show {element}.")],
@@ -351,13 +353,13 @@ impl SetHistory<'_> {
             let adds = read.shown.iter().filter_map(|element| self.adds.get(element)).flatten();
             let mut operations: Vec<u64> = adds.map(|add| add.index).collect();
             operations.push(read.operation.index);
-            let (why, advice) = match self.adds.get(stranger) {
-                None => ("which no client added", None),
+            let (rule, why, advice) = match self.adds.get(stranger) {
+                None => (Rule::NeverAdded, "which no client added", None),
                 Some(adds) => match adds.iter().find(|add| failed(add)) {
                     Some(add) if adds.iter().all(|add| failed(add)) => {
-                        ("although adding it had failed", explain_failure(add))
+                        (Rule::AddFailed, "although adding it had failed", explain_failure(add))
                     }
-                    _ => ("which was added only later", None),
+                    _ => (Rule::AddedLater, "which was added only later", None),
                 },
             };
             let stranger = truncated(stranger.to_string());
@@ -366,6 +368,7 @@ impl SetHistory<'_> {
                 process_and_node(read.operation)
             );
             Some(PromiseViolation {
+                rule,
                 message: format!("a read shows {stranger}, {why}"),
                 operations,
                 sentences: std::iter::once(sentence).chain(advice).collect(),

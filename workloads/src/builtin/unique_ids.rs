@@ -11,7 +11,7 @@ use crate::promise::{
     process_and_node, shortened,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload};
+use crate::{Caller, DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload};
 use checker::CheckResult;
 use history::{History, NodeId, Operation, value_text};
 use serde_json::Value;
@@ -100,15 +100,11 @@ impl Workload for UniqueIds {
             }
             let Some(before) = given.insert(value_text(id), operation) else { continue };
             again += 1;
-            first.get_or_insert_with(|| PromiseViolation {
-                message: String::new(),
-                operations: vec![before.index, operation.index],
-                sentences: vec![format!(
-                    "{} received the id {}, and so did {}.",
-                    process_and_node(before),
-                    shortened(id),
-                    process_and_node(operation)
-                )],
+            first.get_or_insert_with(|| {
+                let [one, other] = [before, operation].map(process_and_node);
+                let sentence =
+                    format!("{one} received the id {}, and so did {other}.", shortened(id));
+                PromiseViolation::new(Rule::DuplicateId, &[before, operation], sentence)
             });
         }
         let found = match first {

@@ -27,15 +27,23 @@ pub(super) fn check(
     level: Level,
 ) -> Result<usize, String> {
     let text = sentences.join(". ").replace("appended", "wrote").replace(". That is", "; that is");
-    let (mut cases, mut steps, mut supposed, mut classes) = (vec![], vec![], vec![], vec![]);
+    let (mut cases, mut supposed, mut classes, mut missed) = (vec![], vec![], vec![], vec![]);
+    let mut steps: Vec<Step> = Vec::new();
     for sentence in text.split(". ") {
-        if let Some([so, txn]) = fields("* T* would have come before itself", sentence) {
-            if (so == "So") != supposed.is_empty() {
+        if let Some([reader, writer]) =
+            fields("* should have seen *'s write, but did not", sentence)
+        {
+            if std::mem::take(&mut missed) != [(number(reader), number(writer))] {
+                return Err(format!("`{sentence}` blames the wrong read"));
+            }
+        } else if sentence.starts_with("No order") || sentence.starts_with("In that case") {
+            if sentence.starts_with("No order") != supposed.is_empty() {
                 return Err(format!("`{sentence}` misstates what was supposed"));
             }
-            classes.push(check_cycle(part, &std::mem::take(&mut steps), number(txn), level)?);
+            missed = steps.iter().filter(|s| s.kind == "rw").map(|s| (s.from, s.to)).collect();
+            classes.push(check_cycle(part, &std::mem::take(&mut steps), level)?);
             cases.push(std::mem::take(&mut supposed));
-        } else if !sentence.starts_with("Every ") {
+        } else if !sentence.starts_with("Every ") && !sentence.starts_with("There is no other") {
             let read = read_step(part, sentence, level, &mut supposed);
             steps.push(read.ok_or(format!("`{sentence}` does not follow"))?);
         }
@@ -58,7 +66,7 @@ fn read_step(
     level: Level,
     supposed: &mut Vec<Order>,
 ) -> Option<Step> {
-    if let Some([earlier, key, later, rest]) = fields("If * was written to * before *: *", sentence)
+    if let Some([earlier, key, later, rest]) = fields("If * took effect on * before *: *", sentence)
     {
         let step = fact(part, rest)?;
         supposed.push(
@@ -66,11 +74,15 @@ fn read_step(
         );
         return Some(step);
     }
-    if let Some([rest, from, to]) = fields("If *, * came before *", sentence) {
+    if let Some([rest, from, to]) = fields("If *, * must be ordered before *", sentence) {
         let step =
             fact(part, rest).filter(|step| (step.from, step.to) == (number(from), number(to)))?;
         supposed.extend(step.order);
         return Some(step);
+    }
+    if let Some([rest, from, to]) = fields("*, so T* must be ordered before *", sentence) {
+        let step = read_step(part, rest, level, supposed)?;
+        return ((step.from, step.to) == (number(from), number(to))).then_some(step);
     }
     let (claim, reason) = sentence.split_once(", because ").unwrap_or((sentence, ""));
     let (claim, older) = claim.split_once("; that is newer than ").unwrap_or((claim, ""));
@@ -92,7 +104,7 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<Step> {
     let step = |from, to, kind, order| Step { from: number(from), to: number(to), kind, order };
     let wrote = |txn, key, value| part.writer(number(key), number(value)) == Some(number(txn));
     if let Some([from, key, text, to, value]) =
-        fields("* read * as *, so it came before *, which wrote *", clause)
+        fields("* read * as *, so it must be ordered before *, which wrote *", clause)
     {
         let reads = part.reads(number(from), number(key));
         let read = reads.iter().find(|read| shows(text, read) && !read.contains(&number(value)))?;
@@ -104,7 +116,10 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<Step> {
         let is_read = part.has_read(number(to), number(key), number(value));
         return (wrote(from, key, value) && is_read).then(|| step(from, to, "wr", None));
     }
-    if let Some([from, earlier, key, to, later]) = fields("* wrote * to * before * wrote *", clause)
+    let in_list = fields("The list in * has *'s * ahead of *'s *", clause)
+        .map(|[key, from, earlier, to, later]| [from, earlier, key, to, later]);
+    if let Some([from, earlier, key, to, later]) =
+        in_list.or_else(|| fields("* wrote * to * before * wrote *", clause))
     {
         let order = (number(key), number(earlier), number(later));
         let is_shown = |read: &&[u32]| {
@@ -114,7 +129,9 @@ fn fact(part: &Counterexample<'_>, clause: &str) -> Option<Step> {
         let step = step(from, to, "ww", Some(order).filter(|_| !is_shown));
         return (wrote(from, key, earlier) && wrote(to, key, later)).then_some(step);
     }
-    if let Some([from, to]) = fields("* and * ran one after the other in one process", clause) {
+    if let Some([from, to]) =
+        fields("* and * were run one after the other by the same client", clause)
+    {
         return Some(step(from, to, "process", None))
             .filter(|s| part.is_earlier_in_process(s.from, s.to));
     }
@@ -133,15 +150,10 @@ fn counts(level: Level, kind: &str) -> bool {
     })
 }
 
-/// Checks that steps form a cycle through `first` that a level forbids, and returns its class.
-fn check_cycle(
-    part: &Counterexample<'_>,
-    steps: &[Step],
-    first: u32,
-    level: Level,
-) -> Result<usize, String> {
+/// Checks that steps form a cycle that a level forbids, and returns its class.
+fn check_cycle(part: &Counterexample<'_>, steps: &[Step], level: Level) -> Result<usize, String> {
     let pairs = || steps.iter().zip(steps.iter().cycle().skip(1));
-    if steps.first().is_none_or(|step| step.from != first) || pairs().any(|(a, b)| a.to != b.from) {
+    if steps.is_empty() || pairs().any(|(a, b)| a.to != b.from) {
         return Err(format!("{steps:?} is no cycle"));
     }
     if let Some(step) = steps.iter().find(|step| !part.is_committed(step.from)) {

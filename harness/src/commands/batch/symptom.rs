@@ -1,11 +1,12 @@
 //! Describes how a run failed, without the keys, values, nodes and times that differ between two runs of one bug.
 
 use crate::records::{ExitCause, Observation, Observed};
-use crate::values::text::label;
+use crate::values::text::{label, without_more};
 use crate::verdicts::explanation::promise;
-use crate::verdicts::{Check, OutcomeKind, Verdict, VerdictDocument, Violation};
+use crate::verdicts::{Check, CheckName, OutcomeKind, Reason, Verdict, VerdictDocument};
 use history::Nanos;
 use serde::{Deserialize, Serialize};
+use workloads::Rule;
 
 /// One way in which a check did not pass.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -14,8 +15,20 @@ pub(crate) struct Symptom {
     pub(crate) check: String,
     /// The promise that was broken; empty if the check is not invalid.
     pub(crate) promise: String,
-    /// What happened. The text is identical for all runs with this symptom.
+    /// What happened, without details.
     pub(crate) kind: String,
+    /// The code of the check's reason, if the check is invalid and has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reason: Option<String>,
+}
+
+impl Symptom {
+    /// Returns whether both are the same failure. With equal reasons they are, however their messages are worded.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        let has_same_reason = self.reason.is_some() && self.reason == other.reason;
+        (&self.check, &self.promise) == (&other.check, &other.promise)
+            && (has_same_reason || self.kind == other.kind)
+    }
 }
 
 /// Returns the symptoms of the checks that decided the verdict. A valid run has none.
@@ -27,70 +40,42 @@ pub(crate) fn symptoms(document: &VerdictDocument, workload: &str) -> Vec<Sympto
             Verdict::Invalid => (promise(check, workloads::by_name(workload)), kind(check)),
             _ => (String::new(), without_details(&check.message)),
         };
-        Symptom { check: check.name.clone(), promise, kind }
+        let reason = check.code().filter(|_| check.verdict == Verdict::Invalid).map(str::to_owned);
+        Symptom { check: check.name.clone(), promise, kind, reason }
     };
     document.checks.iter().filter(decides).map(symptom).collect()
 }
 
+/// Old journals have no reasons and are compared by these texts, so the texts must stay.
 fn kind(check: &Check) -> String {
+    use CheckName::{Assertions, Crashes, Isolation, Linearizable, Programs, Recovery};
     let message = check.message.as_str();
-    match (check.name.as_str(), check.violations.first()) {
-        ("linearizable", Some(first)) if !first.blocked.is_empty() => wrong_order(first).to_owned(),
+    let text = match (check.known_name(), check.reason()) {
+        (_, Some(Reason::Broken(Rule::DependencyCycle))) => Rule::DependencyCycle.summary(),
+        (Some(Isolation), _) => Rule::ForbiddenRead.summary(),
         // A lock expires with its lease, and either expiry may be noticed first.
-        ("linearizable", _) if message.contains("ended before its time") => {
-            "a lease ended before its time".to_owned()
-        }
+        (_, Some(Reason::Broken(Rule::LeaseEndedEarly))) => Rule::LeaseEndedEarly.summary(),
         // A second release is one of the calls that an invalid token must not permit.
-        ("linearizable", _)
-            if message.contains("released twice")
-                || message.starts_with("token") && message.contains("had become invalid") =>
-        {
-            "a token was accepted after it had become invalid".to_owned()
+        (_, Some(Reason::Broken(Rule::ReleasedTwice | Rule::TokenRevived))) => {
+            Rule::TokenRevived.summary()
         }
-        ("linearizable", _) if message.contains("gave a wrong answer to") => {
-            "an answer does not fit its request".to_owned()
+        (_, Some(Reason::RefusedChange)) => "a change that was refused took effect",
+        (_, Some(Reason::UnwrittenState)) => "an answer shows a state that no operation produced",
+        (_, Some(Reason::ContradictedChange)) => {
+            "an answer contradicts operations that had taken effect"
         }
-        // Reads that disagree on the order of two appends show a cycle of these appends.
-        ("isolation", first)
-            if first.is_some_and(|first| !first.cycle.is_empty())
-                || message.contains("incompatible-order") =>
-        {
-            "transactions depend on each other in a cycle".to_owned()
-        }
-        ("isolation", _) => "a transaction read what its isolation level forbids".to_owned(),
-        ("recovery", _) if message.contains("catch up") => "a node did not catch up".to_owned(),
-        ("recovery", _) if message.contains("replaced") => {
-            "a change of members did not complete".to_owned()
-        }
-        ("recovery", _) => "clients were not served after the last fault".to_owned(),
-        ("replicas", _) if message.contains("but holds other") => {
-            "nodes hold different states after the same entries".to_owned()
-        }
+        (Some(Linearizable), Some(Reason::WrongAnswer)) => "an answer does not fit its request",
+        (_, Some(Reason::NodeBehind)) => "a node did not catch up",
+        (_, Some(Reason::StuckChange)) => "a change of members did not complete",
+        (Some(Recovery), _) => "clients were not served after the last fault",
+        (_, Some(Reason::DifferentStates)) => "nodes hold different states after the same entries",
         // The message quotes the assertion or the program, whose name may hold digits and colons.
-        ("assertions" | "programs", _) => without_count(message).to_owned(),
+        (Some(Assertions | Programs), _) => without_more(message),
         // The node's own error follows the colon.
-        ("crashes", _) => without_details(message),
-        _ => without_details(message.split([':', ';']).next().unwrap_or_default()),
-    }
-}
-
-/// Classifies a linearizability violation. The class does not depend on which operation observed the wrong state,
-/// because that is a matter of chance.
-fn wrong_order(violation: &Violation) -> &'static str {
-    let mut failed = violation.operations.iter().filter(|row| row.outcome == OutcomeKind::Fail);
-    if failed.any(|row| row.error.as_deref() != Some(workloads::MISMATCH)) {
-        "a change that was refused took effect"
-    } else if violation.operations.len() == 1 && violation.earlier.is_none() {
-        "an answer shows a state that no operation produced"
-    } else {
-        "an answer contradicts operations that had taken effect"
-    }
-}
-
-/// Removes `, and 3 more` from the end of a message.
-fn without_count(message: &str) -> &str {
-    let counted = message.strip_suffix(" more").and_then(|rest| rest.rsplit_once(", and "));
-    counted.map_or(message, |(first, _)| first)
+        (Some(Crashes), _) => &without_details(message),
+        _ => &without_details(message.split([':', ';']).next().unwrap_or_default()),
+    };
+    text.to_owned()
 }
 
 /// Normalizes a message: removes bracketed text, and replaces numbers, names with digits, and lists of either with `…`.
@@ -104,7 +89,7 @@ fn without_details(message: &str) -> String {
         depth = depth.saturating_sub(usize::from(")]}".contains(*c)));
         is_outside
     };
-    let text: String = without_count(message).chars().filter(is_outside).collect();
+    let text: String = without_more(message).chars().filter(is_outside).collect();
     let mut words: Vec<&str> = Vec::new();
     for word in text.split_whitespace() {
         let is_detail = word.contains(|c: char| c.is_ascii_digit());
@@ -142,7 +127,7 @@ pub(crate) fn failure_time(
         )
     });
     // A check runs at the end, long after the failure that it shows.
-    let asserted = document.checks.iter().filter(|check| check.name == "assertions");
+    let asserted = document.checks.iter().filter(|check| check.is(CheckName::Assertions));
     answers
         .chain(seen.map(|one| one.time))
         .chain(asserted.filter_map(|check| check.moment(0)))
@@ -150,36 +135,4 @@ pub(crate) fn failure_time(
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_details_of_a_message_are_ignored() {
-        let of = |name, message| kind(&Check::new(name, Verdict::Invalid, message));
-        let crash = of("crashes", "n1 ended by itself at 1.5 s (exit 1): entry 7 is missing");
-        assert_eq!(
-            crash,
-            of("crashes", "n4 ended by itself at 22.0 s (exit 1): entry 90 is missing, and 2 more")
-        );
-        assert_eq!(
-            of("balances", "1 read with a wrong total"),
-            of("balances", "12 reads with a wrong total")
-        );
-        assert_ne!(crash, of("crashes", "n1 ended by itself at 1.5 s (exit 1): out of memory"));
-        assert_eq!(
-            of("replicas", "term 3 has two leaders, n1 and n2 (seen at 2.0 s)"),
-            "term … has two leaders, …"
-        );
-    }
-
-    #[test]
-    fn symptoms_that_differ_by_chance_are_the_same() {
-        let of = |name, message| kind(&Check::new(name, Verdict::Invalid, message));
-        assert_eq!(
-            of("linearizable", "a token was released twice"),
-            of("linearizable", "token 10 of lock k6 was accepted after it had become invalid")
-        );
-        assert!(of("isolation", "not serializable: incompatible-order").contains("cycle"));
-        assert!(!of("isolation", "not serializable: G1a").contains("cycle"));
-    }
-}
+mod tests;

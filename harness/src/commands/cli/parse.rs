@@ -31,13 +31,13 @@ fn to_failure(error: &clap::Error) -> Failure {
     let what = argument.clone().unwrap_or_else(|| "an argument".to_owned());
     let failure = match error.kind() {
         ErrorKind::UnknownArgument => {
-            let failure = Failure::usage(format!("unknown argument {what}"));
+            let failure = Failure::unknown(&format!("argument {what}"));
             if what.starts_with("`-") { failure } else { failure.hint(STRAY_WORD) }
         }
         ErrorKind::InvalidSubcommand => {
             let verb = context(error, ContextKind::InvalidSubcommand).unwrap_or_default();
             let verbs = verbs();
-            let failure = Failure::usage(format!("unknown verb `{verb}`"));
+            let failure = Failure::unknown(&format!("verb `{verb}`"));
             return match nearest(&verb, &verbs.iter().map(String::as_str).collect::<Vec<_>>()) {
                 Some(near) => failure.hint(format!("did you mean `{near}`?")),
                 None => failure.hint(format!("verbs: {}", verbs.join(", "))),

@@ -43,7 +43,7 @@ impl<'a> Cause<'a> {
     fn shares_symptom(&self, run: &RunRecord) -> bool {
         run.verdict == self.verdict
             && run.system == self.system
-            && run.symptoms.contains(self.symptom)
+            && run.symptoms.iter().any(|one| one.is_same(self.symptom))
     }
 
     /// Returns how many other fault classes came between this cause's fault and the failure, or `None` if the run does
@@ -77,7 +77,8 @@ pub(super) struct CauseRow<'a> {
 impl<'a> CauseRow<'a> {
     fn new(cause: Cause<'a>, mut runs: Vec<&'a RunRecord>, earlier: &'a [NightJournal]) -> Self {
         runs.sort_by(|a, b| a.seconds.total_cmp(&b.seconds).then(a.id.cmp(&b.id)));
-        let others = runs.iter().flat_map(|run| &run.symptoms).filter(|one| *one != cause.symptom);
+        let others =
+            runs.iter().flat_map(|run| &run.symptoms).filter(|one| !one.is_same(cause.symptom));
         let also = others.map(|symptom| symptom.kind.as_str()).collect();
         let mut row = Self { cause, first_seen: None, earlier_nights: 0, also, runs };
         let known: Vec<_> = earlier.iter().filter(|night| row.appears_in(&night.runs)).collect();
@@ -117,13 +118,17 @@ pub(super) fn group<'a>(runs: &'a [RunRecord], earlier: &'a [NightJournal]) -> V
 }
 
 fn commonest<'a>(runs: &[&'a RunRecord]) -> Option<Cause<'a>> {
-    let mut by_symptom: std::collections::BTreeMap<&Symptom, Vec<&RunRecord>> = [].into();
+    let key = |one: &'a Symptom| (&one.check, &one.kind);
+    let mut by_symptom: std::collections::BTreeMap<_, Vec<&RunRecord>> = [].into();
     for run in runs {
-        run.symptoms.iter().for_each(|symptom| by_symptom.entry(symptom).or_default().push(run));
+        run.symptoms
+            .iter()
+            .for_each(|symptom| by_symptom.entry(key(symptom)).or_default().push(run));
     }
     let causes: BTreeSet<Cause<'a>> = runs.iter().flat_map(|run| Cause::candidates(run)).collect();
     causes.into_iter().min_by_key(|cause| {
-        let distances = by_symptom[cause.symptom].iter().filter_map(|run| cause.distance(run));
+        let distances =
+            by_symptom[&key(cause.symptom)].iter().filter_map(|run| cause.distance(run));
         (Reverse(distances.clone().count()), distances.sum::<usize>())
     })
 }

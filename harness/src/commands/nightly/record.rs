@@ -4,7 +4,7 @@ use super::plan::RunId;
 use crate::commands::batch::{RunCommand, Symptom, failure_time, symptoms};
 use crate::records::RunFolder;
 use crate::verdicts::judging::{read_cluster_events, read_plan};
-use crate::verdicts::{Verdict, VerdictDocument, explanation};
+use crate::verdicts::{CheckName, Verdict, VerdictDocument, explanation};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -51,7 +51,7 @@ impl RunRecord {
         let folder = RunFolder::open(&runs.join(&document.run)).ok();
         let invalid = folder.filter(|_| document.verdict == Verdict::Invalid);
         let plan = invalid.as_ref().and_then(|folder| read_plan(folder).ok());
-        let recovery = document.checks.iter().find(|check| check.name == "recovery");
+        let recovery = document.checks.iter().find(|check| check.is(CheckName::Recovery));
         let effective = document.coverage.faults.iter().filter(|(_, class)| class.effective > 0);
         Self {
             id,

@@ -86,7 +86,7 @@ impl<'a> RealTrials<'a> {
                 return Err(failure.details([explanation::headline(&document)]));
             }
             let found = symptoms(&document, command.value("workload").unwrap_or_default());
-            if found.iter().any(|symptom| self.wanted.contains(symptom)) {
+            if found.iter().any(|symptom| self.wanted.iter().any(|one| one.is_same(symptom))) {
                 (hits, self.example) = (hits + 1, Some(document));
             } else {
                 (misses, others) =

@@ -20,7 +20,7 @@ use crate::records::event::Event;
 use crate::systems::reference::simulate::{Episode, Layers, ShrunkEpisode, Simulation, shrink};
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
-use crate::verdicts::{Check, Mark, Seconds, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Mark, Seconds, Verdict, VerdictDocument};
 use history::History;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -102,16 +102,8 @@ fn repeat_command(simulation: &Simulation, layers: Layers) -> String {
 }
 
 fn judge(history: History, options: &CheckOptions) -> Result<VerdictDocument, Failure> {
-    let recorded = CheckInput {
-        name: "simulate".to_owned(),
-        plan: None,
-        history,
-        receipts: Vec::new(),
-        observations: Vec::new(),
-        revisions: None,
-        statements: Vec::new(),
-        notes: Vec::new(),
-    };
+    let recorded =
+        CheckInput { notes: Vec::new(), ..CheckInput::of_history("simulate".to_owned(), history) };
     judging::judge(&recorded, options).map(|(document, _)| document)
 }
 
@@ -147,7 +139,7 @@ impl Totals {
         if let Some((promise, text, time)) = broken {
             let message =
                 format!("{promise}: {text}, {:.3} s into episode {number}", time.as_secs_f64());
-            let check = Check::new("promises", Verdict::Invalid, message);
+            let check = Check::of(CheckName::Promises, Verdict::Invalid, message);
             self.promises = Some(check.fact("episode", *number).fact("promise", promise.clone()));
         }
         if self.has_shards {
@@ -194,16 +186,16 @@ impl Totals {
             marks,
             ..
         } = self;
-        let valid = |name: &str, text: String| Check::new(name, Verdict::Valid, text);
+        let valid = |name, text: String| Check::of(name, Verdict::Valid, text);
         let linearizable = worst.unwrap_or_else(|| {
             let text = format!("{keys} keys in {histories} histories");
-            valid("linearizable", text).fact("keys", keys).fact("histories", histories)
+            valid(CheckName::Linearizable, text).fact("keys", keys).fact("histories", histories)
         });
         let kept = match self.has_shards {
             true => "every answer agrees with one order of the transactions, and no lock is left",
             false => "kept at every step, on every disk",
         };
-        let mut promises = promises.unwrap_or_else(|| valid("promises", kept.to_owned()));
+        let mut promises = promises.unwrap_or_else(|| valid(CheckName::Promises, kept.to_owned()));
         if let Some(ShrunkEpisode { actions, .. }) = &self.smallest {
             promises = promises.fact("actions", actions.clone());
         }
@@ -241,10 +233,10 @@ impl Totals {
         let mut check = if missing.is_empty() {
             let describe = |(name, count): (&&str, &u64)| format!("{count} {name}");
             let counts: Vec<String> = self.event_counts.iter().map(describe).collect();
-            Check::new("coverage", Verdict::Valid, counts.join(" · "))
+            Check::of(CheckName::Coverage, Verdict::Valid, counts.join(" · "))
         } else {
             let text = format!("there were no {}", missing.join(", no "));
-            let mut check = Check::new("coverage", Verdict::Unknown, text);
+            let mut check = Check::of(CheckName::Coverage, Verdict::Unknown, text);
             check.hints.push("a longer `--seconds` gives everything more chances".to_owned());
             check
         };

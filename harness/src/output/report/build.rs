@@ -4,9 +4,9 @@ use super::clock::micros;
 use super::load::Inputs;
 use super::page::{Fact, FileRow, Page};
 use super::{measure, operations, timeline, violation, words};
-use crate::verdicts::{Check, OutcomeCounts, Verdict, VerdictDocument, explanation};
-use history::{History, Outcome};
-use std::collections::{BTreeMap, BTreeSet};
+use crate::verdicts::judging::counts;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument, explanation};
+use std::collections::BTreeSet;
 
 /// The maximum size of a counterexample that is embedded in the page as a file.
 const COUNTEREXAMPLE_LIMIT_BYTES: usize = 400_000;
@@ -24,7 +24,7 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
     let violations = violation::panels(verdict, all, clock);
     let proofs: BTreeSet<u64> =
         violations.iter().flat_map(|one| &one.operations).map(|one| one.index).collect();
-    let is_judged_run = verdict.checks.iter().any(|check| check.name == "coverage");
+    let is_judged_run = verdict.checks.iter().any(|check| check.is(CheckName::Coverage));
     let mut page = Page {
         page: 1,
         run: inputs.run.clone(),
@@ -45,7 +45,8 @@ pub(crate) fn page(inputs: &Inputs) -> Page {
             .iter()
             .map(|check| Check { violations: Vec::new(), ..check.clone() })
             .collect(),
-        counts: counts(verdict, history),
+        // The verdict of a run that was killed has no counts.
+        counts: if verdict.counts.is_empty() { counts(all) } else { verdict.counts.clone() },
         coverage: if is_judged_run { coverage(verdict) } else { Vec::new() },
         fault_coverage: verdict.coverage.faults.clone(),
         violations,
@@ -95,24 +96,6 @@ fn end(inputs: &Inputs) -> u64 {
     });
     let observed = inputs.observations.iter().map(|observation| micros(observation.time));
     history.chain(observed).max().unwrap_or_default().max(1)
-}
-
-/// Returns the outcome counts of the verdict. If the verdict has no counts, because the run was
-/// killed, the operations are counted here.
-fn counts(verdict: &VerdictDocument, history: Option<&History>) -> BTreeMap<String, OutcomeCounts> {
-    if !verdict.counts.is_empty() {
-        return verdict.counts.clone();
-    }
-    let mut counts: BTreeMap<&str, OutcomeCounts> = BTreeMap::new();
-    for operation in history.iter().flat_map(|history| &history.operations) {
-        let count = counts.entry(operation.f.as_str()).or_default();
-        match operation.outcome {
-            Outcome::Ok { .. } => count.ok += 1,
-            Outcome::Fail { .. } => count.fail += 1,
-            Outcome::Info { .. } => count.info += 1,
-        }
-    }
-    counts.into_iter().map(|(f, count)| (f.to_owned(), count)).collect()
 }
 
 fn coverage(verdict: &VerdictDocument) -> Vec<Fact> {

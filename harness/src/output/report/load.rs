@@ -10,7 +10,7 @@ use crate::records::{Observation, ObservationHeader, RunFolder, read_lines};
 use crate::values::exit::Failure;
 use crate::verdicts::explanation::{Recording, Scene, explain, scene};
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
-use crate::verdicts::{self, Check, Verdict, VerdictDocument};
+use crate::verdicts::{self, Check, CheckName, Verdict, VerdictDocument};
 use faults::Receipt;
 use history::{History, NodeId, read_jsonl_parallel};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -61,7 +61,7 @@ impl Inputs {
             .map(|output| (output.recorded.history, output.document));
         let judged = judged.or_else(|failure| {
             let (history, mut verdict) = judge_history(&folder.history(), options)?;
-            verdict.checks.push(Check::new("run", Verdict::Unknown, failure.message));
+            verdict.checks.push(Check::of(CheckName::Run, Verdict::Unknown, failure.message));
             verdict.verdict = VerdictDocument::worst(&verdict.checks);
             Ok::<_, Failure>((history, verdict))
         });
@@ -122,6 +122,7 @@ impl Inputs {
                 history.map_or(&[], |history| &history.nemesis),
             ),
             observations: &self.observations,
+            ..Recording::default()
         };
         for check in self.verdict.iter_mut().flat_map(|verdict| &mut verdict.checks) {
             explain(check, &recording);
@@ -150,7 +151,7 @@ impl Inputs {
             .ok()
             .and_then(|text| serde_json::from_slice::<DeploymentRecord>(&text).ok())
             .map(|record| record.system);
-        inputs.verdict = document(&folder.verdict(), notes);
+        inputs.verdict = document(&folder.verdict(), notes).map(VerdictDocument::upgraded);
         inputs.receipts = lines::<IgnoredAny, _>(&folder.faults(), notes);
         inputs.observations = lines::<ObservationHeader, _>(&folder.cluster(), notes);
         inputs.observations.sort_by_key(|observation| observation.time);

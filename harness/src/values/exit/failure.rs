@@ -3,6 +3,8 @@
 use super::Exit;
 use std::fmt;
 
+const UNKNOWN: &str = "unknown ";
+
 /// A user-facing error: one lowercase sentence without a full stop, lines of detail such as the end
 /// of a node's log, and hints. Only the terminal renders it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,9 +48,14 @@ impl Failure {
         Self { message: format!("{context}: {}", self.message), ..self }
     }
 
-    /// Returns whether this error was created by [`Self::unknown_name`].
+    /// Creates an error for a misspelled name, such as ``argument `--tim` ``.
+    pub(crate) fn unknown(name: &str) -> Self {
+        Self::usage(format!("{UNKNOWN}{name}"))
+    }
+
+    /// Returns whether [`Self::unknown`] created this error. The struct is public, so it cannot get a field for that.
     pub(crate) fn is_unknown_name(&self) -> bool {
-        self.message.starts_with("unknown ")
+        self.message.starts_with(UNKNOWN)
     }
 
     /// Adds lines of detail.
@@ -62,7 +69,7 @@ impl Failure {
     /// similar one.
     #[must_use]
     pub fn unknown_name(what: &str, given: &str, flag: &str, known: &[&str]) -> Self {
-        let mut failure = Self::usage(format!("unknown {what} `{given}` in `{flag}`"));
+        let mut failure = Self::unknown(&format!("{what} `{given}` in `{flag}`"));
         if let Some(near) = nearest(given, known) {
             failure = failure.hint(format!("did you mean `{near}`?"));
         }

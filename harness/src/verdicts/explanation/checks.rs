@@ -1,9 +1,7 @@
 //! Prepares the checks of a verdict for a reader. `verdict.json` keeps them as they are.
 
 use super::transactions::with_plain_names;
-use crate::verdicts::coverage::{ENDED_BEFORE_CHECKS, ENDED_BEFORE_READS};
-use crate::verdicts::power::UNMATCHED_ANSWERS;
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use serde_json::Value;
 
 /// The checks as the terminal and the report list them.
@@ -18,22 +16,17 @@ pub(crate) struct ShownChecks {
 
 impl ShownChecks {
     pub(crate) fn new(checks: &[Check]) -> Self {
-        let has_ended_early = |check: &Check| {
-            let reasons = [ENDED_BEFORE_READS, ENDED_BEFORE_CHECKS];
-            check.name == "coverage" && reasons.iter().any(|why| check.message.contains(why))
-        };
         let is_cut_short = checks.iter().any(|check| check.verdict == Verdict::Invalid)
-            && checks.iter().any(has_ended_early);
+            && checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
         let (skipped, rows): (Vec<&Check>, Vec<&Check>) = checks.iter().partition(|check| {
             is_cut_short && check.verdict == Verdict::Unknown && needs_the_end(check)
         });
-        // The warnings of `power` only explain its verdict. Those that ask for more time only say that the run was short.
-        let warnings =
-            skipped.iter().filter(|check| check.name != "power").flat_map(|check| &check.warnings);
+        // The warnings of `power` only explain its verdict.
+        let warning = skipped.iter().filter(|check| !check.is(CheckName::Power));
         let names: Vec<&str> = skipped.iter().map(|check| check.name.as_str()).collect();
         Self {
             rows: rows.into_iter().map(row).collect(),
-            warnings: warnings.filter(|warning| !warning.contains("`--time`")).cloned().collect(),
+            warnings: warning.flat_map(|check| check.other_warnings()).cloned().collect(),
             skipped: (!names.is_empty())
                 .then(|| format!("Not judged, because the run ended early: {}", names.join(", "))),
         }
@@ -47,11 +40,12 @@ impl ShownChecks {
 
 /// Returns whether an early end explains why a check is unknown.
 fn needs_the_end(check: &Check) -> bool {
-    match check.name.as_str() {
-        "recovery" | "coverage" | "restores" | "shards" => true,
-        "power" => !check.message.ends_with(UNMATCHED_ANSWERS),
+    use CheckName::{Assertions, Coverage, Power, Recovery, Restores, Shards};
+    match check.known_name() {
+        Some(Recovery | Coverage | Restores | Shards) => true,
+        Some(Power) => check.reason() != Some(Reason::UnmatchedAnswers),
         // Unless some were not read, the assertions are unknown because one was never seen.
-        "assertions" => {
+        Some(Assertions) => {
             check.facts.get("unread").and_then(Value::as_array).is_some_and(Vec::is_empty)
         }
         _ => false,
@@ -70,17 +64,19 @@ fn row(check: &Check) -> Check {
 
 /// Returns the message of a check, in which no anomaly is only named.
 pub(crate) fn message(check: &Check) -> String {
-    if check.name == "isolation" { with_plain_names(&check.message) } else { check.message.clone() }
+    let text = &check.message;
+    if check.is(CheckName::Isolation) { with_plain_names(text) } else { text.clone() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn checks(first: Verdict, coverage: &str) -> ShownChecks {
-        let mut coverage = Check::new("coverage", Verdict::Unknown, coverage);
-        coverage.warnings =
-            vec!["a longer `--time` would help".to_owned(), "n1 was killed".to_owned()];
+    fn checks(first: Verdict, reason: Option<Reason>) -> ShownChecks {
+        let mut coverage = Check::new("coverage", Verdict::Unknown, "too little was tested");
+        coverage.set_reason(reason);
+        coverage.warn_of_time("a longer run would help".to_owned());
+        coverage.warnings.push("n1 was killed".to_owned());
         ShownChecks::new(&[
             Check::new("isolation", first, "not serializable: G1a; 2 appends seem lost"),
             Check::new("recovery", Verdict::Unknown, "no write was tried"),
@@ -91,7 +87,7 @@ mod tests {
 
     #[test]
     fn checks_that_a_failure_cut_short_are_one_line() {
-        let shown = checks(Verdict::Invalid, ENDED_BEFORE_READS);
+        let shown = checks(Verdict::Invalid, Some(Reason::EndedEarly));
         let rows: Vec<&str> = shown.rows.iter().map(|check| check.message.as_str()).collect();
         assert_eq!(
             rows,
@@ -106,10 +102,9 @@ mod tests {
 
     #[test]
     fn unknown_checks_stay_without_a_failure_or_an_early_end() {
-        for shown in [
-            checks(Verdict::Valid, ENDED_BEFORE_READS),
-            checks(Verdict::Invalid, "no kill was injected"),
-        ] {
+        for shown in
+            [checks(Verdict::Valid, Some(Reason::EndedEarly)), checks(Verdict::Invalid, None)]
+        {
             assert_eq!(
                 (shown.rows.len(), shown.all_warnings().count(), &shown.skipped),
                 (4, 2, &None)

@@ -16,7 +16,6 @@ mod register;
 mod scene;
 mod shards;
 mod transactions;
-mod wording;
 
 #[cfg(test)]
 mod tests;
@@ -30,7 +29,7 @@ pub(super) use shards::add_shards;
 pub(crate) use transactions::with_plain_names;
 
 use super::Verdict;
-use super::document::{Check, Explanation, OutcomeKind, VerdictDocument, Violation};
+use super::document::{Check, CheckName, Explanation, OutcomeKind, VerdictDocument, Violation};
 use super::facts::Injection;
 use crate::records::Observation;
 use crate::values::text::{capitalized, label, printable};
@@ -51,29 +50,24 @@ pub(crate) struct Recording<'a> {
     pub(crate) operations: &'a [Operation],
     pub(crate) injections: &'a [Injection],
     pub(crate) observations: &'a [Observation],
+    /// What the workload says about each violation among transactions.
+    pub(crate) summaries: &'a [Option<&'a AnomalySummary>],
+    /// For each violation, how many of its first sentences are the workload's own, such as advice about a mistake
+    /// in the recording.
+    pub(crate) advice: &'a [usize],
 }
 
 /// Adds an explanation to each of the first violations of a check, keeping any existing explanation.
 pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
-    explain_anomalies(check, recording, &[]);
-}
-
-/// Like [`explain`], with what the workload says about each violation among transactions.
-pub(super) fn explain_anomalies(
-    check: &mut Check,
-    recording: &Recording<'_>,
-    summaries: &[Option<&AnomalySummary>],
-) {
     for number in 0..check.violations.len().min(EXPLAINED) {
-        let summary = summaries.get(number).copied().flatten();
-        check.violations[number].explanation = Some(explanation(check, number, recording, summary));
+        check.violations[number].explanation = Some(explanation(check, number, recording));
     }
 }
 
 /// Returns the first violation of a document with its explanation.
 pub(crate) fn first(document: &VerdictDocument) -> Option<(&Violation, Explanation)> {
     let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
-    Some((&check.violations[0], explanation(check, 0, &Recording::default(), None)))
+    Some((&check.violations[0], explanation(check, 0, &Recording::default())))
 }
 
 /// Says in one line what went wrong, or why there is no decision.
@@ -88,18 +82,15 @@ pub(crate) fn headline(document: &VerdictDocument) -> String {
     }
 }
 
-fn explanation(
-    check: &Check,
-    number: usize,
-    recording: &Recording<'_>,
-    summary: Option<&AnomalySummary>,
-) -> Explanation {
+fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Explanation {
     let violation = &check.violations[number];
     if let Some(explanation) = &violation.explanation {
         return explanation.clone();
     }
     let properties = recording.workload.map_or(Properties::DEFAULT, Workload::properties);
-    let culprit = summary.map_or_else(|| culprit(violation, properties.culprit), |one| one.culprit);
+    let summary = recording.summaries.get(number).copied().flatten();
+    let culprit = summary
+        .map_or_else(|| culprit(violation, properties.culprit, recording), |one| one.culprit);
     let proof = culprit.and_then(|index| Proof::new(violation, index, recording.operations));
     let is_register = properties.object == Object::Register;
     let diagnosis = transactions::diagnose(violation, summary).or_else(|| {
@@ -116,10 +107,7 @@ fn explanation(
         }
     });
     let diagnosis = diagnosis.unwrap_or_else(|| general(check, number, proof.as_ref()));
-    let mut reasons = reasons(violation, &diagnosis);
-    if summary.is_some() {
-        reasons = wording::reworded(violation, &reasons);
-    }
+    let mut reasons = reasons(violation, &diagnosis, recording.advice.get(number));
     let register = proof.filter(|_| is_register);
     reasons.extend(register.and_then(|proof| register::latest_value(&proof, recording.operations)));
     let (roles, circumstances) =
@@ -140,7 +128,7 @@ fn explanation(
 }
 
 /// Returns the operation whose answer shows the violation, if the workload has not named it.
-fn culprit(violation: &Violation, rule: Culprit) -> Option<u64> {
+fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> Option<u64> {
     let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
     let blocked = &violation.blocked;
     let row = match rule {
@@ -148,16 +136,15 @@ fn culprit(violation: &Violation, rule: Culprit) -> Option<u64> {
         _ if !blocked.is_empty() => {
             answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
         }
-        Culprit::Contradicting => answered.rfind(|row| {
-            let named = format!("{} ({}", row.text, row.process);
-            violation
-                .sentences
-                .iter()
-                .any(|sentence| sentence.starts_with("But ") && sentence.contains(&named))
-        }),
+        Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
         Culprit::LastOf(f) => answered.rfind(|row| row.text.starts_with(f)),
         Culprit::Last => answered.next_back(),
-        _ => None,
+        _ => {
+            let (all, rows) = (recording.operations, violation.operations.iter());
+            let places =
+                rows.flat_map(|row| all.binary_search_by_key(&row.operation, |one| one.index));
+            return recording.workload?.culprit(&Vec::from_iter(places.map(|place| &all[place])));
+        }
     };
     row.map(|row| row.operation)
 }
@@ -166,10 +153,10 @@ fn culprit(violation: &Violation, rule: Culprit) -> Option<u64> {
 fn general(check: &Check, number: usize, proof: Option<&Proof<'_>>) -> Diagnosis {
     let violation = &check.violations[number];
     // A check's message describes only its first violation. For transactions, the message just names the anomaly.
-    let has_message = number == 0 && check.name != "isolation";
+    let has_message = number == 0 && !check.is(CheckName::Isolation);
     let row = |index| violation.operations.iter().find(|row| row.operation == index);
     Diagnosis::new(match (proof, &violation.sentences[..]) {
-        _ if has_message && check.name == "watches" => capitalized(&check.message),
+        _ if has_message && check.is(CheckName::Watches) => capitalized(&check.message),
         (_, [only]) => only.clone(),
         (Some(proof), _) if !violation.blocked.is_empty() => format!(
             "{} answered {}{}, which no order of the operations explains",
@@ -190,7 +177,7 @@ fn objection(violation: &Violation, culprit: Option<u64>) -> String {
 }
 
 /// Returns the sentences of the proof: those of the diagnosis, or the checker's if the diagnosis has none.
-fn reasons(violation: &Violation, diagnosis: &Diagnosis) -> Vec<String> {
+fn reasons(violation: &Violation, diagnosis: &Diagnosis, advice: Option<&usize>) -> Vec<String> {
     let headline = diagnosis.headline.trim_end_matches('.');
     let sentences =
         violation.sentences.iter().filter(|one| one.trim_end_matches('.') != headline).cloned();
@@ -198,8 +185,8 @@ fn reasons(violation: &Violation, diagnosis: &Diagnosis) -> Vec<String> {
         let scope = "These states count only the operations shown; the whole history may have others in between.";
         return sentences.chain((!violation.steps.is_empty()).then(|| scope.to_owned())).collect();
     }
-    // Keep the checker's advice about possible recording mistakes, which precedes its proof.
-    let openings = [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
-    let advice = sentences.take_while(|one| !openings.iter().any(|words| one.contains(words)));
-    advice.chain(diagnosis.reasons.iter().cloned()).collect()
+    // The advice stays, and so does the checker's first sentence if it says which operations are left out.
+    let kept = advice.map(|advice| advice + usize::from(violation.earlier.is_some()));
+    let kept = sentences.take(kept.unwrap_or_else(|| violation.released_preamble()));
+    kept.chain(diagnosis.reasons.iter().cloned()).collect()
 }

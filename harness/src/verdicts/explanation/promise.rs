@@ -1,34 +1,37 @@
 //! What each check requires of a system, in one sentence.
 
-use crate::verdicts::document::Check;
+use crate::verdicts::document::{Check, CheckName};
 use workloads::Workload;
 
 /// Returns the promise that an invalid verdict of this check shows to be broken.
 pub(crate) fn promise(check: &Check, workload: Option<&dyn Workload>) -> String {
+    use CheckName::*;
     let own = workload.filter(|workload| workload.check() == check.name);
     if let Some(sentence) = own.and_then(|workload| workload.properties().promise) {
         return sentence.to_owned();
     }
-    let sentence = match check.name.as_str() {
-        "isolation" if check.facts.contains_key("lost_writes") => {
+    let sentence = match check.known_name() {
+        Some(Isolation) if check.facts.contains_key("lost_writes") => {
             "A commit that was acknowledged is never lost, whatever the isolation level."
         }
-        "isolation" => {
+        Some(Isolation) => {
             let level = check.facts.get("promise").and_then(|level| level.as_str());
             return isolation(level.unwrap_or("strict-serializable"));
         }
-        "linearizable" => {
+        Some(Linearizable) => {
             "Operations take effect one at a time, and each sees every change acknowledged before it began (linearizability)."
         }
-        "assertions" => "Every `always` holds, and no `unreachable` is reached.",
-        "programs" => "Your check passes once all faults have ended.",
-        "crashes" => "A node keeps running unless a fault stops it.",
-        "recovery" => "Every node serves clients again after the last fault has ended.",
-        "replicas" => "Nodes agree on their log and on the state that it leads to.",
-        "shards" => "Each group has one leader per term, and its replicas agree on its state.",
-        "restores" => "A backup restores a state that the cluster had while the backup was taken.",
-        "revisions" => "The revision of the store never goes back.",
-        name => return format!("The system passes the check `{name}`."),
+        Some(Assertions) => "Every `always` holds, and no `unreachable` is reached.",
+        Some(Programs) => "Your check passes once all faults have ended.",
+        Some(Crashes) => "A node keeps running unless a fault stops it.",
+        Some(Recovery) => "Every node serves clients again after the last fault has ended.",
+        Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",
+        Some(Shards) => "Each group has one leader per term, and its replicas agree on its state.",
+        Some(Restores) => {
+            "A backup restores a state that the cluster had while the backup was taken."
+        }
+        Some(Revisions) => "The revision of the store never goes back.",
+        _ => return format!("The system passes the check `{}`.", check.name),
     };
     sentence.to_owned()
 }

@@ -2,7 +2,7 @@
 
 use super::leaders_between;
 use crate::records::{ExitCause, Observation, Observed};
-use crate::verdicts::{Check, Injection, Verdict, VerdictDocument};
+use crate::verdicts::{Check, CheckName, Injection, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
 
 /// The length of a scene that neither a fault nor an operation begins.
@@ -67,10 +67,10 @@ fn of_operations(check: &Check) -> Option<Scene> {
 fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
     let shows_failure = |one: &&Observation| match &one.what {
         Observed::Exit { cause: ExitCause::Unexplained | ExitCause::NotReady, .. } => {
-            check.name == "crashes"
+            check.is(CheckName::Crashes)
         }
-        Observed::Unsafe { .. } | Observed::Replica { .. } => check.name == "replicas",
-        Observed::Finding { .. } => check.name == "clients",
+        Observed::Unsafe { .. } | Observed::Replica { .. } => check.is(CheckName::Replicas),
+        Observed::Finding { .. } => check.is(CheckName::Clients),
         _ => false,
     };
     let observed = observations.iter().find(shows_failure);

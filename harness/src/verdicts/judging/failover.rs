@@ -38,15 +38,14 @@ pub(super) fn required_classes(plan: &Plan, injections: &[Injection]) -> [Vec<St
 /// Adds the failovers of the run to the check `coverage`. It becomes unknown if the system is known to fail over, and no
 /// partition lasted that long.
 pub(super) fn add_to_coverage(
-    checks: &mut [Check],
+    check: &mut Check,
     facts: &Facts<'_>,
     plan: &Plan,
     receipts: &[Receipt],
 ) {
-    let Some(check) = checks.iter_mut().find(|check| check.name == "coverage") else { return };
     let [_, omitted] = required_classes(plan, facts.injections);
     if !omitted.is_empty() {
-        check.warnings.push(format!(
+        check.warn_of_time(format!(
             "the run had no time to test {}; name them in `--faults`, or give a longer `--time`",
             omitted.join(", ")
         ));
@@ -156,9 +155,9 @@ mod tests {
             injections: &crate::verdicts::injections(receipts, &[]),
             observations: &[],
         };
-        let mut checks = [Check::new("coverage", Verdict::Valid, "faults".to_owned())];
-        add_to_coverage(&mut checks, &facts, &plan, receipts);
-        checks[0].clone()
+        let mut check = Check::new("coverage", Verdict::Valid, "faults");
+        add_to_coverage(&mut check, &facts, &plan, receipts);
+        check
     }
 
     #[test]

@@ -3,13 +3,13 @@
 use crate::records::Observed;
 use crate::records::event::Phase;
 use crate::verdicts::{Facts, HarnessFacts, OutcomeCounts, Seconds};
-use history::{Nanos, Outcome};
+use history::{Nanos, Operation, Outcome};
 use std::collections::BTreeMap;
 
 /// Counts the outcomes of the operations, by function.
-pub(super) fn counts(facts: &Facts<'_>) -> BTreeMap<String, OutcomeCounts> {
+pub(crate) fn counts(operations: &[Operation]) -> BTreeMap<String, OutcomeCounts> {
     let mut counts: BTreeMap<&str, OutcomeCounts> = BTreeMap::new();
-    for operation in &facts.history.operations {
+    for operation in operations {
         let count = counts.entry(operation.f.as_str()).or_default();
         match operation.outcome {
             Outcome::Ok { .. } => count.ok += 1,

@@ -51,9 +51,8 @@ impl CheckInput {
         let limits = ReadLimits::new(options);
         let history = input::read(path, &limits);
         if let Some(halt) = limits.halt() {
-            let (message, hint) = super::why_unread(options, halt);
             // Other commands than `check` take the same flags.
-            let hint = hint.replace("harness check … ", "");
+            let (message, hint) = super::why_unread(options, halt, "");
             let failure = Failure::usage(message).within(&input::name(path)).hint(hint);
             return Err(Failure { exit: Exit::Unknown, ..failure });
         }
@@ -61,7 +60,7 @@ impl CheckInput {
     }
 
     /// Returns a history without a run folder.
-    pub(super) fn of_history(name: String, history: History) -> Self {
+    pub(crate) fn of_history(name: String, history: History) -> Self {
         Self {
             name,
             plan: None,

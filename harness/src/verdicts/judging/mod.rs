@@ -19,6 +19,7 @@ mod open;
 pub(super) mod outages;
 mod streamed;
 
+pub(crate) use figures::counts;
 pub use input::STDIN;
 pub(crate) use input::name as input_name;
 pub(crate) use limited::ReadLimits;
@@ -27,18 +28,20 @@ pub(crate) use load::{locate, read_cluster_events};
 pub(crate) use memory::resident as resident_bytes;
 
 use super::causes::advice;
-use super::promises;
-use crate::plans::{Plan, Subject};
-use crate::records::Observed;
-use crate::records::{RunFolder, write_json};
+use super::coverage::{coverage_of, note_stalled_rounds};
+use super::{explanation::add_shards, promises, recovery::recovery_of};
+use super::{replicas::shards, workload::restores::restores};
+use crate::plans::Subject;
+use crate::records::{Observed, RunFolder, write_json};
 use crate::systems::{self, KnownBug};
 use crate::values::duration;
 use crate::values::exit::Failure;
 use crate::verdicts::{
-    self, Check, Coverage, Facts, Injection, Seconds, Verdict, VerdictDocument, Violation,
+    self, Check, CheckName, Coverage, Facts, Injection, Seconds, Verdict, VerdictDocument,
+    Violation,
 };
 use checker::{Halt, Limits, Order};
-use figures::{counts, harness_facts, seconds};
+use figures::{harness_facts, seconds};
 use history::{Format, Header, History};
 use serde_json::Value;
 use std::fs::File;
@@ -47,10 +50,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use workloads::{DecodeError, JudgeOptions, Properties, Workload};
-
-/// The name of the check that reports a failure of the run itself.
-const RUN: &str = "run";
+use workloads::{DecodeError, JudgeOptions, Workload};
 
 /// Above this many operations, a separate thread counts them while the history is judged. For a smaller history,
 /// starting the thread would take longer than counting.
@@ -138,27 +138,21 @@ pub(crate) fn read_and_judge(
         return Ok(output);
     }
     let history = input::read(path, &limits);
-    if let Some(output) = unread(path, "history", &limits) {
+    if let Some(output) = unread(path, CheckName::History, &limits) {
         return Ok(output);
     }
     let recorded = CheckInput::of_history(input::name(path), history?);
     on_read(&recorded);
-    let (document, orders) = judge_since(&recorded, options, limits.started)?;
+    let (document, orders) = judge_since(&recorded, None, options, limits.started)?;
     Ok(CheckOutput { recorded, document, orders })
 }
 
 /// Returns an unknown verdict if reading was cut short by the time or memory limit.
-pub(crate) fn unread(path: &Path, check: &str, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
-    let (message, hint) = why_unread(limits.options, limits.halt()?);
-    let mut check = Check::new(check, Verdict::Unknown, message);
-    check.hints.push(hint.to_owned());
+pub(crate) fn unread(path: &Path, name: CheckName, limits: &ReadLimits<'_>) -> Option<CheckOutput> {
+    let (message, hint) = why_unread(limits.options, limits.halt()?, "harness check … ");
+    let check = Check { hints: vec![hint], ..Check::of(name, Verdict::Unknown, message) };
     let name = input::name(path);
-    let document = VerdictDocument {
-        provisional: false,
-        verdict: Verdict::Unknown,
-        checks: vec![check],
-        ..VerdictDocument::provisional(&name)
-    };
+    let document = VerdictDocument::of(&name, vec![check]);
     let history =
         History::from_events(Header::new("unread"), Vec::new(), history::Order::Time).ok()?;
     Some(CheckOutput {
@@ -168,14 +162,14 @@ pub(crate) fn unread(path: &Path, check: &str, limits: &ReadLimits<'_>) -> Optio
     })
 }
 
-/// Returns the message and the hint for a file whose reading was cut short.
-fn why_unread(options: &CheckOptions, halt: Halt) -> (String, &'static str) {
+/// Returns the message and the hint for a file whose reading was cut short. `command` precedes the flag in the hint.
+fn why_unread(options: &CheckOptions, halt: Halt, command: &str) -> (String, String) {
     let (reason, hint) = match halt {
         Halt::Bytes => (
             format!("the memory limit of {} MiB was reached", options.memory_bytes >> 20),
-            "allow more memory: `harness check … --memory 8GiB`",
+            format!("allow more memory: `{command}--memory 8GiB`"),
         ),
-        _ => (stop_reason(options), "allow more time: `harness check … --budget 10m`"),
+        _ => (stop_reason(options), format!("allow more time: `{command}--budget 10m`")),
     };
     (format!("{reason} before the whole file was read"), hint)
 }
@@ -214,21 +208,7 @@ pub(crate) fn judge_run(
     }
     marks::add(&mut recorded, options);
     input::override_with(&mut recorded.history, options);
-    let (mut document, orders) = judge_since(&recorded, options, since)?;
-    document.checks.extend(super::spread::check(folder, &recorded.history));
-    if let Some(plan) = recorded.plan.as_ref().filter(|plan| plan.shards.is_some()) {
-        let records = crate::records::shards::read(folder);
-        super::explanation::add_shards(
-            &mut document.checks,
-            records.as_deref().unwrap_or_default(),
-        );
-        let mut check = super::replicas::shards::shards(&records, plan.nodes);
-        check.warnings.extend(super::replicas::shards::map_only_warning(plan));
-        document.checks.push(check);
-    }
-    let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
-    document.checks.extend(earlier.filter(|c| c.name == RUN && c.verdict == Verdict::Error));
-    document.verdict = VerdictDocument::worst(&document.checks);
+    let (document, orders) = judge_since(&recorded, Some(folder), options, since)?;
     Ok(CheckOutput { recorded, document, orders })
 }
 
@@ -245,12 +225,7 @@ fn unjudgeable(recorded: &CheckInput) -> Option<VerdictDocument> {
 /// Returns the verdict document of a run that failed before anything was judged.
 #[must_use]
 pub fn error_document(run: &str, failure: &Failure) -> VerdictDocument {
-    VerdictDocument {
-        provisional: false,
-        verdict: Verdict::Error,
-        checks: vec![Check::new(RUN, Verdict::Error, failure.message.clone())],
-        ..VerdictDocument::provisional(run)
-    }
+    VerdictDocument::of(run, vec![Check::of(CheckName::Run, Verdict::Error, &failure.message)])
 }
 
 /// Writes the verdict and its counterexample to the run folder. If there is no counterexample, removes any that an
@@ -319,12 +294,13 @@ pub fn judge(
     recorded: &CheckInput,
     options: &CheckOptions,
 ) -> Result<(VerdictDocument, Vec<Order>), Failure> {
-    judge_since(recorded, options, Instant::now())
+    judge_since(recorded, None, options, Instant::now())
 }
 
-/// Like [`judge`], but the time limit counts from `since`.
+/// Like [`judge`], but the time limit counts from `since`. Some checks need the `folder` of the run.
 fn judge_since(
     recorded: &CheckInput,
+    folder: Option<&RunFolder>,
     options: &CheckOptions,
     since: Instant,
 ) -> Result<(VerdictDocument, Vec<Order>), Failure> {
@@ -338,7 +314,7 @@ fn judge_since(
     let facts = Facts {
         requested: &requested,
         nodes: recorded.plan.as_ref().map_or(0, |plan| plan.nodes),
-        own_clients: recorded.plan.as_ref().is_some_and(|plan| !systems::is_file(plan.adapter())),
+        own_clients: recorded.plan.as_ref().is_some_and(|plan| !plan.has_client_program()),
         recovery_claimed: recorded.plan.as_ref().is_none_or(|plan| !plan.recovery_unclaimed),
         recovery_limit: recorded.plan.as_ref().map_or(Duration::ZERO, |plan| plan.recovery_limit),
         functions: &functions,
@@ -346,12 +322,11 @@ fn judge_since(
         injections: &injections,
         observations: &recorded.observations,
     };
-    if let Some(plan) = recorded.plan.as_ref().filter(|plan| plan.has_only_programs()) {
-        return Ok((judge_programs(recorded, plan, &facts), Vec::new()));
-    }
+    let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
     let started = Instant::now();
-    let judged = || check_workload(workload, &facts, options, since, &recorded.name);
-    let counted = || (counts(&facts), seconds(&facts));
+    let judged =
+        || has_operations.then(|| check_workload(workload, &facts, options, since, &recorded.name));
+    let counted = || (counts(&facts.history.operations), seconds(&facts));
     let (judged, (counts, seconds)) = if facts.history.operations.len() < MANY_OPERATIONS {
         (judged(), counted())
     } else {
@@ -360,42 +335,77 @@ fn judge_since(
             (judged(), counted.join().expect("to count cannot panic"))
         })
     };
-    let (mut check, orders) = judged?;
-    check.warnings.extend(verdicts::unsuccessful(&facts, &counts));
-    let mut checks = vec![check];
-    checks[0].warnings.extend(recorded.notes.iter().cloned());
-    let coverage = match &recorded.plan {
-        Some(plan) => {
-            let coverage = run_checks(&facts, &workload.properties(), recorded, &mut checks);
-            verdicts::note_stalled_rounds(&mut checks, &facts, &plan.rounds, plan.time);
-            failover::add_to_coverage(&mut checks, &facts, plan, &recorded.receipts);
-            checks.extend(verdicts::replicas(&facts));
-            checks.extend(verdicts::restores(&facts, &recorded.receipts));
-            checks.extend(systems::is_file(plan.adapter()).then(|| verdicts::clients(&facts)));
-            checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(&facts)));
-            outages::note_durability(&mut checks, &facts, &recorded.receipts, &plan.fault_budget);
-            coverage
-        }
-        None => Coverage::default(),
-    };
-    checks.extend(recorded.revisions.as_deref().map(verdicts::revisions));
-    if options.prove && checks[0].verdict == Verdict::Valid {
+    let (mut own, orders) = judged.transpose()?.unzip();
+    let is_valid = own.as_ref().is_some_and(|check| check.verdict == Verdict::Valid);
+    let planted = (options.prove && is_valid).then(|| {
         let stop = stop(options, Instant::now());
-        checks.push(verdicts::planted(workload, facts.history, &judge_options(options, &stop)));
-    }
+        verdicts::planted(workload, facts.history, &judge_options(options, &stop))
+    });
+    own.iter_mut().for_each(|own| own.warnings.extend(verdicts::unsuccessful(&facts, &counts)));
+    let (mut checks, coverage) = list_checks(recorded, folder, &facts, workload, own, planted);
+    checks[0].warnings.extend(recorded.notes.iter().cloned());
     name_known_bugs(&mut checks, recorded, &facts);
+    let check = if has_operations { started.elapsed().as_secs_f64() } else { 0.0 };
     let document = VerdictDocument {
-        format: VerdictDocument::FORMAT,
-        verdict: VerdictDocument::worst(&checks),
-        provisional: false,
-        checks,
         counts,
         coverage,
         harness: harness_facts(&facts),
-        seconds: Seconds { check: started.elapsed().as_secs_f64(), ..seconds },
-        run: recorded.name.clone(),
+        seconds: Seconds { check, ..seconds },
+        ..VerdictDocument::of(&recorded.name, checks)
     };
-    Ok((document, orders))
+    Ok((document, orders.unwrap_or_default()))
+}
+
+/// Returns all checks of a run or history, in the order in which they are shown. `own` is the workload's check, or `None`
+/// if only the user's programs worked, so that there are no operations.
+fn list_checks(
+    recorded: &CheckInput,
+    folder: Option<&RunFolder>,
+    facts: &Facts<'_>,
+    workload: &dyn Workload,
+    own: Option<Check>,
+    planted: Option<Check>,
+) -> (Vec<Check>, Coverage) {
+    let CheckInput { plan, receipts, statements, revisions, history, .. } = recorded;
+    let (has_operations, properties) = (own.is_some(), workload.properties());
+    let (mut checks, mut figures) = (Vec::from_iter(own), Coverage::default());
+    if let Some(plan) = plan {
+        let mut coverage;
+        (coverage, figures) = match has_operations {
+            true => coverage_of(facts, &properties, receipts),
+            false => promises::coverage(statements, facts),
+        };
+        note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
+        failover::add_to_coverage(&mut coverage, facts, plan, receipts);
+        if has_operations {
+            outages::note_durability(&mut coverage, facts, receipts, &plan.fault_budget);
+        }
+        let reads = figures.reads_across_leader_change;
+        checks.extend(promises::checks(statements, facts));
+        checks.push(verdicts::crashes(facts));
+        checks.extend(has_operations.then(|| recovery_of(facts, &properties)));
+        checks.push(coverage);
+        checks.extend(has_operations.then(|| verdicts::power(facts, reads)));
+        checks.extend(verdicts::replicas(facts));
+        checks.extend(has_operations.then(|| restores(facts, receipts)).flatten());
+        checks.extend((has_operations && !facts.own_clients).then(|| verdicts::clients(facts)));
+        checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(facts)));
+    }
+    checks.extend(revisions.as_deref().filter(|_| has_operations).map(verdicts::revisions));
+    checks.extend(planted);
+    if let Some(folder) = folder {
+        checks.extend(super::spread::check(folder, history));
+        if let Some(plan) = plan.as_ref().filter(|plan| plan.shards.is_some()) {
+            let records = crate::records::shards::read(folder);
+            add_shards(&mut checks, records.as_deref().unwrap_or_default());
+            let mut check = shards::shards(&records, plan.nodes);
+            check.warnings.extend(shards::map_only_warning(plan));
+            checks.push(check);
+        }
+        let earlier = read_verdict(folder).into_iter().flat_map(|document| document.checks);
+        checks.extend(earlier.filter(|c| c.is(CheckName::Run) && c.verdict == Verdict::Error));
+    }
+    (checks, figures)
 }
 
 /// Returns the classes of faults that the run had to test.
@@ -409,31 +419,11 @@ fn requested_classes(recorded: &CheckInput, injections: &[Injection]) -> Vec<Str
     requested
 }
 
-/// Judges a run in which only the user's programs worked, so that there are no operations.
-fn judge_programs(recorded: &CheckInput, plan: &Plan, facts: &Facts<'_>) -> VerdictDocument {
-    let mut checks = promises::checks(&recorded.statements, facts);
-    let (check, coverage) = promises::coverage(&recorded.statements, facts);
-    checks.extend([verdicts::crashes(facts), check]);
-    checks[0].warnings.extend(recorded.notes.iter().cloned());
-    verdicts::note_stalled_rounds(&mut checks, facts, &plan.rounds, plan.time);
-    failover::add_to_coverage(&mut checks, facts, plan, &recorded.receipts);
-    checks.extend(verdicts::replicas(facts));
-    checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(facts)));
-    VerdictDocument {
-        verdict: VerdictDocument::worst(&checks),
-        provisional: false,
-        checks,
-        coverage,
-        harness: harness_facts(facts),
-        seconds: seconds(facts),
-        ..VerdictDocument::provisional(&recorded.name)
-    }
-}
-
 /// Returns the workload of a run, if it is not a built-in one.
 fn own_workload(recorded: &CheckInput) -> Option<&'static dyn Workload> {
     let plan = recorded.plan.as_ref()?;
-    plan.subject.workload.or_else(|| plan.workload().filter(|_| plan.has_only_programs()))
+    let is_unlisted = workloads::by_name(&plan.workload).is_none();
+    plan.subject.workload.or_else(|| plan.workload().filter(|_| is_unlisted))
 }
 
 fn find_workload(
@@ -506,22 +496,6 @@ fn judge_options<'a>(
     }
 }
 
-/// Runs all checks of a run except the workload's own.
-fn run_checks(
-    facts: &Facts<'_>,
-    properties: &Properties,
-    recorded: &CheckInput,
-    checks: &mut Vec<Check>,
-) -> Coverage {
-    let (check, coverage) = super::coverage::coverage_of(facts, properties, &recorded.receipts);
-    checks.extend(promises::checks(&recorded.statements, facts));
-    checks.push(verdicts::crashes(facts));
-    checks.push(super::recovery::recovery_of(facts, properties));
-    checks.push(check);
-    checks.push(verdicts::power(facts, coverage.reads_across_leader_change));
-    coverage
-}
-
 /// Returns whether the harness reads the protocol messages of this system's nodes.
 fn has_protocol_check(name: &str) -> bool {
     systems::built_in(name).is_some_and(|one| (one.profile().nodes.protocol_marks)("").is_some())
@@ -557,7 +531,7 @@ pub fn is_finished(folder: &RunFolder) -> bool {
 #[must_use]
 pub fn read_verdict(folder: &RunFolder) -> Option<VerdictDocument> {
     let bytes = std::fs::read(folder.verdict()).ok()?;
-    serde_json::from_slice(&bytes).ok()
+    serde_json::from_slice(&bytes).ok().map(VerdictDocument::upgraded)
 }
 
 /// Returns the number of threads that can run in parallel. The value is cached, because determining it reads system

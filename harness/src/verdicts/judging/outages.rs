@@ -20,12 +20,11 @@ struct DiskReport {
 
 /// Adds the fact `durability` to the check `coverage`, and says what is missing. `budget` is what the system claims.
 pub(super) fn note_durability(
-    checks: &mut [Check],
+    check: &mut Check,
     facts: &Facts<'_>,
     receipts: &[Receipt],
     budget: &Budget,
 ) {
-    let Some(check) = checks.iter_mut().find(|check| check.name == "coverage") else { return };
     let outages: Vec<&Receipt> = receipts.iter().filter(|one| is_outage(one, facts)).collect();
     let lost_power = outages.iter().any(|one| registry::needs(&one.fault, Capability::Disk));
     let is_claimed = budget.crash >= usize::from(facts.nodes);
@@ -144,9 +143,8 @@ mod tests {
             injections: &[],
             observations: &[],
         };
-        let mut checks = [Check::new("coverage", Verdict::Valid, "")];
-        note_durability(&mut checks, &facts, receipts, &Budget::majority(2));
-        let [check] = checks;
+        let mut check = Check::new("coverage", Verdict::Valid, "");
+        note_durability(&mut check, &facts, receipts, &Budget::majority(2));
         check
     }
 

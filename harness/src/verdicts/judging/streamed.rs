@@ -6,9 +6,7 @@
 use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
-use crate::verdicts::{
-    self, Check, Coverage, Facts, HarnessFacts, OutcomeCounts, Seconds, VerdictDocument,
-};
+use crate::verdicts::{self, Check, CheckName, Facts, OutcomeCounts, Seconds, VerdictDocument};
 use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,7 +37,7 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     let Some(transactions) =
         StreamedTransactions::read(input.whole(), format, workload, consistency)
     else {
-        return unread(path, "isolation", limits);
+        return unread(path, CheckName::Isolation, limits);
     };
     let (started, stop) = (Instant::now(), super::stop(options, limits.started));
     // A violation that was found gets its proof, however late. This pass keeps only a few lines.
@@ -89,19 +87,13 @@ fn document(
     let counts =
         OutcomeCounts { ok: transactions.ok, fail: transactions.fail, info: transactions.info };
     VerdictDocument {
-        format: VerdictDocument::FORMAT,
-        verdict: check.verdict,
-        provisional: false,
-        checks: vec![check],
         counts: BTreeMap::from([("txn".to_owned(), counts)]),
-        coverage: Coverage::default(),
-        harness: HarnessFacts::default(),
         seconds: Seconds {
             run: transactions.end.as_seconds(),
             work: 0.0,
             check: started.elapsed().as_secs_f64(),
         },
-        run: input::name(path),
+        ..VerdictDocument::of(&input::name(path), vec![check])
     }
 }
 

@@ -3,7 +3,7 @@
 mod unanswered;
 
 use super::causes::errors::ErrorCounts;
-use super::{Check, Facts, OutcomeCounts, Verdict};
+use super::{Check, CheckName, Facts, OutcomeCounts, Reason, Verdict};
 use crate::records::event::Phase;
 use history::{Operation, Outcome};
 use std::collections::BTreeMap;
@@ -13,9 +13,6 @@ const ENOUGH_ERRORS: u64 = 20;
 
 /// What messages call the operations that were invoked while clients worked.
 const WORK: &str = "operations of the work";
-
-/// The end of the message about malformed answers, which a longer run would not change.
-pub(super) const UNMATCHED_ANSWERS: &str = "answers did not match their requests";
 
 const TIME_HINT: &str = "a longer `--time` gives every function more chances";
 const ERRORS_HINT: &str = "the clients' errors and the nodes' logs may say why; `--faults none` shows whether the \
@@ -59,16 +56,17 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     let weakness = weakness(facts, &work, &power.never_ok);
     let mut ruling = Verdict::Unknown;
     if senseless > 0 {
-        message = format!("{senseless} {UNMATCHED_ANSWERS}");
+        message = format!("{senseless} answers did not match their requests");
     } else if let Some(weakness) = &weakness {
         message.clone_from(&weakness.message);
     } else {
         ruling = Verdict::Valid;
     }
-    let mut check = Check::new("power", ruling, message)
+    let mut check = Check::of(CheckName::Power, ruling, message)
         .fact("concurrency_max", power.concurrency.max)
         .fact("concurrency_mean", power.concurrency.mean)
         .fact("reads_across_leader_change", reads_across_leader_change);
+    check.set_reason((senseless > 0).then_some(Reason::UnmatchedAnswers));
     if !power.unsupported.is_empty() {
         check = check.fact("unsupported", power.unsupported.clone());
     }

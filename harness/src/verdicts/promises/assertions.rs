@@ -1,13 +1,11 @@
 //! The check `assertions`. One false `always` is a violation. A `sometimes` that never held only shows that the run tested
 //! too little.
 
-use super::{Breach, first_of, invalid, source};
+use super::{Breach, invalid, source};
 use crate::records::{Assertion, AssertionKind, Stated, Statement};
-use crate::values::text::label;
-use crate::verdicts::{Check, Facts, Verdict};
+use crate::values::text::{first_of, label};
+use crate::verdicts::{Check, CheckName, Facts, Verdict};
 use std::collections::BTreeMap;
-
-const NAME: &str = "assertions";
 
 pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {
     let mut by_id: BTreeMap<_, Vec<(&Statement, &Assertion)>> = BTreeMap::new();
@@ -36,15 +34,19 @@ pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check
     let unseen: Vec<String> = unseen.map(|all| never_seen(all[0].1)).collect();
     let texts: Vec<String> = broken.iter().map(|(_, one)| what_broke(one)).collect();
     let check = if let Some(message) = first_of(&texts) {
-        invalid(NAME, message, broken.into_iter().map(breach).collect(), facts)
+        invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
     } else if let Some(message) = first_of(&gaps) {
-        Check::new(NAME, Verdict::Unknown, message)
+        Check::of(CheckName::Assertions, Verdict::Unknown, message)
     } else if let Some(message) = first_of(&unseen) {
-        let mut check = Check::new(NAME, Verdict::Unknown, message);
+        let mut check = Check::of(CheckName::Assertions, Verdict::Unknown, message);
         check.hints.push("a longer `--time` or other `--faults` may reach that case".to_owned());
         check
     } else {
-        Check::new(NAME, Verdict::Valid, summary(by_id.keys().map(|(_, kind)| *kind)))
+        Check::of(
+            CheckName::Assertions,
+            Verdict::Valid,
+            summary(by_id.keys().map(|(_, kind)| *kind)),
+        )
     };
     Some(check.fact("assertions", by_id.len()).fact("never_held", unseen).fact("unread", gaps))
 }

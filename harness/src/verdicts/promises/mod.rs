@@ -10,7 +10,7 @@ mod programs;
 mod tests;
 
 use super::explanation::{EXPLAINED, circumstances_at, promise};
-use super::{Check, Coverage, Explanation, Facts, Overlap, Verdict, Violation};
+use super::{Check, CheckName, Coverage, Explanation, Facts, Overlap, Reason, Verdict, Violation};
 use crate::records::event::Phase;
 use crate::records::{Stated, Statement};
 use crate::values::text::{label, printable};
@@ -38,11 +38,9 @@ pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
         }
         Stated::Gap { .. } => false,
     };
+    let has_ended_early = facts.phase(Phase::FinalReads).and(facts.phase(Phase::Stop)).is_none();
     let missing = [
-        (
-            facts.phase(Phase::FinalReads).and(facts.phase(Phase::Stop)).is_none(),
-            super::coverage::ENDED_BEFORE_CHECKS,
-        ),
+        (has_ended_early, "the run ended before its final checks"),
         (!facts.injections.is_empty() && during == 0, "no program ran during a fault"),
         (
             !statements.iter().any(can_fail),
@@ -52,11 +50,10 @@ pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
     let missing: Vec<&str> =
         missing.iter().filter(|(applies, _)| *applies).map(|(_, text)| *text).collect();
     let runs = if during == 1 { "run" } else { "runs" };
-    super::coverage::coverage_of_faults(
-        facts,
-        &missing,
-        &format!("{during} {runs} of programs during faults"),
-    )
+    let work = format!("{during} {runs} of programs during faults");
+    let (mut check, coverage) = super::coverage::coverage_of_faults(facts, &missing, &work);
+    check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
+    (check, coverage)
 }
 
 /// Something that went wrong at one moment.
@@ -67,8 +64,13 @@ struct Breach<'a> {
 }
 
 /// Returns an invalid check with a violation for each of the first breaches.
-fn invalid(name: &str, message: String, breaches: Vec<Breach<'_>>, facts: &Facts<'_>) -> Check {
-    let mut check = Check::new(name, Verdict::Invalid, message);
+fn invalid(
+    name: CheckName,
+    message: String,
+    breaches: Vec<Breach<'_>>,
+    facts: &Facts<'_>,
+) -> Check {
+    let mut check = Check::of(name, Verdict::Invalid, message);
     for Breach { statement, headline, reasons } in breaches.into_iter().take(EXPLAINED) {
         let time = statement.time;
         let explanation = Explanation {
@@ -79,16 +81,11 @@ fn invalid(name: &str, message: String, breaches: Vec<Breach<'_>>, facts: &Facts
             ..Explanation::default()
         };
         let violation = Violation {
-            key: None,
             exact: true,
-            operations: Vec::new(),
-            earlier: None,
-            steps: Vec::new(),
-            blocked: Vec::new(),
-            cycle: Vec::new(),
             sentences: reasons,
             faults: faults_at(time, facts),
             explanation: Some(explanation),
+            ..Violation::default()
         };
         check.add_violation_at(time, violation);
     }
@@ -106,10 +103,4 @@ fn source(statement: &Statement) -> String {
         Some(node) if node != name => format!("{name} on {node}"),
         _ => name,
     }
-}
-
-/// Returns the first of `texts`, and says how many more there are.
-fn first_of(texts: &[String]) -> Option<String> {
-    let (first, rest) = texts.split_first()?;
-    Some(if rest.is_empty() { first.clone() } else { format!("{first}, and {} more", rest.len()) })
 }

@@ -1,13 +1,12 @@
 //! The check `programs`. A check that fails after the last heal is a violation. A driver that fails may only have met a
 //! fault that it does not handle, so the verdict is then unknown.
 
-use super::{Breach, first_of, invalid, source};
+use super::{Breach, invalid, source};
 use crate::records::{Ending, ProgramRun, Stated, Statement};
-use crate::values::text::label;
-use crate::verdicts::{Check, Facts, Injection, Verdict};
+use crate::values::text::{first_of, label};
+use crate::verdicts::{Check, CheckName, Facts, Injection, Verdict};
 use faults::{Capability, registry};
 
-const NAME: &str = "programs";
 const DRIVER_HINT: &str = "a program that runs beside the faults must handle their errors; to report a violation, \
     it states an `always` that is false (`harness help promises`)";
 
@@ -44,15 +43,15 @@ pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check
     }
     let failed: Vec<String> = breaches.iter().map(|one| one.headline.clone()).collect();
     let check = if let Some(message) = first_of(&failed) {
-        invalid(NAME, message, breaches, facts)
+        invalid(CheckName::Programs, message, breaches, facts)
     } else if let Some(message) = first_of(&doubts) {
-        let mut check = Check::new(NAME, Verdict::Unknown, message);
+        let mut check = Check::of(CheckName::Programs, Verdict::Unknown, message);
         check.hints.extend(has_failed_driver.then(|| DRIVER_HINT.to_owned()));
         check
     } else {
         let message =
             format!("none failed: {drivers} beside the faults, {checks} after the last heal");
-        Check::new(NAME, Verdict::Valid, message)
+        Check::of(CheckName::Programs, Verdict::Valid, message)
     };
     Some(check.fact("drivers", drivers).fact("checks", checks))
 }

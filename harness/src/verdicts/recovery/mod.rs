@@ -10,7 +10,7 @@ pub(super) use attempts::asked;
 
 use super::causes::errors::ErrorCounts;
 use super::causes::starvation::{self, Wait};
-use super::{Check, Facts, Verdict};
+use super::{Check, CheckName, Facts, Reason, Verdict};
 use crate::records::MEMBERS_UNCHANGED;
 use crate::records::event::Phase;
 use crate::records::{ExitCause, Observed};
@@ -32,15 +32,15 @@ pub fn recovery(facts: &Facts<'_>) -> Check {
 /// Like [`recovery`], for a workload that need not be built in.
 pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
     let limit = facts.recovery_limit;
-    let check = |ruling, message: String| {
-        Check::new("recovery", ruling, message).fact("limit_seconds", limit.as_secs_f64())
-    };
+    let check = |ruling, message| with_limit(facts, ruling, message);
     if facts.injections.is_empty() {
         return check(Verdict::Valid, "nothing was broken, so nothing had to recover".to_owned());
     }
-    if let Some((wait, message)) = stuck_change(facts).or_else(|| node_behind(facts)) {
-        let (ruling, message) = missed_limit(facts, &[wait], message);
-        return check(ruling, message);
+    let stuck = stuck_change(facts).zip(Some(Reason::StuckChange));
+    if let Some(((wait, message), reason)) =
+        stuck.or_else(|| node_behind(facts).zip(Some(Reason::NodeBehind)))
+    {
+        return missed_limit(facts, &[wait], reason, message);
     }
     let Some(healed) = facts.last_heal() else {
         return check(Verdict::Unknown, unhealed(facts));
@@ -85,8 +85,7 @@ pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
         return check(Verdict::Unknown, message);
     }
     let message = format!("{missing} within {} of the last heal", short(limit));
-    let (ruling, message) = missed_limit(facts, &waits, message);
-    let mut check = check(ruling, message);
+    let mut check = missed_limit(facts, &waits, Reason::NotServed, message);
     check.warnings.extend(missed.first().and_then(|one| errors_of(one)));
     check
 }
@@ -140,17 +139,25 @@ fn errors_of(missed: &Requirement<'_>) -> Option<String> {
     errors.describe(&format!("attempts at a {} after the last heal", missed.what))
 }
 
+fn with_limit(facts: &Facts<'_>, verdict: Verdict, message: String) -> Check {
+    let limit = facts.recovery_limit.as_secs_f64();
+    Check::of(CheckName::Recovery, verdict, message).fact("limit_seconds", limit)
+}
+
 /// Judges the waits that missed the recovery limit.
-fn missed_limit(facts: &Facts<'_>, waits: &[Wait], message: String) -> (Verdict, String) {
-    if !waits.is_empty()
+fn missed_limit(facts: &Facts<'_>, waits: &[Wait], reason: Reason, message: String) -> Check {
+    let (verdict, excuse) = if !waits.is_empty()
         && waits.iter().all(|wait| starvation::explains(facts, *wait, facts.recovery_limit))
     {
-        (Verdict::Unknown, format!("{message}; but a machine of the run was starved"))
+        (Verdict::Unknown, "; but a machine of the run was starved")
     } else if !facts.recovery_claimed {
-        (Verdict::Unknown, format!("{message}; but the system claims no limit"))
+        (Verdict::Unknown, "; but the system claims no limit")
     } else {
-        (Verdict::Invalid, message)
-    }
+        (Verdict::Invalid, "")
+    };
+    let mut check = with_limit(facts, verdict, message + excuse);
+    check.set_reason(Some(reason));
+    check
 }
 
 /// Finds a node that did not catch up although all faults were healed. Also returns the wait for it.

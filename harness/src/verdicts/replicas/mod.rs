@@ -11,8 +11,9 @@
 
 pub(super) mod shards;
 
-use super::{Check, Facts, Verdict};
+use super::{Check, CheckName, Facts, Reason, Verdict};
 use crate::records::Observed;
+use crate::values::text::first_of;
 use history::NodeId;
 use std::collections::BTreeMap;
 
@@ -38,7 +39,7 @@ pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
             }
             Observed::Unsafe { text } => {
                 let message = format!("{text} (seen at {:.1} s)", observation.time.as_seconds());
-                let check = Check::new("replicas", Verdict::Invalid, message);
+                let check = Check::of(CheckName::Replicas, Verdict::Invalid, message);
                 return Some(check.fact("differences", vec![text.clone()]));
             }
             Observed::EqualReplicas { .. } => earlier += 1,
@@ -57,11 +58,8 @@ pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
     apart.extend(alone);
     let differences: Vec<String> =
         compared.iter().flat_map(|(index, replicas)| differences(**index, replicas)).collect();
-    let (ruling, message) = match (differences.first(), compared.last()) {
-        (Some(first), _) if differences.len() > 1 => {
-            (Verdict::Invalid, format!("{first}, and {} more", differences.len() - 1))
-        }
-        (Some(first), _) => (Verdict::Invalid, first.clone()),
+    let (ruling, message) = match (first_of(&differences), compared.last()) {
+        (Some(message), _) => (Verdict::Invalid, message),
         (None, Some((index, replicas))) => (
             Verdict::Valid,
             match earlier {
@@ -77,7 +75,9 @@ pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
             (Verdict::Unknown, format!("no two nodes could be compared at the same index: {apart}"))
         }
     };
-    let mut check = Check::new("replicas", ruling, message).fact("differences", differences);
+    let mut check =
+        Check::of(CheckName::Replicas, ruling, message).fact("differences", differences);
+    check.set_reason((ruling == Verdict::Invalid).then_some(Reason::DifferentStates));
     if ruling != Verdict::Unknown && !apart.is_empty() {
         let apart = apart.join(", ");
         check.warnings.push(format!("the states of some nodes were not compared: {apart}"));

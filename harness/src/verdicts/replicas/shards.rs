@@ -6,7 +6,7 @@
 
 use crate::plans::Plan;
 use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
-use crate::verdicts::{Check, Verdict};
+use crate::verdicts::{Check, CheckName, Verdict};
 use faults::ShardMap;
 use history::NodeId;
 use std::collections::BTreeMap;
@@ -77,7 +77,7 @@ fn first_value<T: Copy>(values: &mut BTreeMap<u64, T>, key: u64, value: T) -> T 
 
 /// Judges the lines of `shards.jsonl`, or the reason why they could not be read.
 pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, nodes: u16) -> Check {
-    let check = |verdict, message: String| Check::new("shards", verdict, message);
+    let check = |verdict, message: String| Check::of(CheckName::Shards, verdict, message);
     let records = match records {
         Ok(records) => records,
         Err(why) => return check(Verdict::Unknown, format!("shards.jsonl was not used: {why}")),

@@ -6,18 +6,18 @@ pub(super) mod restores;
 mod wrong_answers;
 
 use super::coverage::overlapping;
-use super::explanation::{Recording, explain, explain_anomalies};
+use super::explanation::{Recording, explain};
 use super::facts::completed;
 use super::{
-    Blocked, Check, Earlier, EventPositions, Facts, OperationRow, OutcomeKind, Step, UnknownKey,
-    Verdict, Violation,
+    Blocked, Check, CheckName, Earlier, EventPositions, Facts, OperationRow, OutcomeKind, Reason,
+    Step, UnknownKey, Verdict, Violation,
 };
 use checker::{CheckResult, Halt};
 use history::{History, Operation, Order, Outcome};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use workloads::{
-    Alternatives, DecodeError, IsolationResult, JudgeOptions, TransactionVerdict, Workload,
+    Alternatives, DecodeError, IsolationResult, JudgeOptions, Rule, TransactionVerdict, Workload,
 };
 
 /// Checks a history against the specification of its workload. A malformed answer from the system is a violation too,
@@ -42,10 +42,15 @@ pub fn workload(
         Ok(judged) => {
             let (check, orders) = match judged? {
                 Judged::Undecided(found) => (undecided(workload, found), Vec::new()),
-                Judged::Decided(judgement) => render(workload, facts, judgement, stopped),
+                Judged::Decided(judgement, advice) => {
+                    let (mut check, orders) = render(workload, facts, judgement, stopped);
+                    let recording = Recording { advice: &advice, ..recording(workload, facts) };
+                    explain(&mut check, &recording);
+                    (check, orders)
+                }
                 Judged::Isolation(verdict) => transactions(workload, facts, verdict, stopped),
             };
-            let check = downgrade_if_weak(explained(check, workload, facts), workload, facts);
+            let check = downgrade_if_weak(check, workload, facts);
             Ok((wrong_answers::invalidate_on_wrong_answer(check, workload, facts), orders))
         }
         Err(_) => unknown("the checker itself failed, please report it with this history"),
@@ -94,8 +99,8 @@ fn judge(
     if let Some(found) = workloads::alternatives(workload, history, &judgement, options) {
         return Ok(Judged::Undecided(found));
     }
-    workloads::explain(workload, history, &mut judgement, options);
-    Ok(Judged::Decided(judgement))
+    let advice = workloads::explain_mistakes(workload, history, &mut judgement, options);
+    Ok(Judged::Decided(judgement, advice))
 }
 
 /// Converts the result of the isolation checker to a [`Check`].
@@ -118,13 +123,8 @@ fn transactions(
     let summaries: Vec<_> = judgement.violations.iter().map(|one| verdict.summary(one)).collect();
     let (check, orders) = render(workload, facts, judgement, stopped);
     let mut check = durability::add(levels::add(check, &verdict.isolation), &verdict, facts);
-    explain_anomalies(&mut check, &recording(workload, facts), &summaries);
+    explain(&mut check, &Recording { summaries: &summaries, ..recording(workload, facts) });
     (check, orders)
-}
-
-fn explained(mut check: Check, workload: &dyn Workload, facts: &Facts<'_>) -> Check {
-    explain(&mut check, &recording(workload, facts));
-    check
 }
 
 fn recording<'a>(workload: &'a dyn Workload, facts: &Facts<'a>) -> Recording<'a> {
@@ -133,13 +133,14 @@ fn recording<'a>(workload: &'a dyn Workload, facts: &Facts<'a>) -> Recording<'a>
         operations: &facts.history.operations,
         injections: facts.injections,
         observations: facts.observations,
+        ..Recording::default()
     }
 }
 
 /// The result of judging a history.
 enum Judged {
-    /// The history was judged by the specification of the workload.
-    Decided(CheckResult),
+    /// The history was judged by the specification of the workload. The numbers are [`Recording::advice`].
+    Decided(CheckResult, Vec<usize>),
     /// The history is invalid only under an assumption, such as the initial value of a key.
     Undecided(Alternatives),
     /// The history was judged by isolation levels.
@@ -150,7 +151,7 @@ impl Judged {
     /// Returns the ruling, or `None` if it depends on an assumption.
     fn ruling(&self) -> Option<checker::Verdict> {
         match self {
-            Self::Decided(judgement) => Some(judgement.ruling),
+            Self::Decided(judgement, _) => Some(judgement.ruling),
             Self::Isolation(judged) => Some(judged.isolation.judgement.ruling),
             Self::Undecided(_) => None,
         }
@@ -208,11 +209,16 @@ fn render(
         .fact("keys", judgement.partitions as u64)
         .fact("keys_valid", judgement.valid as u64);
     check.hints = hints;
+    let broken = judgement.violations.first().and_then(Rule::of).map(Reason::Broken);
     check.violations = judgement
         .violations
         .into_iter()
         .map(|violation| prove(workload, facts, violation))
         .collect();
+    if let Some(first) = check.violations.first() {
+        let general = check.is(CheckName::Linearizable).then_some(Reason::IllegalOrder);
+        check.set_reason(first.order_reason().or(broken).or(general));
+    }
     check.unknown = judgement
         .unknown
         .into_iter()
@@ -291,9 +297,8 @@ fn prove(workload: &dyn Workload, facts: &Facts<'_>, violation: checker::Violati
             .into_iter()
             .map(|b| Blocked { operation: b.operation, text: b.text, why: b.why })
             .collect(),
-        cycle: Vec::new(),
         sentences: violation.sentences,
-        explanation: None,
+        ..Violation::default()
     }
 }
 

@@ -3,7 +3,8 @@
 //! The harness's own clients describe such an answer in the error of the operation. External client programs can write
 //! any error text, so the check `clients` reports their mistakes instead.
 
-use crate::verdicts::{Check, Facts, Verdict};
+use crate::values::text::and_more;
+use crate::verdicts::{Check, Facts, Reason, Verdict};
 use history::{Operation, Outcome};
 use workloads::Workload;
 
@@ -25,15 +26,14 @@ pub(super) fn invalidate_on_wrong_answer(
     let Some(first) = wrong.next() else { return check };
     let mut listed = vec![first.clone()];
     listed.extend(wrong.by_ref().take(LISTED - 1));
-    let more = match listed.len() + wrong.count() - 1 {
-        0 => String::new(),
-        more => format!(", and {more} more"),
-    };
-    // A counterexample explains more than a wrong answer, so its message stays first.
-    check.message = match check.verdict {
-        Verdict::Invalid => format!("{}; {first}{more}", check.message),
-        _ => format!("{first}{more}"),
-    };
+    let message = and_more(&first, listed.len() + wrong.count() - 1);
+    // A counterexample explains more than a wrong answer, so its message and its reason stay first.
+    if check.verdict == Verdict::Invalid {
+        check.message += &format!("; {message}");
+    } else {
+        check.message = message;
+        check.set_reason(Some(Reason::WrongAnswer));
+    }
     check.verdict = Verdict::Invalid;
     check.fact("wrong_answers", listed)
 }

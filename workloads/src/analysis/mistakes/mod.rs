@@ -59,37 +59,46 @@ pub fn explain(
     judgement: &mut CheckResult,
     options: &JudgeOptions<'_>,
 ) {
+    explain_mistakes(workload, history, judgement, options);
+}
+
+/// Like [`explain`]. Returns for each violation how many of its first sentences do not come from the search.
+pub fn explain_mistakes(
+    workload: &dyn Workload,
+    history: &History,
+    judgement: &mut CheckResult,
+    options: &JudgeOptions<'_>,
+) -> Vec<usize> {
     let steps = STEPS.min(options.limits.steps);
     let limits = Limits { steps, ..options.limits };
     let options = JudgeOptions { limits, threads: 1, certify: false, ..options.clone() };
     let properties = workload.properties();
     let explainer = Explainer { workload, properties, options, searches: Cell::new(MAX_SEARCHES) };
     let peers = by_key(history, &judgement.violations);
-    let mut violations = std::mem::take(&mut judgement.violations);
-    let mut named = BTreeSet::new();
-    for (place, violation) in violations.iter_mut().enumerate().take(MAX_EXPLAINED) {
+    let violations = std::mem::take(&mut judgement.violations);
+    let mut ranked: Vec<_> = violations.into_iter().map(|one| (one, (false, 0))).collect();
+    for (violation, found) in ranked.iter_mut().take(MAX_EXPLAINED) {
         if properties.object == Object::Set && violation.blocked.is_empty() {
             missing_element::reduce(history, violation);
         }
         // An impossible answer needs no explanation. If the counterexample is large, the checker does not say which
         // operations are blocked, so there is nothing to explain.
         if violation.by == IMPOSSIBLE || violation.blocked.is_empty() {
+            *found = (false, violation.sentences.len());
             continue;
         }
-        let has_mistake = if violation.earlier.is_some() {
+        *found = if violation.earlier.is_some() {
             let later = without_earlier(history, violation);
             let peers = by_key(&later, std::slice::from_ref(violation));
             explainer.explain(&later, &peers, violation)
         } else {
             explainer.explain(history, &peers, violation)
         };
-        if has_mistake {
-            named.insert(place);
-        }
     }
-    let mut ranked: Vec<(usize, Violation)> = violations.into_iter().enumerate().collect();
-    ranked.sort_by_key(|(place, _)| !named.contains(place));
-    judgement.violations = ranked.into_iter().map(|(_, violation)| violation).collect();
+    ranked.sort_by_key(|(_, (has_mistake, _))| !has_mistake);
+    let advice = ranked.iter().map(|(_, (_, advice))| *advice).collect();
+    judgement.violations = ranked.into_iter().map(|(violation, _)| violation).collect();
+    advice
 }
 
 struct Explainer<'a> {
@@ -115,37 +124,33 @@ struct Explanation {
 type WrittenValue<'a> = (Option<&'a Value>, &'a Value);
 
 impl Explainer<'_> {
-    /// Explains one violation. Returns whether a common mistake is the likely cause.
+    /// Explains one violation. Returns whether a common mistake is the likely cause, and the number of sentences of
+    /// advice.
     fn explain(
         &self,
         history: &History,
         peers: &OperationsByKey<'_>,
         violation: &mut Violation,
-    ) -> bool {
+    ) -> (bool, usize) {
         let explanation = self.find_explanation(history, peers, violation);
         let advice = explanation.advice.clone();
         let has_mistake = !advice.is_empty();
-        match self.explain_until_stable(history, explanation) {
-            Some(settled) => {
-                violation.operations = settled.operations;
-                violation.earlier = settled.earlier;
-                violation.steps = settled.steps;
-                violation.blocked = settled.blocked;
-                violation.others = settled.others;
-                violation.sentences = settled.sentences;
-            }
-            None => drop(violation.sentences.splice(0..0, advice)),
-        }
-        has_mistake
+        let (settled, advice) =
+            self.explain_until_stable(history, explanation).unwrap_or((violation.clone(), advice));
+        let Violation { key, by, exact, .. } = violation;
+        *violation = Violation { key: key.take(), by, exact: *exact, ..settled };
+        let count = advice.len();
+        violation.sentences.splice(0..0, advice);
+        (has_mistake, count)
     }
 
-    /// Judges and explains the counterexample alone, until its operations no longer change. Returns `None` if they keep
-    /// changing.
+    /// Judges and explains the counterexample alone, until its operations no longer change. Returns the violation and
+    /// the advice, or `None` if they keep changing.
     fn explain_until_stable(
         &self,
         history: &History,
         mut explanation: Explanation,
-    ) -> Option<Violation> {
+    ) -> Option<(Violation, Vec<String>)> {
         let mut header = history.header.clone();
         for _ in 0..MAX_ROUNDS {
             let mut part = part(history, &explanation.operations);
@@ -160,8 +165,7 @@ impl Explainer<'_> {
             let next = self.find_explanation(&part, &peers, &violation);
             if is_single && next.operations == explanation.operations {
                 violation.operations = next.operations.into_iter().collect();
-                violation.sentences.splice(0..0, next.advice);
-                return Some(violation);
+                return Some((violation, next.advice));
             }
             explanation = next;
         }

@@ -21,7 +21,9 @@ use crate::promise::{
     process_and_node, shortened, truncated,
 };
 use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, StoreProgram, Workload};
+use crate::{
+    DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, StoreProgram, Workload,
+};
 use checker::CheckResult;
 use history::{History, NodeId, Operation, value_text};
 use reads::{Balances, account_name, balances};
@@ -319,9 +321,9 @@ fn different<'a, T: Clone + Eq + std::hash::Hash>(
     (wrong.first().map(|first| (wrong.len(), *first, other)), right)
 }
 
-fn finding(message: String, reads: &[&Read<'_>], sentence: String) -> PromiseViolation {
+fn finding(rule: Rule, message: String, reads: &[&Read<'_>], sentence: String) -> PromiseViolation {
     let operations = reads.iter().map(|read| read.operation.index).collect();
-    PromiseViolation { message, operations, sentences: vec![sentence] }
+    PromiseViolation { rule, message, operations, sentences: vec![sentence] }
 }
 
 fn accounts(
@@ -338,7 +340,7 @@ fn accounts(
     let Some(other) = other else {
         let (seen, expected) = (names(&read.balances), initial.map_or(String::new(), names));
         let sentence = format!("{} saw the accounts {seen}, not {expected}.", read.reader());
-        return finding(message, &[read], sentence);
+        return finding(Rule::WrongAccounts, message, &[read], sentence);
     };
     let (first, second) = in_order(read, other);
     let sentence = format!(
@@ -348,7 +350,7 @@ fn accounts(
         second.reader(),
         names(&second.balances)
     );
-    finding(message, &[first, second], sentence)
+    finding(Rule::WrongAccounts, message, &[first, second], sentence)
 }
 
 fn totals(
@@ -368,13 +370,13 @@ fn totals(
                 second.reader(),
                 second.total()
             );
-            finding(message, &[first, second], sentence)
+            finding(Rule::WrongTotal, message, &[first, second], sentence)
         }
         None => {
             let total = total.unwrap_or_default();
             let sentence =
                 format!("{} saw a total of {}, not {total}.", read.reader(), read.total());
-            finding(message, &[read], sentence)
+            finding(Rule::WrongTotal, message, &[read], sentence)
         }
     }
 }
@@ -391,7 +393,7 @@ fn negative(reads: &[Read<'_>]) -> Option<PromiseViolation> {
         "{} saw {balance} in account {account}. If that is allowed, use `--workload bank-overdraft`.",
         read.reader()
     );
-    Some(finding(message, &[read], sentence))
+    Some(finding(Rule::NegativeBalance, message, &[read], sentence))
 }
 
 fn in_order<'a>(one: &'a Read<'a>, other: &'a Read<'a>) -> (&'a Read<'a>, &'a Read<'a>) {

@@ -12,6 +12,7 @@
 //! it makes the verdict unknown.
 
 use super::decode::{LogHistory, LogOperations, Placement, Poll};
+use crate::Rule;
 use crate::promise::{
     PromiseViolation, WorkloadVerdict, explain_failure, failed, pluralized, precedes,
     process_and_node, truncated,
@@ -84,7 +85,7 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
             if one.offset < least {
                 let sentence =
                     format!("{}, where {least} or a later offset was expected.", one.text());
-                return violation("a poll went back", &[one.by, after.unwrap_or(one.by)], sentence);
+                return violation(Rule::PollWentBack, &[one.by, after.unwrap_or(one.by)], sentence);
             }
             least = one.offset.saturating_add(1);
         }
@@ -95,7 +96,7 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
             && earlier.offset > one.offset
         {
             let sentence = format!("{}, and later {}.", earlier.text(), one.text());
-            return violation("the sends of a client went back", &[earlier.by, one.by], sentence);
+            return violation(Rule::SendWentBack, &[earlier.by, one.by], sentence);
         }
     }
     Ok(())
@@ -105,13 +106,13 @@ fn check_order(log: &LogOperations<'_>) -> Checked {
 fn agreed_contents<'a>(log: &'a LogOperations<'a>) -> Checked<Contents<'a>> {
     let (mut contents, mut by_message) = (Contents::new(), HashMap::new());
     for one in log.acknowledged.iter().chain(polled(log)) {
-        for (other, message) in [
-            (*contents.entry(one.offset).or_insert(one), "an offset has two messages"),
-            (*by_message.entry(&one.message).or_insert(one), "a message has two offsets"),
+        for (other, rule) in [
+            (*contents.entry(one.offset).or_insert(one), Rule::OffsetReused),
+            (*by_message.entry(&one.message).or_insert(one), Rule::MessageDuplicated),
         ] {
             if (other.offset, &other.message) != (one.offset, &one.message) {
                 let sentence = format!("{}, but {}.", other.text(), one.text());
-                return violation(message, &[other.by, one.by], sentence);
+                return violation(rule, &[other.by, one.by], sentence);
             }
         }
     }
@@ -129,7 +130,7 @@ fn check_complete(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked {
                 got.text()
             );
             let proof = [due.by, got.by, after.unwrap_or(got.by)];
-            return violation("a poll skipped a message", &proof, sentence);
+            return violation(Rule::PollSkipped, &proof, sentence);
         }
     }
     Ok(())
@@ -146,11 +147,7 @@ fn check_committed(log: &LogOperations<'_>, contents: &Contents<'_>) -> Checked 
                 skipped.text(),
                 process_and_node(list)
             );
-            return violation(
-                "the committed offset skips a message",
-                &[skipped.by, list],
-                sentence,
-            );
+            return violation(Rule::CommitSkipped, &[skipped.by, list], sentence);
         }
     }
     Ok(())
@@ -167,18 +164,19 @@ fn check_sources(log: &LogOperations<'_>) -> Checked {
                 let why = send.and_then(explain_failure);
                 let why = why.as_deref().unwrap_or("No client had sent that.");
                 proof.push(one.by);
-                return violation(
-                    "a message that was not sent is",
+                let found = PromiseViolation::new(
+                    Rule::UnsentMessage,
                     &proof,
                     format!("{}. {why}", one.text()),
                 );
+                let message = "a message that was not sent is".to_owned();
+                return Err(PromiseViolation { message, ..found });
             }
         }
     }
     Ok(())
 }
 
-fn violation<T>(message: &str, proof: &[&Operation], sentence: String) -> Checked<T> {
-    let operations = proof.iter().map(|operation| operation.index).collect();
-    Err(PromiseViolation { message: message.to_owned(), operations, sentences: vec![sentence] })
+fn violation<T>(rule: Rule, proof: &[&Operation], sentence: String) -> Checked<T> {
+    Err(PromiseViolation::new(rule, proof, sentence))
 }

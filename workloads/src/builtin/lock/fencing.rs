@@ -1,6 +1,7 @@
 //! Checks fencing tokens against the guarded writes and the acquires.
 
 use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
+use crate::Rule;
 use crate::promise::{PromiseViolation, failed, precedes};
 use history::Outcome;
 use std::cmp::Reverse;
@@ -53,7 +54,8 @@ pub(super) fn late_write(operations: &[LockOperation<'_>]) -> Option<PromiseViol
                 "the value from a previous holder of {} replaced a newer one",
                 lock_name(read.lock())
             );
-            return Some(violation(message, &[Some(write), Some(newer), Some(read)], sentences));
+            let proof = [Some(*write), Some(*newer), Some(read)];
+            return Some(violation(Rule::LateWrite, message, &proof, sentences));
         }
     }
     None
@@ -87,11 +89,9 @@ pub(super) fn unissued_token(operations: &[LockOperation<'_>]) -> Option<Promise
         sources.all(|acquire| precedes(operation.recorded, acquire)).then(|| {
             let sentence =
                 format!("No acquire can have got token {token} before {} ended.", named(operation));
-            violation(
-                format!("token {token} of {} was valid before it was issued", lock_name(lock)),
-                &[Some(operation)],
-                vec![sentence],
-            )
+            let message =
+                format!("token {token} of {} was valid before it was issued", lock_name(lock));
+            violation(Rule::UnissuedToken, message, &[Some(operation)], vec![sentence])
         })
     })
 }

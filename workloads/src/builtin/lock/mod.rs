@@ -20,8 +20,8 @@ use crate::builtin::register::Registers;
 use crate::client::store::StoreProgram;
 use crate::decode::lock::LockDecoder;
 use crate::promise::{WorkloadVerdict, part};
-use crate::properties::{AnswerSource, Culprit, Properties};
-use crate::{DecodeError, Generator, Invocation, JudgeOptions, Settings, Workload, decode};
+use crate::properties::{AnswerSource, Properties};
+use crate::{DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Workload, decode};
 use checker::specs::lock::Lock;
 use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
@@ -48,7 +48,6 @@ impl Workload for Locks {
             promise: Some(
                 "A lock has one holder until it is released or its lease ends, and only the newest, highest token is valid.",
             ),
-            culprit: Culprit::Contradicting,
             has_independent_keys: false,
             shows_written_values: false,
             without_result: &["revoke"],
@@ -80,6 +79,17 @@ impl Workload for Locks {
         }
         decode::refuse_initial_value(history)?;
         decode::judge(&LockDecoder, &Lock::default(), history, options)
+    }
+
+    fn culprit(&self, counterexample: &[&Operation]) -> Option<u64> {
+        let decoded = counterexample.iter().flat_map(|one| LockOperation::decode(one));
+        let operations: Vec<_> = decoded.collect();
+        let mut found = match tenures::judge(&operations) {
+            WorkloadVerdict::Invalid(mut found) => found.remove(0),
+            _ => fencing::late_write(&operations)?,
+        };
+        let blameless = [Rule::IssuedTwice, Rule::ReleasedTwice, Rule::ImpossibleAnswer];
+        found.operations.pop().filter(|_| !blameless.contains(&found.rule))
     }
 
     fn describe(&self, operation: &Operation) -> String {

@@ -3,7 +3,7 @@
 use crate::client::store::{self, Guard, Store, StoreStep};
 use crate::decode::{answer, unknown_function};
 use crate::promise::{PromiseViolation, process_and_node, shortened};
-use crate::{ClientError, DecodeError, Invocation};
+use crate::{ClientError, DecodeError, Invocation, Rule};
 use history::{Operation, Outcome};
 use serde_json::{Value, json};
 use std::fmt;
@@ -166,14 +166,15 @@ pub(super) fn named(operation: &LockOperation<'_>) -> String {
     format!("{operation} ({})", process_and_node(operation.recorded))
 }
 
-/// Creates a violation from the operations that prove it.
+/// Creates a violation from the operations that prove it. If one answer is the wrong one, it comes last.
 pub(super) fn violation(
+    rule: Rule,
     message: String,
     proof: &[Option<&LockOperation<'_>>],
     sentences: Vec<String>,
 ) -> PromiseViolation {
     let operations = proof.iter().flatten().map(|operation| operation.recorded.index).collect();
-    PromiseViolation { message, operations, sentences }
+    PromiseViolation { rule, message, operations, sentences }
 }
 
 /// Performs an operation on a store. The guarded value has a key of its own, so that it outlasts the lock.

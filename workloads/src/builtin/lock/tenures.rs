@@ -15,6 +15,7 @@
 //! nothing.
 
 use super::operation::{LockFunction, LockOperation, lock_name, named, violation};
+use crate::Rule;
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
 };
@@ -190,11 +191,11 @@ impl<'a> Lifetimes<'a> {
             named(twin?),
             named(operation)
         );
-        let message = match operation.function {
-            LockFunction::Release { .. } => "a token was released twice",
-            _ => "a token or lease was issued twice",
+        let rule = match operation.function {
+            LockFunction::Release { .. } => Rule::ReleasedTwice,
+            _ => Rule::IssuedTwice,
         };
-        Some(violation(message.to_owned(), &[twin, Some(operation)], vec![sentence]))
+        Some(PromiseViolation::new(rule, &[twin?.recorded, operation.recorded], sentence))
     }
 }
 
@@ -257,7 +258,9 @@ fn revived(name: &str, lifetime: &Lifetime<'_>, lease: &Lifetime<'_>) -> Option<
     let grant =
         lease.creation.filter(|_| lease.first_over.is_some_and(|end| std::ptr::eq(end, over)));
     let proof = [grant, lifetime.creation, Some(over), Some(in_force)];
-    Some(violation(format!("{name} was accepted after it had become invalid"), &proof, sentences))
+    let rule = if std::ptr::eq(lifetime, lease) { Rule::LeaseRevived } else { Rule::TokenRevived };
+    let message = format!("{name} was accepted after it had become invalid");
+    Some(violation(rule, message, &proof, sentences))
 }
 
 /// Returns the first operation that shows a tenure or lease to have expired: it was over, and no
@@ -291,7 +294,8 @@ fn ended_early(
         format!("But {when}, {} showed that {}.", named(over), why_over(over)),
     ];
     let proof = [lease.creation, Some(renewal), lifetime.creation, Some(over)];
-    Some(violation(format!("{name} ended before its time"), &proof, sentences))
+    let message = format!("{name} ended before its time");
+    Some(violation(Rule::LeaseEndedEarly, message, &proof, sentences))
 }
 
 /// Says how an operation shows that a tenure or lease is over.

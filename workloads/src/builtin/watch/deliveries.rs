@@ -16,12 +16,12 @@
 //! Only the first broken rule is reported. Otherwise a counterexample, which omits most writes,
 //! would also be reported for rule 5.
 
-use crate::DecodeError;
 use crate::decode::{answer, unknown_function};
 use crate::promise::{
     FinalReadNodes, ImpossibleAnswers, PromiseViolation, WorkloadVerdict, explain_failure, failed,
     pluralized, process_and_node, truncated,
 };
+use crate::{DecodeError, Rule};
 use history::{Operation, value_text};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -88,7 +88,7 @@ impl<'a> Delivery<'a> {
             }
             (None, None) => return Ok(()),
         };
-        Err(violation("a watch repeated a change or sent it out of order", &[self.watch], sentence))
+        Err(PromiseViolation::new(Rule::ChangeRepeated, &[self.watch], sentence))
     }
 
     /// Checks rule 3.
@@ -104,7 +104,7 @@ impl<'a> Delivery<'a> {
             "{}, but {watcher} was sent revisions {from} to {through} without it.",
             missed.text()
         );
-        Err(violation("a watch skipped a change", &[missed.by, self.watch], sentence))
+        Err(PromiseViolation::new(Rule::ChangeSkipped, &[missed.by, self.watch], sentence))
     }
 }
 
@@ -206,8 +206,8 @@ impl<'a> WatchHistory<'a> {
             };
             if let Some(other) = known.into_iter().find(differs) {
                 let sentence = format!("{}, but {}.", other.text(), sighting.text());
-                return Err(violation(
-                    "clients disagree about a revision",
+                return Err(PromiseViolation::new(
+                    Rule::RevisionDisputed,
                     &[other.by, sighting.by],
                     sentence,
                 ));
@@ -232,8 +232,8 @@ impl<'a> WatchHistory<'a> {
             {
                 let sentence =
                     format!("{}, although that write began after {}.", change.text(), known.text());
-                return Err(violation(
-                    "revisions went back",
+                return Err(PromiseViolation::new(
+                    Rule::RevisionWentBack,
                     &[known.by, write, change.by],
                     sentence,
                 ));
@@ -253,11 +253,7 @@ impl<'a> WatchHistory<'a> {
                     .and_then(explain_failure)
                     .unwrap_or_else(|| "No client wrote that.".to_owned());
                 let sentence = format!("{}. {why}", change.text());
-                return Err(violation(
-                    "a watch sent a change that did not happen",
-                    &proof,
-                    sentence,
-                ));
+                return Err(PromiseViolation::new(Rule::ChangeInvented, &proof, sentence));
             }
         }
         Ok(())
@@ -280,9 +276,4 @@ pub(super) fn judge(operations: &[Operation]) -> Result<WorkloadVerdict, DecodeE
         Err(violation) => WorkloadVerdict::Invalid(vec![violation]),
     };
     Ok(history.impossible.and(verdict))
-}
-
-fn violation(message: &str, proof: &[&Operation], sentence: String) -> PromiseViolation {
-    let operations = proof.iter().map(|operation| operation.index).collect();
-    PromiseViolation { message: message.to_owned(), operations, sentences: vec![sentence] }
 }

@@ -23,11 +23,13 @@ fn a_cycle_is_explained_in_the_operations_of_the_history() {
     assert_eq!(
         violation.sentences,
         [
-            "T1 appended 1 to key x, and T2 read it.",
-            "T2 read key y as [], so it came before T1, which appended 1.",
-            "So T1 would have come before itself.",
+            "T1 appended 1 to key x, and T2 read it, so T1 must be ordered before T2.",
+            "T2 read key y as [], so it must be ordered before T1, which appended 1.",
+            "No order of these transactions fits all of this. T2 should have seen T1's write, but did not.",
             "In short: a transaction read an outdated version of a key, from before a transaction that it must have come \
-             after (G-single-item). Every level from read-atomic up forbids this.",
+             after.",
+            "For reference: this anomaly is known as G-single-item, and the weakest isolation level that forbids it is \
+             read-atomic.",
         ]
     );
     let whys: Vec<_> =
@@ -51,19 +53,19 @@ fn the_order_of_two_writes_to_a_register_has_a_reason() {
     assert_eq!(
         sentences([2, 3])[..3],
         [
-            "T2 had ended before T3 began.",
-            "T3 read key x as 5, so it came before T2, which wrote 6. That is newer than T1's 5, because T1 had ended before T2 began.",
-            "So T2 would have come before itself.",
+            "T2 had ended before T3 began, so T2 must be ordered before T3.",
+            "T3 read key x as 5, so it must be ordered before T2, which wrote 6. That is newer than T1's 5, because T1 had ended before T2 began.",
+            "No order of these transactions fits all of this. T3 should have seen T2's write, but did not.",
         ]
     );
     // Process order suffices here, but leaves both orders of the writes open.
     let cases = sentences([0, 1]);
     assert!(
-        cases[1].starts_with("If 5 was written to key x before 6: T4 read key x as 5"),
+        cases[1].starts_with("If 5 took effect on key x before 6: T4 read key x as 5"),
         "{cases:#?}"
     );
     assert!(
-        cases[3].starts_with("If 6 was written to key x before 5: T3 read key x as 6"),
+        cases[3].starts_with("If 6 took effect on key x before 5: T3 read key x as 6"),
         "{cases:#?}"
     );
 }

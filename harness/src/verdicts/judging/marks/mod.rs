@@ -19,7 +19,7 @@ pub(super) fn add(recorded: &mut CheckInput, options: &CheckOptions) {
     let Some(plan) = &recorded.plan else { return };
     let Some(workload) = plan.workload() else { return };
     let history = &mut recorded.history;
-    if systems::is_file(plan.adapter()) && !workload.is_key_value() {
+    if plan.has_client_program() && !workload.is_key_value() {
         sessions::separate(history);
     }
     if let Some(from) = settled {

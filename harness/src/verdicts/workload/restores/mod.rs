@@ -21,17 +21,15 @@ mod tests;
 mod windows;
 
 use crate::plans::why_not_compared;
-use crate::values::text::{capitalized, label, printable};
+use crate::values::text::{and_more, capitalized, label, printable};
 use crate::verdicts::explanation::{EXPLAINED, circumstances_at, promise};
-use crate::verdicts::{Check, Explanation, Facts, Overlap, Verdict, Violation};
+use crate::verdicts::{Check, CheckName, Explanation, Facts, Overlap, Verdict, Violation};
 use accesses::Accesses;
 use comparison::Comparison;
 use faults::{Fault, Receipt, Restore, RestoreOutcome};
 use history::Nanos;
 use serde::Deserialize;
 use std::collections::BTreeMap;
-
-const NAME: &str = "restores";
 
 /// Why a restored state cannot be right.
 #[derive(Debug)]
@@ -112,11 +110,9 @@ impl RestoreSummary {
     fn check(&self, facts: &Facts<'_>) -> Check {
         let obstacle = self.undecided.last().or(self.not_taken.last());
         let (verdict, message) = match (&self.objections[..], self.compared) {
-            ([(interval, only)], _) => (Verdict::Invalid, headline(*interval, only)),
-            ([(interval, first), more @ ..], _) => (
-                Verdict::Invalid,
-                format!("{}, and {} more", headline(*interval, first), more.len()),
-            ),
+            ([(interval, first), more @ ..], _) => {
+                (Verdict::Invalid, and_more(&headline(*interval, first), more.len()))
+            }
             ([], 0) => {
                 let why = obstacle.map_or("none was begun", String::as_str);
                 (Verdict::Unknown, format!("no backup was checked: {}", label(why, 200)))
@@ -128,7 +124,7 @@ impl RestoreSummary {
                 (Verdict::Valid, format!("{count} backups restored states that the cluster had"))
             }
         };
-        let mut check = Check::new(NAME, verdict, message)
+        let mut check = Check::of(CheckName::Restores, verdict, message)
             .fact("compared", self.compared)
             .fact("at_revision", self.at_revision)
             .fact("wrong", self.objections.len())
@@ -179,14 +175,10 @@ fn violation(check: &Check, interval: Interval, found: &Objection, facts: &Facts
     Violation {
         key: found.key.clone(),
         exact: true,
-        operations: Vec::new(),
-        earlier: None,
-        steps: Vec::new(),
-        blocked: Vec::new(),
-        cycle: Vec::new(),
         sentences,
         faults: faults.map(Overlap::from).collect(),
         explanation: Some(explanation),
+        ..Violation::default()
     }
 }
 

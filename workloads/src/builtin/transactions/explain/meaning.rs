@@ -29,11 +29,25 @@ pub fn anomaly_phrase(name: &str) -> Option<&'static str> {
     PHRASES.iter().find(|(kind, _)| kind.name() == name).map(|(_, phrase)| *phrase)
 }
 
-/// Returns the last sentences of a proof: what the anomaly means, and which levels forbid it.
+/// Says what an anomaly means, and which step of the system was at fault if that is not the marked read.
 pub(super) fn conclusion(anomaly: &Anomaly) -> String {
-    let name = anomaly.name();
-    let meaning = meaning(anomaly.kind, name != anomaly.kind.name());
-    format!("In short: {meaning} ({name}). Every level from {} up forbids this.", anomaly.rules_out)
+    let blame = match anomaly.kind {
+        AnomalyKind::G0 => {
+            " The fault lies in how the system applied the writes; the reads only show it."
+        }
+        AnomalyKind::DirtyUpdate => {
+            " The marked read shows the failed element, followed by a committed one."
+        }
+        AnomalyKind::Internal => " The system gave this answer; the transaction did nothing wrong.",
+        AnomalyKind::LostUpdate | AnomalyKind::G2Item => {
+            " The system should have refused one of these transactions."
+        }
+        AnomalyKind::GNonadjacentItem => {
+            " Even writes to unrelated keys must have one order for all readers."
+        }
+        _ => "",
+    };
+    format!("In short: {}.{blame}", meaning(anomaly.kind, anomaly.name() != anomaly.kind.name()))
 }
 
 /// `needs_times` says whether the proof relies on when the transactions ran.

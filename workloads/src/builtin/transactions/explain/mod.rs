@@ -11,8 +11,8 @@ pub use meaning::anomaly_phrase;
 
 use super::decode::{self, key_words};
 use super::names::Names;
-use crate::promise::{answer_and_end, explain_failure};
-use crate::{AnomalySummary, Dependency, TransactionProof};
+use crate::promise::{answer_and_end, direct_violation, failed};
+use crate::{AnomalySummary, Dependency, Rule, TransactionProof};
 use checker::Violation;
 use checker::transactions::{
     self, Anomaly, AnomalyKind, Cases, DataType, Proof, Reason, Step, TxnId,
@@ -20,6 +20,9 @@ use checker::transactions::{
 use history::{Operation, key_text, value_text};
 use serde_json::Value;
 use summary::{Summarizer, Summary};
+
+const FAILED: &str = "The test's client reported that the writer certainly failed. If it only timed out, the client \
+    must report `info` (outcome unknown).";
 
 /// Explains the anomalies of a history.
 pub(super) struct Explainer<'a> {
@@ -44,7 +47,7 @@ impl Explainer<'_> {
             steps.rotate_left(first);
         }
         let sentences = self.sentences(&anomaly);
-        let supposes = sentences.iter().any(|sentence| sentence.starts_with("If "));
+        let supposes = self.cases.supposes(&anomaly, self.data_type);
         let Summary { headline, objection, contradicted, focus } =
             Summarizer::run(self, &anomaly, supposes);
         let (operations, marked) = self.descriptions(&anomaly.transactions, &focus);
@@ -57,18 +60,13 @@ impl Explainer<'_> {
         };
         let proof = TransactionProof { operations, cycle: self.cycle(&anomaly.proof) };
         let operations = anomaly.transactions.iter().filter_map(|txn| (self.operation)(*txn));
-        let violation = Violation {
-            key: None,
-            operations: operations.map(|operation| operation.index).collect(),
-            earlier: None,
-            by: "dependencies",
-            exact: true,
-            steps: Vec::new(),
-            blocked: Vec::new(),
-            others: Vec::new(),
-            sentences,
+        let rule = match (&anomaly.proof, anomaly.kind) {
+            // Reads that disagree on the order of two appends show a cycle of these appends.
+            (Proof::Cycle(_), _) | (_, AnomalyKind::IncompatibleOrder) => Rule::DependencyCycle,
+            _ => Rule::ForbiddenRead,
         };
-        (violation, proof, summary)
+        let operations = operations.map(|operation| operation.index).collect();
+        (direct_violation(rule.code(), operations, sentences), proof, summary)
     }
 
     fn sentences(&self, anomaly: &Anomaly) -> Vec<String> {
@@ -98,9 +96,14 @@ impl Explainer<'_> {
         sentences.push(meaning::conclusion(anomaly));
         // If a value of a failed transaction was read, the transaction may have committed after all.
         if let Proof::Access { other: Some(other), .. } = anomaly.proof {
-            sentences.extend((self.operation)(other).and_then(explain_failure));
+            sentences
+                .extend((self.operation)(other).is_some_and(failed).then(|| FAILED.to_owned()));
         }
         sentences.extend(self.spelling(anomaly));
+        let (name, level) = (anomaly.name(), anomaly.rules_out);
+        sentences.push(format!(
+            "For reference: this anomaly is known as {name}, and the weakest isolation level that forbids it is {level}."
+        ));
         sentences
     }
 
@@ -131,7 +134,7 @@ impl Explainer<'_> {
         let [reader, from, to] = [reader, step.from, step.to].map(number);
         let key = key_words(key);
         Some(format!(
-            "{reader} read {key} with {from}'s {earlier} but without {to}'s {later}, so {from} came before {to}."
+            "{reader} read {key} with {from}'s {earlier} but without {to}'s {later}, so {from} must be ordered before {to}."
         ))
     }
 
@@ -214,7 +217,9 @@ mod tests {
             &[Line::Ok("txn", first, first), Line::Ok("txn", second, second), read],
         );
         assert!(
-            verdict.contains("T3 read key y with T2's 4 but without T1's 2, so T2 came before T1."),
+            verdict.contains(
+                "T3 read key y with T2's 4 but without T1's 2, so T2 must be ordered before T1."
+            ),
             "{verdict}"
         );
     }

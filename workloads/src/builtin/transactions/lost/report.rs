@@ -4,7 +4,7 @@ use super::{Evidence, Loss, Losses};
 use crate::builtin::transactions::explain::{Focus, Which, WrongRead};
 use crate::builtin::transactions::findings::Findings;
 use crate::promise::direct_violation;
-use crate::{AnomalySummary, TransactionProof, TransactionVerdict};
+use crate::{AnomalySummary, Rule, TransactionProof, TransactionVerdict};
 use checker::transactions::{DataType, TxnId};
 use checker::{Verdict, Violation};
 
@@ -68,7 +68,7 @@ impl LossReport<'_> {
             sentences: sentences.clone(),
         };
         let proof = TransactionProof { operations, cycle: Vec::new() };
-        (direct_violation("final reads", indexes, sentences), proof, summary)
+        (direct_violation(Rule::LostCommit.code(), indexes, sentences), proof, summary)
     }
 
     fn noun(&self) -> &'static str {

@@ -1,0 +1,63 @@
+//! Reads what releases up to 0.3.0 said only in sentences. The phrases here are theirs, and never change.
+
+use crate::verdicts::{
+    Check, CheckName, OperationRow, Reason, Verdict, VerdictDocument, Violation,
+};
+use workloads::Rule;
+
+impl VerdictDocument {
+    /// Adds the reasons that a document from a file may lack.
+    pub(crate) fn upgraded(mut self) -> Self {
+        let lacks_reason =
+            |check: &&mut Check| check.verdict != Verdict::Valid && check.code().is_none();
+        for check in self.checks.iter_mut().filter(lacks_reason) {
+            check.set_reason(reason(check));
+            for warning in std::mem::take(&mut check.warnings) {
+                match warning.contains("`--time`") {
+                    true => check.warn_of_time(warning),
+                    false => check.warnings.push(warning),
+                }
+            }
+        }
+        self
+    }
+}
+
+fn reason(check: &Check) -> Option<Reason> {
+    use CheckName::{Coverage, Isolation, Linearizable, Power, Recovery, Replicas};
+    let (says, first) = (|phrase| check.message.contains(phrase), check.violations.first());
+    let has_cycle = first.is_some_and(|first| !first.cycle.is_empty());
+    let is_disordered = says("incompatible-order") && !check.facts.contains_key("lost_writes");
+    Some(match check.known_name()? {
+        Linearizable if says("ended before its time") => Reason::Broken(Rule::LeaseEndedEarly),
+        Linearizable if says("released twice") => Reason::Broken(Rule::ReleasedTwice),
+        Linearizable if says("token") && says("become invalid") => {
+            Reason::Broken(Rule::TokenRevived)
+        }
+        Linearizable if says("gave a wrong answer to") && first.is_none() => Reason::WrongAnswer,
+        Linearizable => first?.order_reason()?,
+        Isolation if has_cycle || is_disordered => Reason::Broken(Rule::DependencyCycle),
+        Recovery if says("catch up") => Reason::NodeBehind,
+        Recovery if says("replaced") => Reason::StuckChange,
+        Replicas if says("but holds other") => Reason::DifferentStates,
+        Coverage if says("the run ended before its final") => Reason::EndedEarly,
+        Power if says("answers did not match their requests") => Reason::UnmatchedAnswers,
+        _ => return None,
+    })
+}
+
+impl Violation {
+    /// Returns how many sentences precede the checker's proof.
+    pub(crate) fn released_preamble(&self) -> usize {
+        let openings =
+            [" had finished ", "The outcome of ", " legal order ", "Nothing can come first"];
+        let is_proof = |one: &String| openings.iter().any(|words| one.contains(words));
+        self.sentences.iter().take_while(|one| !is_proof(one)).count()
+    }
+
+    /// Implements [`workloads::Culprit::Contradicting`], which no built-in workload uses.
+    pub(crate) fn contradicts(&self, row: &OperationRow) -> bool {
+        let named = format!("{} ({}", row.text, row.process);
+        self.sentences.iter().any(|one| one.starts_with("But ") && one.contains(&named))
+    }
+}
