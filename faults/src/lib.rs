@@ -16,7 +16,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | `fault` | the trait [`Fault`], and what a system allows and survives |
-//! | `classes` | one file for each fault class, and the list of all classes |
+//! | `classes` | the fault classes, and their list |
 //! | `schedule`, `entry`, `target` | what goes wrong and when, and how that is drawn from a seed |
 //! | `nemesis` | the player of schedules and rounds |
 //! | `environment` | the interface to the system under test |

@@ -1,4 +1,5 @@
-//! The fault classes. Each class is one file that implements [`Fault`], and one line in the list below.
+//! The fault classes. Each class implements [`Fault`] in a file, which only close relatives share, and is one line in
+//! the list below.
 //!
 //! | folder | its faults |
 //! |---|---|
@@ -7,26 +8,22 @@
 //! | `disk` | make the disk under a data folder fail, or damage its files |
 //! | `administration` | replace members, transfer the leadership, take snapshots, restore backups, or split and move shards |
 //!
-//! Read `process/kill.rs` first: it is the simplest class. `traffic`, `packets`, `disks`, `damage` and `handover` hold
-//! what several classes share, and [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class
-//! reaches the proxies, disks and clocks only through [`crate::Environment`].
+//! Read `process/kill.rs` first: it is the simplest class. `traffic` and `disks` hold what several classes share, and
+//! [`registry`] finds a class by its name. The mechanisms behind the faults are not here: a class reaches the proxies,
+//! disks and clocks only through [`crate::Environment`].
 
-mod damage;
 mod disks;
-mod handover;
-mod packets;
 pub mod registry;
 mod traffic;
 
 use crate::fault::Fault;
 
-/// Declares the module of each class, exports its type, and lists it in `ALL`. `cargo fmt` does not find modules that a
-/// macro declares, so format them with `rustfmt --edition 2024 faults/src/classes/*/*.rs`.
+/// Declares the module of each class, exports its type, and lists it in `ALL`. Only the first class of a file names the
+/// file. `cargo fmt` does not find these modules; format them with `rustfmt --edition 2024 faults/src/classes/*/*.rs`.
 macro_rules! classes {
-    ($($file:literal => $module:ident::$class:ident,)*) => {
+    ($($($file:literal =>)? $module:ident::$class:ident,)*) => {
         $(
-            #[path = $file]
-            mod $module;
+            $(#[path = $file] mod $module;)?
             pub use $module::$class;
         )*
 
@@ -52,16 +49,16 @@ classes! {
     "disk/disk_full.rs" => disk_full::DiskFull,
     "disk/disk_slow.rs" => disk_slow::DiskSlow,
     "disk/disk_hang.rs" => disk_hang::DiskHang,
-    "disk/bit_flip.rs" => bit_flip::BitFlip,
+    "disk/damage.rs" => damage::BitFlip,
     "process/crash.rs" => crash::Crash,
     "process/starve.rs" => starve::Starve,
     "process/clock.rs" => clock::Clock,
     "network/message.rs" => message::Message,
-    "network/packet_loss.rs" => packet_loss::PacketLoss,
-    "network/packet_duplicate.rs" => packet_duplicate::PacketDuplicate,
-    "network/packet_reorder.rs" => packet_reorder::PacketReorder,
-    "disk/truncate.rs" => truncate::Truncate,
+    "network/packets.rs" => packets::PacketLoss,
+    packets::PacketDuplicate,
+    packets::PacketReorder,
+    damage::Truncate,
     "administration/restore.rs" => restore::Restore,
-    "administration/split.rs" => split::Split,
-    "administration/relocate.rs" => relocate::Move,
+    "administration/handover.rs" => handover::Split,
+    handover::Move,
 }

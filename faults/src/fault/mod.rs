@@ -71,7 +71,7 @@ pub(crate) fn draw_target(
     random.weighted(&choices).unwrap_or(Target::One)
 }
 
-/// A class of faults. Each class has its own file, and one line in `classes/mod.rs`.
+/// A class of faults. Each class has one line in `classes/mod.rs`.
 ///
 /// A class implements `name`, `about`, `power`, `draw`, `inject` and `heal`. The other methods have defaults, which
 /// describe a fault that takes no options, leaves its nodes running and heals at once.

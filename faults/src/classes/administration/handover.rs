@@ -1,14 +1,15 @@
-//! What the faults `split` and `move` share: both hand keys over to a new group.
+//! The faults `split` and `move` hand keys of a busy shard over to a new group, under load. `split` hands over the
+//! upper part of the shard, and `move` all of it.
 //!
 //! A handover cannot be cancelled. The injection only starts it, and the heal waits for its end. It counts as effective
 //! if the map then names a newer group for the keys.
 
-use crate::environment::{Shard, ShardMap, Shards};
-use crate::error::EnvironmentError;
-use crate::fault::{Context, Draft, Evidence, Load};
+use crate::entry::Entry;
+use crate::environment::ShardMap;
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::random::Random;
 use crate::target::Target;
-use history::NodeId;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -20,35 +21,110 @@ const HANDOVER_STREAM: u64 = 2;
 const POLL: Duration = Duration::from_millis(10);
 /// How long one attempt to heal waits for the end of the handover.
 const END_LIMIT: Duration = Duration::from_secs(20);
-/// The usual upper bound on the duration of a handover.
-pub(super) const USUAL_TIME: Duration = Duration::from_secs(1);
+
+/// Defines a class that starts the given kind of handover.
+macro_rules! handover_class {
+    ($class:ident, name: $name:literal, about: $about:literal, step: $step:literal, kind: $kind:expr,) => {
+        #[doc = concat!("The fault class `", $name, "`.")]
+        #[derive(Clone, Copy, Debug)]
+        pub struct $class;
+
+        impl Fault for $class {
+            fn name(&self) -> &'static str {
+                $name
+            }
+
+            fn about(&self) -> &'static str {
+                $about
+            }
+
+            fn reproduction_step(&self) -> String {
+                $step.to_owned()
+            }
+
+            /// The new group begins with a snapshot of the keys. See also [`Fault::needs_shards`].
+            fn power(&self) -> Capability {
+                Capability::Snapshot
+            }
+
+            fn needs_shards(&self) -> bool {
+                true
+            }
+
+            fn is_core(&self) -> bool {
+                true
+            }
+
+            fn draw(&self, random: &mut Random, nodes: usize, _budget: &Budget) -> Draft {
+                let target = if random.chance(70) { Target::Leader } else { Target::One };
+                let duration =
+                    random.between(Duration::from_millis(100), Duration::from_millis(400));
+                Draft { load: Load::Nodes(0), ..Draft::new(target, nodes, duration) }
+            }
+
+            /// Returns no load, because a handover disables no node.
+            fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
+                Load::Nodes(0)
+            }
+
+            /// The later handover waits for the earlier one.
+            fn several_at_once(&self) -> bool {
+                true
+            }
+
+            fn heal_time(&self) -> Duration {
+                Duration::from_secs(1)
+            }
+
+            fn can_target_down_node(&self) -> bool {
+                true
+            }
+
+            fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+                Box::pin(start(context, $kind))
+            }
+
+            fn heal<'a>(
+                &'a self,
+                context: &'a Context<'a>,
+                seen: &'a Value,
+            ) -> TryFuture<'a, Evidence> {
+                Box::pin(complete(context, seen))
+            }
+        }
+    };
+}
+
+handover_class! {
+    Split,
+    name: "split",
+    about: "divides a busy shard of a node under load, and waits until a new group serves the upper part; needs `--shards`",
+    step: "split a shard of NODES",
+    kind: Kind::Split,
+}
+
+handover_class! {
+    Move,
+    name: "move",
+    about: "moves a busy shard off a node under load, and waits until a new group serves it; needs `--shards`",
+    step: "move a shard off NODES",
+    kind: Kind::Move,
+}
+
+enum Kind {
+    Split,
+    Move,
+}
 
 /// A handover that has started.
 #[derive(Serialize, Deserialize)]
-pub(super) struct StartedHandover {
-    pub(super) before: ShardMap,
+struct StartedHandover {
+    before: ShardMap,
     /// The new group.
-    pub(super) group: u64,
+    group: u64,
 }
 
-/// The choices of one handover.
-pub(super) struct HandoverChoice<'a> {
-    pub(super) shards: &'a dyn Shards,
-    pub(super) source: Shard,
-    /// Running nodes for the new group, if possible without the target of the fault. Empty if there are too few.
-    pub(super) nodes: Vec<NodeId>,
-    pub(super) random: Random,
-}
-
-pub(super) fn draft(random: &mut Random) -> Draft {
-    let target = if random.chance(70) { Target::Leader } else { Target::One };
-    let duration = random.between(Duration::from_millis(100), Duration::from_millis(400));
-    Draft { target, shape: None, heal: None, duration, load: Load::Nodes(0), how: Value::Null }
-}
-
-pub(super) async fn choose<'a>(
-    context: &Context<'a>,
-) -> Result<HandoverChoice<'a>, EnvironmentError> {
+async fn start(context: &Context<'_>, kind: Kind) -> Result<Value, EnvironmentError> {
     context.require_nodes()?;
     let failed = |why: &str| EnvironmentError(why.to_owned());
     let shards = context.environment.shards().ok_or_else(|| failed("there are no shards"))?;
@@ -60,15 +136,18 @@ pub(super) async fn choose<'a>(
     // A new leader that is cut off would stall the handover until the heal, and no node would keep an old map.
     let cut = context.wiring.cut_nodes().await;
     nodes.sort_by_key(|node| (cut.contains(node), *node == context.nodes[0]));
-    let nodes = nodes.get(..source.nodes.len()).unwrap_or_default().to_vec();
-    Ok(HandoverChoice { shards, source, nodes, random })
+    // Empty if too few nodes are running.
+    let nodes = nodes.get(..source.nodes.len()).unwrap_or_default();
+    let before = shards.map();
+    let group = match kind {
+        Kind::Split => shards.split(&source, nodes, random.draw()).await?,
+        Kind::Move => shards.relocate(&source, nodes).await?,
+    };
+    Ok(json!(StartedHandover { before, group }))
 }
 
 /// Waits until the handover has ended.
-pub(super) async fn complete(
-    context: &Context<'_>,
-    seen: &Value,
-) -> Result<Evidence, EnvironmentError> {
+async fn complete(context: &Context<'_>, seen: &Value) -> Result<Evidence, EnvironmentError> {
     let (Ok(started), Some(shards)) =
         (StartedHandover::deserialize(seen), context.environment.shards())
     else {
@@ -106,6 +185,8 @@ fn prove(StartedHandover { before, group }: &StartedHandover, after: &ShardMap) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::environment::Shard;
+    use history::NodeId;
 
     #[test]
     fn a_handover_counts_if_the_map_names_the_new_group() {

@@ -1,0 +1,173 @@
+//! The faults `bit-flip` and `truncate` kill a node, damage one of its files, and start it again.
+//!
+//! A node must detect the damage. It may refuse to start, but it must not serve data that it never wrote. A node that
+//! refuses stays down until the heal. The heal undoes the damage, as if the file had been restored from a copy, and
+//! starts the node again. The node's data is never wiped, because the fault cannot remove the node from the cluster.
+//!
+//! These faults work on ordinary files and need no special disk.
+
+use crate::classes::disks::{disks, first_not_running, kill_all};
+use crate::entry::Entry;
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault};
+use crate::random::Random;
+use crate::target::Target;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Defines a class that does the given damage.
+macro_rules! damage_class {
+    ($class:ident, name: $name:literal, about: $about:literal, step: $step:literal, damage: $damage:expr,) => {
+        #[doc = concat!("The fault class `", $name, "`.")]
+        #[derive(Clone, Copy, Debug)]
+        pub struct $class;
+
+        impl Fault for $class {
+            fn name(&self) -> &'static str {
+                $name
+            }
+
+            fn about(&self) -> &'static str {
+                $about
+            }
+
+            fn reproduction_step(&self) -> String {
+                $step.to_owned()
+            }
+
+            fn power(&self) -> Capability {
+                Capability::Kill
+            }
+
+            fn wants_new_files(&self) -> bool {
+                matches!($damage, Damage::FlippedBit)
+            }
+
+            fn why_over_budget(&self, budget: &Budget) -> Option<String> {
+                let nothing = budget.damaged == 0;
+                nothing
+                    .then(|| "the system does not claim to survive damage to its files".to_owned())
+            }
+
+            fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+                let several =
+                    budget.damaged.min(budget.down) >= Target::Minority.size(nodes) && nodes > 2;
+                let choices = [(80, Target::One), (if several { 20 } else { 0 }, Target::Minority)];
+                let target = random.weighted(&choices).unwrap_or(Target::One);
+                let duration = random.between(Duration::from_millis(500), Duration::from_secs(2));
+                Draft::new(target, nodes, duration)
+            }
+
+            fn check(&self, entry: &Entry, nodes: usize, budget: &Budget) -> Result<(), String> {
+                entry.check_no_options()?;
+                let (hit, most) = (entry.target.size(nodes), budget.damaged);
+                if hit <= most {
+                    return Ok(());
+                }
+                Err(format!("{hit} of {nodes} nodes would be damaged at once, at most {most} may"))
+            }
+
+            fn heal_time(&self) -> Duration {
+                Duration::from_millis(1500)
+            }
+
+            fn takes_down(&self) -> bool {
+                true
+            }
+
+            fn damages_files(&self) -> bool {
+                true
+            }
+
+            fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+                Box::pin(inject(context, $damage))
+            }
+
+            fn heal<'a>(
+                &'a self,
+                context: &'a Context<'a>,
+                seen: &'a Value,
+            ) -> TryFuture<'a, Evidence> {
+                Box::pin(heal(context, $damage, seen))
+            }
+        }
+    };
+}
+
+damage_class! {
+    BitFlip,
+    name: "bit-flip",
+    about: "kills nodes, flips one bit in a file of each, and restarts them; a node that refuses to start stays down until \
+            the bit is restored, so it does not test how a node is replaced",
+    step: "kill NODES, flip one bit in a data file, and restart",
+    damage: Damage::FlippedBit,
+}
+
+damage_class! {
+    Truncate,
+    name: "truncate",
+    about: "kills nodes, cuts the end off one file of each, and restarts them; a node that refuses to start stays down until \
+            the file is restored, so it does not test how a node is replaced",
+    step: "kill NODES, cut the end off a data file, and restart",
+    damage: Damage::Truncation,
+}
+
+/// What is done to the file.
+#[derive(Clone, Copy, Debug)]
+enum Damage {
+    /// Which bytes may be hit depends on what the system claims ([`crate::disk::Disks::flip`]).
+    FlippedBit,
+    /// The lost bytes may have been synced and acknowledged. To the node, that looks like a torn write, so it can
+    /// recover only with the help of its peers. This needs a stronger claim than a flipped bit does.
+    Truncation,
+}
+
+/// Returns a list with the damage to each node, and the reason why the node refused to start, if it did.
+async fn inject(context: &Context<'_>, damage: Damage) -> Result<Value, EnvironmentError> {
+    let mut hits = Vec::new();
+    for &node in context.nodes {
+        context.environment.kill(node).await?;
+        let (disks, seed) = (disks(context)?, context.entry.seed ^ u64::from(node.0));
+        let (name, place) = match damage {
+            Damage::FlippedBit => ("flipped", json!(disks.flip(node, seed).await?)),
+            Damage::Truncation => ("truncated", json!(disks.truncate(node, seed).await?)),
+        };
+        let restarted = context.environment.restart(node).await;
+        if place.is_null() {
+            restarted?;
+        } else {
+            let refused = restarted.err().map(|error| error.to_string());
+            hits.push(json!({ "node": node, name: place, "refused": refused }));
+        }
+    }
+    Ok(json!(hits))
+}
+
+async fn heal(
+    context: &Context<'_>,
+    damage: Damage,
+    seen: &Value,
+) -> Result<Evidence, EnvironmentError> {
+    let hits = seen.as_array().map_or(&[][..], Vec::as_slice);
+    kill_all(context).await;
+    let mut turned_back = Vec::new();
+    for &node in context.nodes {
+        turned_back.push(disks(context)?.flip_back(node).await?);
+    }
+    let restarted = context.restart_all().await?;
+    let (effective, reason) = if hits.is_empty() {
+        (false, "no node had a file that may be damaged".to_owned())
+    } else if let Some(node) = first_not_running(context.nodes, &restarted) {
+        (false, format!("{node} was not seen running again"))
+    } else {
+        let (all, refused) =
+            (hits.len(), hits.iter().filter(|hit| !hit["refused"].is_null()).count());
+        let what = match damage {
+            Damage::FlippedBit => "a flipped bit",
+            Damage::Truncation => "a truncated file",
+        };
+        (true, format!("{all} nodes were started on {what}, {refused} of them refused"))
+    };
+    let evidence = json!({ "hits": hits, "turned_back": turned_back, "restarted": restarted });
+    Ok(Evidence { effective, reason, evidence })
+}

@@ -1,0 +1,203 @@
+//! The faults `packet-loss`, `packet-duplicate` and `packet-reorder` each disturb a share of the packets between some
+//! nodes and their peers, in both directions.
+//!
+//! Any IP network may do these things, so they are fair to every system. TCP repairs them and only becomes slower. A
+//! protocol on UDP sees them. A fault counts as effective if it affected at least one packet.
+
+use crate::classes::traffic::links_touching;
+use crate::entry::Entry;
+use crate::error::{EnvironmentError, TryFuture};
+use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
+use crate::packets::{Disturbance, Packets};
+use crate::random::Random;
+use crate::target::Target;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// The default of `how.percent`.
+const USUAL_PERCENT: u8 = 10;
+/// The longest delay that does not disrupt a cluster, as for `slow`.
+const HARMLESS_DELAY_MS: u64 = 100;
+
+/// Defines a class and its options. A further option is a duration, which lies between 1 and its maximum and is the
+/// argument of the disturbance. `fate` completes the sentence "3 of 40 packets …". The class's own methods follow.
+macro_rules! packet_class {
+    (
+        $class:ident, name: $name:literal, about: $about:literal, step: $step:literal,
+        options: $options:ident $({ $option:ident: $default:literal, max: $max:literal })?,
+        disturbance: $disturbance:ident, fate: $fate:literal, $($methods:item)*
+    ) => {
+        #[doc = concat!("The fault class `", $name, "`.")]
+        #[derive(Clone, Copy, Debug)]
+        pub struct $class;
+
+        /// The options of the class, from the `how` of a schedule entry.
+        #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+        #[serde(default, deny_unknown_fields)]
+        struct $options {
+            /// The share of the packets that is disturbed.
+            percent: u8,
+            $($option: u64,)?
+        }
+
+        impl Default for $options {
+            fn default() -> Self {
+                Self { percent: USUAL_PERCENT, $($option: $default)? }
+            }
+        }
+
+        impl Fault for $class {
+            fn name(&self) -> &'static str {
+                $name
+            }
+
+            fn about(&self) -> &'static str {
+                $about
+            }
+
+            fn reproduction_step(&self) -> String {
+                $step.to_owned()
+            }
+
+            fn power(&self) -> Capability {
+                Capability::Cut
+            }
+
+            fn needs_packets(&self) -> bool {
+                true
+            }
+
+            fn why_ineffective(&self, nodes: usize) -> Option<String> {
+                (nodes < 2).then(|| "a cluster of one node sends no packets between nodes".to_owned())
+            }
+
+            fn check(&self, entry: &Entry, _nodes: usize, _budget: &Budget) -> Result<(), String> {
+                let how: $options = entry.options_or_default()?;
+                $(check_range(stringify!($option), how.$option, $max)?;)?
+                check_range("percent", how.percent.into(), 100)
+            }
+
+            fn can_target_down_node(&self) -> bool {
+                true
+            }
+
+            fn inject<'a>(&'a self, context: &'a Context<'a>) -> TryFuture<'a, Value> {
+                Box::pin(async move {
+                    let how: $options = context.options_or_default()?;
+                    let disturbance = Disturbance::$disturbance $((Duration::from_millis(how.$option)))?;
+                    begin(context, disturbance, how.percent)
+                })
+            }
+
+            fn heal<'a>(&'a self, context: &'a Context<'a>, _seen: &'a Value) -> TryFuture<'a, Evidence> {
+                Box::pin(async move { Ok(end(context, $fate)) })
+            }
+
+            $($methods)*
+        }
+    };
+}
+
+packet_class! {
+    PacketLoss,
+    name: "packet-loss",
+    about: "loses a share of the packets between nodes; TCP resends them after a pause, UDP does not",
+    step: "lose some packets between NODES and their peers for TIME",
+    options: PacketLossOptions,
+    disturbance: Lose,
+    fate: "were lost",
+
+    /// TCP waits at least 200 ms before it resends the last packet of a burst, so the affected nodes count as down.
+    fn draw(&self, random: &mut Random, nodes: usize, budget: &Budget) -> Draft {
+        let target = draw_target(random, nodes, budget, [50, 30, 20]);
+        let duration = random.between(Duration::from_secs(2), Duration::from_secs(5));
+        let percent = random.weighted(&[(1, 5), (2, 15), (1, 40)]).unwrap_or(USUAL_PERCENT);
+        Draft { how: json!(PacketLossOptions { percent }), ..Draft::new(target, nodes, duration) }
+    }
+}
+
+packet_class! {
+    PacketDuplicate,
+    name: "packet-duplicate",
+    about: "delivers a share of the packets between nodes twice; TCP drops the copies, UDP passes them on",
+    step: "repeat some packets between NODES and their peers for TIME",
+    options: PacketDuplicateOptions,
+    disturbance: Repeat,
+    fate: "arrived twice",
+
+    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+        let percent = random.weighted(&[(1, 10), (1, 50)]).unwrap_or(USUAL_PERCENT);
+        draw_harmless(random, json!(PacketDuplicateOptions { percent }))
+    }
+
+    fn load(&self, _entry: &Entry, _nodes: usize, _budget: &Budget) -> Load {
+        Load::Nodes(0)
+    }
+}
+
+packet_class! {
+    PacketReorder,
+    name: "packet-reorder",
+    about: "delays a share of the packets between nodes, so that later ones pass them; TCP restores the order, UDP does not",
+    step: "reorder some packets between NODES and their peers for TIME",
+    options: PacketReorderOptions { delay_ms: 50, max: 10_000 },
+    disturbance: Reorder,
+    fate: "arrived after later ones",
+
+    fn draw(&self, random: &mut Random, _nodes: usize, _budget: &Budget) -> Draft {
+        let percent = random.weighted(&[(1, 10), (1, 30)]).unwrap_or(USUAL_PERCENT);
+        let delay_ms = 20 + random.below(HARMLESS_DELAY_MS - 19);
+        draw_harmless(random, json!(PacketReorderOptions { percent, delay_ms }))
+    }
+
+    fn load(&self, entry: &Entry, nodes: usize, _budget: &Budget) -> Load {
+        let how: PacketReorderOptions = entry.options_or_default().unwrap_or_default();
+        Load::Nodes(if how.delay_ms <= HARMLESS_DELAY_MS { 0 } else { entry.target.size(nodes) })
+    }
+
+    /// A longer delay would disable the nodes, and the drawn fault counts as harmless.
+    fn scales_option(&self, _name: &str) -> bool {
+        false
+    }
+}
+
+fn check_range(option: &str, value: u64, max: u64) -> Result<(), String> {
+    if (1..=max).contains(&value) { Ok(()) } else { Err(format!("`{option}` is 1 to {max}")) }
+}
+
+/// Draws a fault that disables no node, because every packet still arrives.
+fn draw_harmless(random: &mut Random, how: Value) -> Draft {
+    let target = if random.chance(70) { Target::All } else { Target::Leader };
+    let duration = random.between(Duration::from_secs(2), Duration::from_secs(6));
+    Draft { target, shape: None, heal: None, duration, load: Load::Nodes(0), how }
+}
+
+fn begin(
+    context: &Context<'_>,
+    disturbance: Disturbance,
+    percent: u8,
+) -> Result<Value, EnvironmentError> {
+    let links = links_touching(&context.environment.nodes(), context.nodes);
+    packets(context)?.begin(context.entry.id, &links, disturbance, percent, context.entry.seed);
+    Ok(Value::Null)
+}
+
+fn end(context: &Context<'_>, fate: &str) -> Evidence {
+    let counts = packets(context).map(|packets| packets.end(context.entry.id)).unwrap_or_default();
+    let sent: u64 = counts.values().map(|counts| counts.sent).sum();
+    let affected: u64 = counts.values().map(|counts| counts.affected).sum();
+    let reason = match sent {
+        _ if counts.is_empty() => "it never took effect".to_owned(),
+        0 => "no packet was sent over these links".to_owned(),
+        _ => format!("{affected} of {sent} packets {fate}"),
+    };
+    let link = |(link, counts)| json!({"link": link, "counts": counts});
+    let links: Vec<Value> = counts.into_iter().map(link).collect();
+    Evidence { effective: affected > 0, reason, evidence: json!({ "links": links }) }
+}
+
+fn packets<'a>(context: &Context<'a>) -> Result<&'a dyn Packets, EnvironmentError> {
+    let none = || EnvironmentError("the network of this run carries no packets".to_owned());
+    context.environment.network().packets().ok_or_else(none)
+}
