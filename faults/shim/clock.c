@@ -1,5 +1,5 @@
 /* Gives a node its own clocks: this library is preloaded into the node's process and answers in place of libc when
- * the node asks for the time.
+ * the node asks for the time. A static build of the harness cannot preload it, and contains it instead (LINKED_IN).
  *
  * The offsets to the machine's clocks are in a page that the harness writes. The node maps this page read-only, and a
  * second page in which it counts its answers. The counters prove that a fault had an effect. src/clock/page.rs
@@ -20,8 +20,8 @@
  * has no bound. Such points are therefore translated, in the futexes of Rust's standard library and in
  * clock_nanosleep.
  *
- * Limits: programs that ask the kernel directly (static programs, Go, direct calls of the vDSO) are not affected.
- * Clocks of processor time are not changed. The points in time that are passed to timerfd_settime,
+ * Limits: programs that ask the kernel directly (other static programs, Go, direct calls of the vDSO) are not
+ * affected. Clocks of processor time are not changed. The points in time that are passed to timerfd_settime,
  * pthread_cond_timedwait, sem_timedwait and similar functions are not translated, so this fault must not be used with
  * programs that wait by them. */
 #define _GNU_SOURCE
@@ -75,7 +75,8 @@ typedef int (*clock_gettime_fn)(clockid_t, struct timespec *);
 typedef int (*clock_nanosleep_fn)(clockid_t, int, const struct timespec *, struct timespec *);
 typedef int (*epoll_wait_fn)(int, struct epoll_event *, int, int);
 
-static const struct control *control;
+/* src/clock/program.rs recognizes a program that contains this library by the name of the section. */
+__attribute__((section(".harness.clock"))) static const struct control *control;
 static struct evidence *evidence;
 static clock_gettime_fn libc_clock_gettime;
 static clock_nanosleep_fn libc_clock_nanosleep;
@@ -245,7 +246,7 @@ static int64_t steady_answer(int place, int64_t machine)
 int clock_gettime(clockid_t clock, struct timespec *time)
 {
     int result = machine_clock(clock, time);
-    if (result != 0)
+    if (result != 0 || !control)
         return result;
     if (is_wall(clock))
         *time = timespec_of(wall_answer(nanos(time)));
@@ -285,7 +286,7 @@ int timespec_get(struct timespec *time, int base)
  * into nanoseconds. */
 static struct timespec machine_moment(clockid_t clock, const struct timespec *moment)
 {
-    if (moment->tv_sec > 7258118400)
+    if (!control || moment->tv_sec > 7258118400)
         return *moment;
     struct shift shift = shift_now();
     int64_t machine = machine_now(clock);
@@ -340,11 +341,18 @@ long syscall(long number, ...)
 
 /* ---- opening the page ------------------------------------------------------------------------------------------ */
 
-__attribute__((constructor)) static void take_page(void)
+/* The priority puts this before the constructors of a program that contains the library. They may run a whole node. */
+__attribute__((constructor(101))) static void take_page(void)
 {
+#ifdef LINKED_IN
+    /* Static glibc has this second name for its own function, which uses the vDSO. Waits go straight to the kernel. */
+    extern int __clock_gettime(clockid_t, struct timespec *);
+    libc_clock_gettime = __clock_gettime;
+#else
     libc_clock_gettime = (clock_gettime_fn)dlsym(RTLD_NEXT, "clock_gettime");
     libc_clock_nanosleep = (clock_nanosleep_fn)dlsym(RTLD_NEXT, "clock_nanosleep");
     libc_epoll_wait = (epoll_wait_fn)dlsym(RTLD_NEXT, "epoll_wait");
+#endif
     const char *path = getenv("HARNESS_CLOCK_PAGE");
     if (!path)
         return;

@@ -2,7 +2,7 @@
 //!
 //! While a run may have clock faults, each node has clocks of its own. A small library (`shim/clock.c`) is preloaded
 //! into the node's process, and adds the offsets from a shared page ([`ClockPage`]) to the machine's time. The clock
-//! of the machine is never changed.
+//! of the machine is never changed. A static build links the library into the program instead (`build.rs`).
 //!
 //! `page` reads and writes the shared page. `program` checks whether the library can be preloaded into a program.
 

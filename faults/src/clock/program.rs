@@ -2,7 +2,8 @@
 //!
 //! A preloaded library works only if the program is started by the system's dynamic linker and gets the time
 //! from libc. Static programs do neither. Go programs may be linked dynamically and still ask the kernel for the
-//! time directly; they are recognized by a section that every Go linker writes.
+//! time directly; they are recognized by a section that every Go linker writes. A static build of the harness
+//! contains the shim, and is recognized by the shim's own section.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -18,8 +19,9 @@ const DYNAMIC_STRINGS: u64 = 5;
 const SEGMENT_LOAD: u32 = 1;
 const SECTION_NAMES_LIMIT_BYTES: usize = 1 << 20;
 const GO_SECTION: &[u8] = b".go.buildinfo\0";
+const SHIM_SECTION: &[u8] = b".harness.clock\0";
 
-/// Checks whether the program at `path` would get the time from a preloaded library.
+/// Checks whether the program at `path` would get the time from the clock shim, preloaded or linked in.
 ///
 /// # Errors
 /// Says why the program would bypass the library, as a sentence fragment.
@@ -28,13 +30,18 @@ pub fn preloadable(path: &Path) -> Result<(), String> {
     let file = File::open(path).map_err(|error| format!("{name} cannot be read: {error}"))?;
     let elf = Elf::of(file)
         .ok_or_else(|| format!("{name} is not a native executable; it may be a script"))?;
+    let names = elf.section_names().unwrap_or_default();
+    let has_section = |name: &[u8]| names.windows(name.len()).any(|window| window == name);
+    if has_section(SHIM_SECTION) {
+        return Ok(());
+    }
     if elf.segment(SEGMENT_INTERPRETER).is_none() {
         return Err(format!("{name} is linked statically, so calls to libc cannot be intercepted"));
     }
     if !elf.needs_libc() {
         return Err(format!("{name} is not linked with glibc"));
     }
-    if elf.section_names().is_some_and(|names| contains(&names, GO_SECTION)) {
+    if has_section(GO_SECTION) {
         return Err(format!(
             "{name} is a Go program, which asks the kernel and not libc for the time"
         ));
@@ -136,10 +143,6 @@ impl Elf {
     }
 }
 
-fn contains(bytes: &[u8], wanted: &[u8]) -> bool {
-    bytes.windows(wanted.len()).any(|window| window == wanted)
-}
-
 #[cfg(test)]
 mod tests {
     use super::preloadable;
@@ -173,6 +176,9 @@ mod tests {
         match compiled(folder.path(), &["-static"]) {
             Some(program) => {
                 assert!(preloadable(&program).unwrap_err().contains("is linked statically"));
+                let shim = concat!(env!("CARGO_MANIFEST_DIR"), "/shim/clock.c");
+                let with_shim = compiled(folder.path(), &["-static", "-s", "-DLINKED_IN", shim]);
+                assert_eq!(preloadable(&with_shim.unwrap()), Ok(()));
             }
             None => writeln!(
                 std::io::stderr().lock(),
