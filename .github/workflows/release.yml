@@ -18,18 +18,9 @@ jobs:
       - name: Compare the tag with the version
         if: github.ref_type == 'tag'
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - name: Install the linker for an old glibc
-        run: |
-          python3 -m venv "$RUNNER_TEMP/zig"
-          "$RUNNER_TEMP/zig/bin/pip" install cargo-zigbuild==0.24.1 ziglang==0.17.1
-          echo "$RUNNER_TEMP/zig/bin" >> "$GITHUB_PATH"
       - run: .ci/package
-      - name: Run the archive on glibc 2.31, without Rust
-        run: |
-          docker run --rm --init --volume "$PWD/target/package:/package:ro" debian:11-slim sh -ec '
-            tar -xzf /package/*.tar.gz --strip-components 1 -C /tmp
-            /tmp/harness run --faults partition,kill,clock --seed 1
-            /tmp/harness hunt --bugs follower-read --faults partition --time 10s --seeds 2'
+      - name: Run the archive on an old and a new Debian
+        run: sudo CI=true .ci/distributions target/package/*.tar.gz
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}

@@ -6,5 +6,8 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
 install -D "$harness" "$root/usr/local/bin/harness"
-ldd "$harness" | grep -o '/[^ ]*' | xargs cp --dereference --parents --target-directory="$root"
+# A static build needs no libraries.
+if libraries=$(ldd "$harness" 2>/dev/null | grep -o '/[^ ]*'); then
+  xargs cp --dereference --parents --target-directory="$root" <<<"$libraries"
+fi
 tar --create --directory="$root" . | docker import --change 'ENTRYPOINT ["/usr/local/bin/harness"]' - "${2:-harness:local}"
