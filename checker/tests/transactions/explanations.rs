@@ -166,7 +166,7 @@ fn a_read_before_a_write_orders_two_versions() {
     let cycle =
         |first: &[Op]| explain_registers(&[first, &[write(Y, 2), read(X, [1]), write(X, 2)]]);
     let found = cycle(&[write(X, 1), read(Y, [2]), write(Y, 1)]);
-    let step = "T1 wrote 1 to x before T2 wrote 2, because T2 read 1 before its own write.";
+    let step = "T1 wrote 1 to x before T2 wrote 2, because T2 read 1 before its own write,";
     assert!(found[0].starts_with("G0: ") && found[0].contains(step), "{found:?}");
     // Here T1 may have written `y` first, and then have read what T2 wrote over it.
     let found = cycle(&[write(X, 1), write(Y, 1), read(Y, [2])]);
