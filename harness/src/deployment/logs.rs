@@ -66,8 +66,11 @@ impl Deployment {
         let Some(marks) = (self.under_test().profile().nodes.protocol_marks)(token) else {
             return Vec::new();
         };
-        let logs = self.launcher().logs().iter();
-        logs.map(|(node, log)| (*node, protocol_report(log, &marks))).collect()
+        self.logs().map(|(node, log)| (node, protocol_report(log, &marks))).collect()
+    }
+
+    pub(super) fn logs(&self) -> impl Iterator<Item = (NodeId, &Path)> {
+        self.inner.settings.nodes.iter().map(|(node, paths)| (*node, paths.log.as_path()))
     }
 
     /// Returns how many bytes of a node's log can show a crash. What the node of a file logs after it was told to stop
@@ -82,8 +85,8 @@ impl Deployment {
     #[must_use]
     pub fn has_crashed(&self, search: &mut PanicSearch) -> bool {
         let marks = &self.under_test().profile().nodes.crash_marks;
-        let panicked = self.launcher().logs().iter().filter(|(node, log)| {
-            let searched = search.0.entry(**node).or_default();
+        let panicked = self.logs().filter(|(node, log)| {
+            let searched = search.0.entry(*node).or_default();
             // A log that cannot be read is searched again later.
             has_new_panic(log, searched, marks).unwrap_or(false)
         });

@@ -56,17 +56,20 @@ pub use launcher::disk_server;
 pub use leak::{Leak, NodeProcess};
 pub use logs::{Panic, PanicSearch, ProtocolReport};
 pub use process_log::{EventListener, NodeEvent, NodeExit};
+pub(crate) use record::HostRecord;
 pub use record::{DeploymentRecord, NodeRecord};
 pub use settings::{Clock, NodePaths, Settings};
 pub use starting::READY_LIMIT;
+pub(crate) use starting::mounts;
 pub use stopping::Stopped;
 pub use traffic::check_caller_search;
 
 use crate::records::CallerStats;
 use crate::systems::{BugCount, NodeSpec, Probe, System};
+use crate::values::exit::Failure;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
-use launcher::{Container, LaunchError, Launcher, NodeSignal, assertion_file};
+use launcher::{LaunchError, Launcher, NodeSignal};
 use lock::lock;
 use process_log::ProcessLog;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +83,8 @@ use traffic::Traffic;
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 /// How many lines of a node's log an error shows.
 const LOG_LINES: usize = 5;
+/// A call opens a connection and greets the node, which may ask its peers.
+const ROUND_TRIPS_PER_CALL: u32 = 5;
 
 /// A running cluster. All clones refer to the same cluster, and dropping the last one kills all its
 /// processes.
@@ -123,22 +128,19 @@ impl Deployment {
         &*self.inner.traffic
     }
 
-    /// Returns all containers of the run, nodes or not. Empty if the nodes are not containers.
-    pub(crate) fn containers(&self) -> &[Container] {
-        self.launcher().containers()
+    /// Returns the files to which assertions are written, each with the name and the node of its writer.
+    pub(crate) fn assertion_files(&self) -> Vec<(String, Option<NodeId>, PathBuf)> {
+        self.launcher().assertion_files(&self.inner.settings)
     }
 
-    /// Returns the files to which nodes and other containers write assertions, each with the name of its writer.
-    pub(crate) fn assertion_files(&self) -> Vec<(String, Option<NodeId>, PathBuf)> {
-        if self.containers().is_empty() {
-            let of_node = |(node, paths): (&NodeId, &NodePaths)| {
-                (node.to_string(), Some(*node), assertion_file(self.under_test(), &paths.data))
-            };
-            return self.inner.settings.nodes.iter().map(of_node).collect();
-        }
-        let of =
-            |one: &Container| (one.name.clone(), one.node, one.folder.join(Container::ASSERTIONS));
-        self.containers().iter().map(of).collect()
+    /// Returns how much longer a call to a node may take than on one machine, including a new connection.
+    pub(crate) fn travel_time(&self) -> Duration {
+        self.launcher().round_trip() * ROUND_TRIPS_PER_CALL
+    }
+
+    /// Returns the failure of the run, if a host has been lost.
+    pub(crate) fn host_loss(&self) -> Option<Failure> {
+        self.launcher().loss().borrow().clone()
     }
 
     /// Returns the addresses at which the user's programs reach the nodes, from the clients' host if there is one.
@@ -213,10 +215,9 @@ impl Deployment {
     /// Returns the panics in the nodes' logs. A task can panic without ending its process.
     #[must_use]
     pub fn panics(&self) -> Vec<Panic> {
-        let logs = self.launcher().logs().iter();
         let marks = &self.under_test().profile().nodes.crash_marks;
-        logs.flat_map(|(node, log)| logs::panics(*node, log, self.judged_length(*node), marks))
-            .collect()
+        let panics = |(node, log)| logs::panics(node, log, self.judged_length(node), marks);
+        self.logs().flat_map(panics).collect()
     }
 
     /// Returns the ports, process IDs and paths for `deployment.json`.
@@ -296,4 +297,18 @@ impl Inner {
         tracing::debug!(%node, ?signal, ?pid, "signalled a node");
         pid
     }
+}
+
+/// Calls `work` for all items at the same time, and returns the results in order.
+fn side_by_side<T: Send, R: Send>(
+    items: impl Iterator<Item = T>,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = items.map(|item| scope.spawn(|| work(item))).collect();
+        let results = threads.into_iter().map(|thread| thread.join());
+        results
+            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
 }

@@ -47,6 +47,18 @@ pub struct NodeRecord {
     pub data: String,
 }
 
+/// One host in `deployment.json`.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct HostRecord {
+    pub(crate) name: String,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) steady_clock_ahead_ns: i64,
+    pub(super) wall_clock_ahead_ns: i64,
+    /// The largest error of the two offsets, and of every time that was converted.
+    pub(super) clock_error_ns: u64,
+    pub(crate) dropped_datagrams: u64,
+}
+
 pub(super) fn of(inner: &Inner, process_log: &ProcessLog) -> DeploymentRecord {
     let settings = &inner.settings;
     let peers = |node: NodeId| {

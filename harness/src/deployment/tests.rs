@@ -110,10 +110,6 @@ impl Launcher for FakeLauncher {
         None
     }
 
-    fn logs(&self) -> &BTreeMap<NodeId, PathBuf> {
-        &self.logs
-    }
-
     fn close(&self) -> Result<(), DeployError> {
         Ok(())
     }

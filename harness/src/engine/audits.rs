@@ -9,6 +9,7 @@
 //! a way that the system never claimed to survive.
 
 use super::EndReason;
+use super::signals::first_failure;
 use crate::deployment::{DeployError, Deployment};
 use crate::records::Observed;
 use crate::records::recorder::Journal;
@@ -85,14 +86,7 @@ impl Audits {
 
     /// Completes when an audit finds a proxy bypass.
     pub(super) fn leak(&self) -> impl Future<Output = Failure> + use<> {
-        let mut found = self.auditor.found.subscribe();
-        async move {
-            match found.wait_for(Option::is_some).await.map(|found| found.clone()) {
-                Ok(Some(failure)) => failure,
-                // No more audits will follow.
-                _ => std::future::pending().await,
-            }
-        }
+        first_failure(self.auditor.found.subscribe())
     }
 }
 

@@ -5,6 +5,7 @@
 //! If no process of the program ever answers an operation, the program is not a client, and the run says nothing
 //! about the system. As soon as that is certain, the run ends with the first finding ([`RunNotes::not_a_client`]).
 
+use super::signals::first_failure;
 use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::systems::{ClientNotes, Finding};
@@ -73,14 +74,7 @@ impl RunNotes {
 
     /// Completes when it is certain that the program is not a client.
     pub(super) fn not_a_client(&self) -> impl Future<Output = Failure> + use<> {
-        let mut not_a_client = self.not_a_client.subscribe();
-        async move {
-            match not_a_client.wait_for(Option::is_some).await.map(|failure| failure.clone()) {
-                Ok(Some(failure)) => failure,
-                // No more notes will follow.
-                _ => std::future::pending().await,
-            }
-        }
+        first_failure(self.not_a_client.subscribe())
     }
 
     /// Returns an error if there were findings and no client ever answered, in which case the run tested nothing.

@@ -3,7 +3,7 @@
 use super::context::RunContext;
 use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
 use crate::deployment::PanicSearch;
-use crate::deployment::hosts::FileKind;
+use crate::deployment::launcher::FileKind;
 use crate::output::report;
 use crate::output::report::messages::{Focus, Recording, write_window};
 use crate::output::terminal::status::history_size;
@@ -31,9 +31,8 @@ pub(super) async fn judge(
     if result.is_err() {
         fetch(run, FileKind::Data).await;
     }
-    if let Some(fleet) = run.deployment.fleet().cloned() {
-        let _ = tokio::task::spawn_blocking(move || fleet.leave()).await;
-    }
+    let deployment = run.deployment.clone();
+    let _ = tokio::task::spawn_blocking(move || deployment.launcher().leave()).await;
     if let Err(error) = run.folder.remove_rings(run.plan.nodes) {
         run.warn(format!("the nodes' records of messages were not removed: {error}"));
     }
@@ -173,11 +172,11 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
     tokio::time::sleep(INTERRUPTED_CHECK_LIMIT).await;
 }
 
-/// Fetches files of nodes that run on other hosts, and warns if that fails.
+/// Fetches the nodes' files that are not in the run folder yet, and warns if that fails.
 pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
-    let Some(fleet) = run.deployment.fleet().cloned() else { return };
+    let Some(fetcher) = run.deployment.launcher().fetcher(kind) else { return };
     let (started, with) = (Instant::now(), "a copy of the nodes' files");
-    let fetching = write(run, with, move || fleet.fetch(kind));
+    let fetching = write(run, with, fetcher);
     tokio::pin!(fetching);
     while tokio::time::timeout(PROGRESS_INTERVAL, &mut fetching).await.is_err() {
         run.emit(Event::Busy {

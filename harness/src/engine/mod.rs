@@ -42,7 +42,8 @@ mod stop;
 mod work;
 pub mod worker;
 
-use crate::deployment::supervisor::{Mounts, Supervisor};
+use crate::deployment::mounts;
+use crate::deployment::supervisor::Supervisor;
 use crate::engine::observer::Nodes;
 use crate::plans::Plan;
 use crate::records::event::{Event, NullSink, Phase, Sink};
@@ -180,11 +181,9 @@ fn execute_in(
     let origin = Instant::now();
     write_json(&folder.plan_json(), plan)?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
-    let has_containers =
-        plan.system().is_ok_and(|system| system.profile().nodes.containers.is_some());
-    let mounts = if has_containers { Mounts::Shared } else { Mounts::Private };
-    let has_disks = plan.has_disk_faults() && plan.hosts.is_empty();
-    let supervisor = Supervisor::start_own(host.is_test(), has_disks.then_some(mounts))
+    let with_disks = plan.system().ok().filter(|_| plan.has_disk_faults());
+    let mounts = with_disks.and_then(|system| mounts(system, plan.host_setup().as_ref()));
+    let supervisor = Supervisor::start_own(host.is_test(), mounts)
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -221,7 +220,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         }
         started = start::start(setup) => started.inspect_err(|e| write_error(folder, e))?,
     };
-    let host_loss = run.deployment.await_host_loss();
+    let host_loss = signals::first_failure(run.deployment.launcher().loss());
     let ended = tokio::select! {
         biased;
         loss = host_loss => Err(loss),

@@ -3,10 +3,10 @@
 //! A sample holds only the longest of its delays. Samples must therefore be short, or repeated stalls would count as
 //! one.
 
-use crate::deployment::hosts::Fleet;
+use crate::deployment::Deployment;
 use crate::records::Observed;
 use crate::records::recorder::Journal;
-use crate::records::stall::StallMonitor;
+use crate::records::stall::{StallMonitor, Stalls};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ pub(super) struct Sampler(Mutex<SamplerState>);
 struct SamplerState {
     monitor: StallMonitor,
     journal: Arc<Journal>,
-    fleet: Option<Arc<Fleet>>,
+    deployment: Option<Deployment>,
     /// When the next sample is due. `None` once the nodes have stopped.
     due: Option<Instant>,
 }
@@ -29,7 +29,7 @@ impl Sampler {
     pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
         let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
         let sampler =
-            Arc::new(Self(Mutex::new(SamplerState { monitor, journal, fleet: None, due })));
+            Arc::new(Self(Mutex::new(SamplerState { monitor, journal, deployment: None, due })));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
         tokio::spawn(sampler.lock().monitor.probe_with(move || {
@@ -43,8 +43,8 @@ impl Sampler {
     }
 
     /// Includes the hosts of the nodes in the samples.
-    pub(super) fn include(&self, fleet: Option<&Arc<Fleet>>) {
-        self.lock().fleet = fleet.cloned();
+    pub(super) fn include(&self, deployment: Deployment) {
+        self.lock().deployment = Some(deployment);
     }
 
     /// Records the delays since the last sample.
@@ -56,7 +56,7 @@ impl Sampler {
     pub(super) fn finish(&self) {
         let mut state = self.lock();
         state.sample();
-        (state.due, state.fleet) = (None, None);
+        (state.due, state.deployment) = (None, None);
     }
 
     fn lock(&self) -> MutexGuard<'_, SamplerState> {
@@ -66,8 +66,8 @@ impl Sampler {
 
 impl SamplerState {
     fn sample(&mut self) {
-        let own = self.monitor.sample();
-        let stalls = self.fleet.as_ref().map_or(own, |fleet| own.worst(fleet.take_stalls()));
+        let others = self.deployment.iter().map(|deployment| deployment.launcher().take_stalls());
+        let stalls = others.fold(self.monitor.sample(), Stalls::worst);
         self.due = self.due.map(|_| Instant::now() + INTERVAL);
         self.journal.observe(Observed::Harness {
             stall_p99_ms: stalls.stall_p99_ms,

@@ -67,6 +67,14 @@ impl Signals {
     }
 }
 
+/// Completes with the first failure that is sent. Never completes if the sender is dropped before.
+pub(super) async fn first_failure(mut failures: watch::Receiver<Option<Failure>>) -> Failure {
+    match failures.wait_for(Option::is_some).await.map(|failure| failure.clone()) {
+        Ok(Some(failure)) => failure,
+        _ => std::future::pending().await,
+    }
+}
+
 /// Reports on `ready` that the handlers are installed, then counts signals for ever.
 async fn listen(
     ready: &mpsc::Sender<io::Result<()>>,

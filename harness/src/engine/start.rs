@@ -9,9 +9,8 @@ use super::opening::show_wait;
 use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
-use crate::deployment::hosts::HostRecord;
 use crate::deployment::supervisor::Supervisor;
-use crate::deployment::{Deployment, DeploymentRecord, NodePaths, Settings};
+use crate::deployment::{Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
 use crate::engine::observer::{Nodes, Observer};
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::plans::Plan;
@@ -71,7 +70,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let deployment = deploy(supervisor, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
-    sampler.include(deployment.fleet());
+    sampler.include(deployment.clone());
     let collector = super::promises::collect(&deployment, folder, Arc::clone(&recorder));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
@@ -122,14 +121,14 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     Ok(run)
 }
 
-/// Starts to stamp the logs, except those that other hosts stamp.
+/// Starts to stamp the logs, except those that the launcher stamps.
 fn stamper(
     settings: &Settings,
     folder: &RunFolder,
     clock: Arc<Recorder>,
 ) -> std::io::Result<Stamper> {
-    let remote = settings.nodes.keys().filter(|_| settings.hosts.is_some());
-    let skipped = remote.map(|node| folder.node_log(*node)).collect();
+    let stamped = settings.nodes.keys().filter(|_| settings.has_stamped_logs());
+    let skipped = stamped.map(|node| folder.node_log(*node)).collect();
     Stamper::start(folder.clone(), skipped, move || clock.now())
 }
 
@@ -139,27 +138,27 @@ fn record_deployment(
     deployment: &Deployment,
 ) -> Result<DeploymentRecord, Failure> {
     let mut record = DeploymentRecord { directory: plan.directory(), ..deployment.record() };
-    if deployment.fleet().is_some() {
+    let hosts = deployment.launcher().hosts();
+    if !hosts.is_empty() {
         // This machine may have another version than the hosts, or none.
         record.version = plan.version.clone().unwrap_or(record.version);
     }
-    write_deployment(folder, &record, deployment).map(|()| record)
+    write_deployment(folder, &record, hosts).map(|()| record)
 }
 
 /// Writes `deployment.json`, with what is known of the hosts so far.
 pub(super) fn write_deployment(
     folder: &RunFolder,
     record: &DeploymentRecord,
-    deployment: &Deployment,
+    hosts: Vec<HostRecord>,
 ) -> Result<(), Failure> {
     #[derive(Serialize)]
     struct Document<'a> {
         #[serde(flatten)]
         record: &'a DeploymentRecord,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        hosts: Option<Vec<HostRecord>>,
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        hosts: Vec<HostRecord>,
     }
-    let hosts = deployment.fleet().map(|fleet| fleet.record());
     Ok(write_json(&folder.deployment_json(), &Document { record, hosts })?)
 }
 

@@ -2,7 +2,7 @@
 //! bugs.
 
 use super::context::RunContext;
-use crate::deployment::hosts::FileKind;
+use crate::deployment::launcher::FileKind;
 use crate::deployment::traffic::outside_advice;
 use crate::deployment::{Panic, ProtocolReport};
 use crate::records::logs::LogReader;
@@ -29,7 +29,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     run.nemesis_hooks.shards.iter().for_each(|shards| shards.stop());
     let stopped = run.deployment.stop(grace).await;
     super::judge::fetch(run, FileKind::Other).await;
-    super::promises::finish(run);
+    run.collector.finish();
     run.stamper.finish();
     let stopped =
         stopped.map_err(Failure::from).and_then(|stopped| write_hosts(run).map(|()| stopped))?;
@@ -49,14 +49,17 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
 
 /// Records the clocks and counters of the hosts at the end of the run, and warns of datagrams from outside the run.
 fn write_hosts(run: &RunContext<'_>) -> Result<(), Failure> {
-    let Some(fleet) = run.deployment.fleet() else { return Ok(()) };
-    for host in fleet.record().iter().filter(|host| host.dropped_datagrams > 0) {
+    let hosts = run.deployment.launcher().hosts();
+    if hosts.is_empty() {
+        return Ok(());
+    }
+    for host in hosts.iter().filter(|host| host.dropped_datagrams > 0) {
         let (name, dropped) = (&host.name, host.dropped_datagrams);
         run.warn(format!(
             "the host {name} dropped datagrams that lacked this run's key or came twice: {dropped}"
         ));
     }
-    super::start::write_deployment(run.folder, &run.record, &run.deployment)
+    super::start::write_deployment(run.folder, &run.record, hosts)
 }
 
 /// Warns if no node ever called another one. Only the packet network can prove that, because nothing bypasses it.

@@ -4,14 +4,15 @@
 //! output to its log and ends with the container's exit code, so it stands for the container: its process ID is the one
 //! in receipts. Signals go through the engine, and the engine is asked for the evidence.
 
+use super::container::Container;
 use super::docker::{ContainerState, Docker, Inspected};
 use super::removal::Removal;
 use crate::deployment::launcher::{
-    Container, DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal,
-    ProcessExit, Step,
+    DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, ProcessExit, Site,
+    Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
-use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, lock};
+use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, Settings, lock};
 use crate::systems::{NodeSpec, System};
 use faults::netns::Namespaces;
 use faults::{CpuShare, ProcessState, ProcessUsage};
@@ -19,7 +20,7 @@ use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixDatagram;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -74,7 +75,6 @@ pub(super) struct ContainerLauncher {
     disks: DiskSet,
     guardian: Guardian,
     wiring: Vec<LaunchDetails>,
-    logs: BTreeMap<NodeId, PathBuf>,
     exits: Arc<Exits>,
     /// What the user should know about the containers that are no nodes.
     pub(super) warnings: Mutex<BTreeSet<String>>,
@@ -118,13 +118,16 @@ impl ContainerLauncher {
         containers: Vec<Container>,
         wiring: Vec<LaunchDetails>,
     ) -> Self {
-        let logs = containers.iter().filter_map(|one| Some((one.node?, one.log.clone()))).collect();
         let (lives, ended, hook) = Default::default();
         let exits =
             Arc::new(Exits { docker: guardian.docker.clone(), containers, lives, ended, hook });
         let heard = Arc::clone(&exits);
         guardian.supervisor.on_exit(Box::new(move |exit| heard.record(exit)));
-        Self { disks, guardian, wiring, logs, exits, warnings: Mutex::default() }
+        Self { disks, guardian, wiring, exits, warnings: Mutex::default() }
+    }
+
+    pub(super) fn containers(&self) -> &[Container] {
+        &self.exits.containers
     }
 
     pub(super) fn docker(&self) -> &Docker {
@@ -367,18 +370,34 @@ impl Launcher for Arc<ContainerLauncher> {
         Some(ProcessUsage { pid: process.pid.unsigned_abs(), cpu_ms, stopped: state.paused })
     }
 
-    fn logs(&self) -> &BTreeMap<NodeId, PathBuf> {
-        &self.logs
-    }
-
     fn close(&self) -> Result<(), DeployError> {
         let kept = self.disks.copy_files().map_err(DeployError::Disk);
         self.guardian.close()?;
         kept
     }
 
-    fn containers(&self) -> &[Container] {
-        &self.exits.containers
+    /// Removes the folders that took assertions. A folder stays if a container has left other files in it.
+    fn leave(&self) {
+        let own = self.containers().iter().map(|container| container.folder.as_path());
+        let all = own.clone().chain(own.filter_map(Path::parent));
+        all.for_each(|folder| drop(std::fs::remove_dir(folder)));
+    }
+
+    fn assertion_files(&self, _: &Settings) -> Vec<(String, Option<NodeId>, PathBuf)> {
+        let of =
+            |one: &Container| (one.name.clone(), one.node, one.folder.join(Container::ASSERTIONS));
+        self.containers().iter().map(of).collect()
+    }
+
+    fn service(&self, name: &str) -> Option<Arc<dyn Site>> {
+        Some(Arc::new(self.containers().iter().find(|one| one.service == name)?.clone()))
+    }
+
+    /// The line fails in a container that has no shell, or that has ended after its set-up.
+    fn run_in_services(&self, line: &str) -> Vec<(Arc<dyn Site>, String)> {
+        let run =
+            |one: &Container| Some((Arc::new(one.clone()) as Arc<dyn Site>, one.shell(line)?));
+        super::side_by_side(self.containers().iter(), run).into_iter().flatten().collect()
     }
 
     fn warnings(&self) -> Vec<String> {

@@ -7,6 +7,7 @@
 //! | `override_file`, `creation` | how Compose is told, and what is changed afterwards |
 //! | `startup` | the first start, in the order of `depends_on` |
 //! | `launcher` | later starts, signals and exits |
+//! | `container` | how the user's programs run in a container |
 //! | `upkeep` | what happens to the containers that are no nodes |
 //! | `labels`, `removal` | what belongs to which run, and how it is removed |
 //! | `docker` | the calls of the `docker` program |
@@ -14,6 +15,7 @@
 //! The supervisor knows the project's name before anything is created, and removes the project however the harness
 //! ends. Images are neither built nor removed here, and `traffic` carries the packets.
 
+mod container;
 mod creation;
 mod docker;
 mod labels;
@@ -33,9 +35,9 @@ pub(crate) use docker::Docker;
 pub(crate) use removal::{Leftover, Removal, leftovers};
 pub(crate) use volumes::disk_obstacle;
 
-use super::launcher::{Launcher, OnWait};
+use super::launcher::OnWait;
 use super::supervisor::Supervisor;
-use super::{Clock, Deployment, Inner, Settings};
+use super::{Clock, Deployment, Inner, Settings, side_by_side};
 use crate::systems::compose::Project;
 use crate::values::exit::Failure;
 use history::NodeId;
@@ -74,18 +76,4 @@ pub(super) fn start(
         })?;
     }
     Ok(inner.await_first(processes, on_wait)?)
-}
-
-/// Calls `work` for all items at the same time, and returns the results in order.
-fn side_by_side<T: Send, R: Send>(
-    items: impl Iterator<Item = T>,
-    work: impl Fn(T) -> R + Sync,
-) -> Vec<R> {
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = items.map(|item| scope.spawn(|| work(item))).collect();
-        let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
-    })
 }

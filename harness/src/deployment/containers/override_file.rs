@@ -5,9 +5,9 @@
 //!
 //! Compose 1 replaces the whole definition of a network or a volume, where later versions merge the two.
 
+use super::container;
 use super::labels::{self, Owner};
 use super::layout::{Layout, aliases};
-use crate::deployment::launcher;
 use crate::records::ASSERTIONS_VARIABLE;
 use crate::systems::compose::{Container, Project, Service};
 use serde_json::{Map, Value, json};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Where every container finds its folder of the run.
-const SHARED_FOLDER: &str = launcher::Container::FOLDER;
+const SHARED_FOLDER: &str = container::Container::FOLDER;
 
 /// What the override file is made from.
 pub(super) struct Override<'a> {
@@ -55,7 +55,7 @@ impl Override<'_> {
             "image": service.image,
             "labels": self.labels(),
             "environment": {
-                ASSERTIONS_VARIABLE: format!("{SHARED_FOLDER}/{}", launcher::Container::ASSERTIONS),
+                ASSERTIONS_VARIABLE: format!("{SHARED_FOLDER}/{}", container::Container::ASSERTIONS),
                 "ANTITHESIS_OUTPUT_DIR": SHARED_FOLDER,
             },
             "volumes": [{"type": "bind", "source": shared, "target": SHARED_FOLDER}],

@@ -1,5 +1,6 @@
 //! The steps from a compose file to containers that are ready to start.
 
+use super::container;
 use super::docker::{Docker, Inspected, RestartPolicy};
 use super::labels::{self, Owner};
 use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
@@ -7,7 +8,7 @@ use super::layout::{Layout, Neighbours, aliases};
 use super::override_file::Override;
 use super::removal::Removal;
 use super::{creation, disk_obstacle, subnets, volumes};
-use crate::deployment::launcher::{self, DiskSet, OnWait};
+use crate::deployment::launcher::{DiskSet, OnWait};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::traffic::{self, Helper, Role, Traffic, Uplinks};
 use crate::deployment::{DeployError, Settings};
@@ -196,9 +197,9 @@ impl Setup<'_> {
         Ok(folders)
     }
 
-    fn container(&self, container: &Container, inspected: &Inspected) -> launcher::Container {
+    fn container(&self, container: &Container, inspected: &Inspected) -> container::Container {
         let (name, node) = (container.to_string(), self.node_of(container));
-        launcher::Container {
+        container::Container {
             service: container.service.clone(),
             node,
             folder: self.folder.container_assertions(&name),

@@ -8,9 +8,10 @@
 //! Two waits are weaker. A service that only looks like a set-up job is awaited for a short time. And if a `setup`
 //! command follows, only the health checks that other services depend on are awaited.
 
+use super::container::Container;
 use super::docker::{ContainerState, RestartPolicy};
 use super::launcher::{ContainerLauncher, exit_status};
-use crate::deployment::launcher::{Container, OnWait};
+use crate::deployment::launcher::OnWait;
 use crate::deployment::logs::last_lines;
 use crate::deployment::{DeployError, NodeProcess};
 use crate::systems::compose::{Condition, Project};

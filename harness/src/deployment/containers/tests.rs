@@ -1,5 +1,6 @@
 //! Tests without an engine. Where `docker` is called, a script stands in for it.
 
+use super::container;
 use super::docker::{ContainerState, Docker, Health, RestartPolicy};
 use super::labels::Owner;
 use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
@@ -8,7 +9,7 @@ use super::override_file::Override;
 use super::removal::{Kind, Leftover, Removal, leftovers};
 use super::startup::Startup;
 use super::volumes;
-use crate::deployment::launcher::{self, DiskSet, ExitStatus, Launcher, NodeSignal};
+use crate::deployment::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{NodeProcess, lock};
 use crate::systems::compose::{
@@ -145,8 +146,8 @@ fn a_container_in_a_foreign_network_is_refused_before_it_starts() {
     assert!(check("bridge").unwrap_err().message.contains("db-1 into the network `bridge`"));
 }
 
-fn container(name: &str, node: Option<u16>, folder: &Path) -> launcher::Container {
-    launcher::Container {
+fn container(name: &str, node: Option<u16>, folder: &Path) -> container::Container {
+    container::Container {
         name: name.to_owned(),
         service: name.split('-').next().unwrap().to_owned(),
         node: node.map(NodeId),
@@ -156,7 +157,7 @@ fn container(name: &str, node: Option<u16>, folder: &Path) -> launcher::Containe
     }
 }
 
-fn containers(folder: &Path) -> Vec<launcher::Container> {
+fn containers(folder: &Path) -> Vec<container::Container> {
     let all = [
         ("app-1", None),
         ("db-1", Some(1)),
@@ -324,5 +325,8 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
     assert!(live(&|| write("lost")).unwrap_err().to_string().contains("db-1 was lost"));
     assert!(launcher.audit(&BTreeMap::new, None).is_err());
     assert_eq!(*lock(&exits), [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(2)]);
-    assert_eq!(std::fs::read_to_string(&launcher.logs()[&node]).unwrap(), "started\n".repeat(3));
+    assert_eq!(
+        std::fs::read_to_string(&launcher.containers()[0].log).unwrap(),
+        "started\n".repeat(3)
+    );
 }

@@ -3,17 +3,17 @@
 use super::archive::Spool;
 use super::connection::{CALL_LIMIT, Call, Connection, Listener, TRANSFER_LIMIT};
 use super::names::placement;
-use super::protocol::{FileKind, FromAgent, NodeRequest, OutputFile, Request};
-use crate::deployment::launcher::{ExitHook, ExitStatus, LaunchError, ProcessExit, assertion_file};
-use crate::deployment::{Clock, NodeProcess, Settings, lock};
+use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
+use crate::deployment::launcher::{
+    ExitHook, ExitStatus, FileKind, LaunchError, ProcessExit, assertion_file,
+};
+use crate::deployment::{Clock, HostRecord, NodeProcess, Settings, lock};
 use crate::records::RunFolder;
 use crate::records::logs::StampedLog;
 use crate::records::recorder::ring::{self, machine_time};
-use crate::records::stall::Stalls;
 use crate::values::exit::Failure;
 use faults::packets::MAIN_PART;
 use history::{Nanos, NodeId};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -32,7 +32,7 @@ const LEAVE_LIMIT: Duration = Duration::from_secs(30);
 const LEAVE_LIMIT_AFTER_LOSS: Duration = Duration::from_secs(2);
 
 /// The hosts of one run. Dropping it ends their agents.
-pub(crate) struct Fleet {
+pub(super) struct Fleet {
     pub(super) hosts: Vec<Host>,
     folder: RunFolder,
     files: BTreeMap<NodeId, NodeFiles>,
@@ -42,7 +42,7 @@ pub(crate) struct Fleet {
     exits: Mutex<BTreeMap<NodeProcess, ExitStatus>>,
     /// Notified after an exit or a loss.
     changed: Condvar,
-    loss: watch::Sender<Option<Failure>>,
+    pub(super) loss: watch::Sender<Option<Failure>>,
     /// What has been fetched. The lock keeps two archives out of one spool.
     fetched: Mutex<Vec<FileKind>>,
 }
@@ -62,16 +62,19 @@ struct NodeFiles {
     assertions: PathBuf,
 }
 
-/// One host in `deployment.json`.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct HostRecord {
-    pub(crate) name: String,
-    nodes: Vec<NodeId>,
-    steady_clock_ahead_ns: i64,
-    wall_clock_ahead_ns: i64,
-    /// The largest error of the two offsets, and of every time that was converted.
-    clock_error_ns: u64,
-    pub(crate) dropped_datagrams: u64,
+impl Host {
+    pub(super) fn record(&self) -> HostRecord {
+        let clock = lock(&self.connection.clock);
+        let (steady_clock_ahead_ns, clock_error_ns) = clock.offset();
+        HostRecord {
+            name: self.connection.host.clone(),
+            nodes: self.nodes.clone(),
+            steady_clock_ahead_ns,
+            wall_clock_ahead_ns: clock.wall_ahead,
+            clock_error_ns,
+            dropped_datagrams: self.dropped.load(Ordering::Relaxed),
+        }
+    }
 }
 
 impl Fleet {
@@ -207,10 +210,6 @@ impl Fleet {
         self.loss.borrow().clone()
     }
 
-    pub(super) fn subscribe(&self) -> watch::Receiver<Option<Failure>> {
-        self.loss.subscribe()
-    }
-
     /// Ends the run with this failure, unless there is an earlier one. All agents then remove their nodes.
     pub(super) fn lose(&self, failure: Failure) {
         let failure = failure
@@ -220,18 +219,6 @@ impl Fleet {
             self.changed.notify_all();
             self.hosts.iter().for_each(|host| host.connection.close());
         }
-    }
-
-    /// Returns the round trip to the farthest host.
-    pub(super) fn round_trip(&self) -> Duration {
-        let round_trips = self.hosts.iter().map(|host| lock(&host.connection.clock).round_trip());
-        round_trips.max().unwrap_or_default()
-    }
-
-    /// Returns the worst delays of the hosts, and of the ways between the machines, since the last call.
-    pub(crate) fn take_stalls(&self) -> Stalls {
-        let stalls = self.hosts.iter().map(|host| host.connection.take_stalls());
-        stalls.fold(Stalls::default(), Stalls::worst)
     }
 
     /// Ends all nodes, and waits for the rest of their logs.
@@ -245,7 +232,7 @@ impl Fleet {
     ///
     /// # Errors
     /// The files of a node cannot be read or written. Those of the other nodes are fetched anyway.
-    pub(crate) fn fetch(&self, kind: FileKind) -> Result<(), String> {
+    pub(super) fn fetch(&self, kind: FileKind) -> Result<(), String> {
         let mut fetched = lock(&self.fetched);
         if self.loss().is_some() || fetched.contains(&kind) {
             return Ok(());
@@ -273,29 +260,13 @@ impl Fleet {
     }
 
     /// Ends the agents, and waits until they have removed the run from their hosts.
-    pub(crate) fn leave(&self) {
+    pub(super) fn leave(&self) {
         let limit = if self.loss().is_some() { LEAVE_LIMIT_AFTER_LOSS } else { LEAVE_LIMIT };
         let deadline = std::time::Instant::now() + limit;
         self.hosts.iter().for_each(|host| host.connection.close());
         for host in &self.hosts {
             host.connection.ssh.end(deadline.saturating_duration_since(std::time::Instant::now()));
         }
-    }
-
-    pub(crate) fn record(&self) -> Vec<HostRecord> {
-        let of = |host: &Host| {
-            let clock = lock(&host.connection.clock);
-            let (steady_clock_ahead_ns, clock_error_ns) = clock.offset();
-            HostRecord {
-                name: host.connection.host.clone(),
-                nodes: host.nodes.clone(),
-                steady_clock_ahead_ns,
-                wall_clock_ahead_ns: clock.wall_ahead,
-                clock_error_ns,
-                dropped_datagrams: host.dropped.load(Ordering::Relaxed),
-            }
-        };
-        self.hosts.iter().map(of).collect()
     }
 
     fn write(&self, node: NodeId, file: OutputFile, time: u64, bytes: &[u8]) -> io::Result<()> {

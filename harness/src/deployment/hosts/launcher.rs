@@ -1,14 +1,17 @@
 //! The launcher of nodes on other hosts. Each method asks the agent of a node's host, which calls its local launcher.
 
 use super::connection::{CALL_LIMIT, TRANSFER_LIMIT};
-use super::fleet::Fleet;
+use super::fleet::{Fleet, Host};
 use super::paths;
 use super::protocol::{Audited, NodeRequest, PortableSpec, Request};
 use crate::deployment::launcher::{
-    ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, ReadyCheck, Step,
+    ExitHook, ExitStatus, Fetcher, FileKind, LaunchError, Launcher, NodeDisks, NodeSignal,
+    ReadyCheck, Step,
 };
-use crate::deployment::{DeployError, NodeProcess, Settings};
+use crate::deployment::{DeployError, HostRecord, NodeProcess, Settings, lock};
+use crate::records::stall::Stalls;
 use crate::systems::{Lifecycle, NodeSpec, NodeStatus, Probe, ReplicaState, System};
+use crate::values::exit::Failure;
 use faults::clock::{ClockReading, Skew};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, TruncatedFile};
 use faults::netns::Namespaces;
@@ -19,29 +22,22 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use workloads::BoxFuture;
 
 pub(super) struct HostLauncher {
     fleet: Arc<Fleet>,
     network: Arc<PacketNetwork>,
-    logs: BTreeMap<NodeId, PathBuf>,
     has_disks: bool,
     has_clocks: bool,
 }
 
 impl HostLauncher {
     pub(super) fn new(fleet: Arc<Fleet>, network: Arc<PacketNetwork>, settings: &Settings) -> Self {
-        let logs = settings.nodes.iter().map(|(node, paths)| (*node, paths.log.clone())).collect();
-        Self {
-            fleet,
-            network,
-            logs,
-            has_disks: settings.has_disks,
-            has_clocks: settings.clock_shim.is_some(),
-        }
+        let (has_disks, has_clocks) = (settings.has_disks, settings.clock_shim.is_some());
+        Self { fleet, network, has_disks, has_clocks }
     }
 
     /// Sends a request that lets the agent wait for up to `limit`.
@@ -152,16 +148,35 @@ impl Launcher for HostLauncher {
         self.fleet.ask(process.node, NodeRequest::Usage(process.pid)).ok()?
     }
 
-    fn logs(&self) -> &BTreeMap<NodeId, PathBuf> {
-        &self.logs
-    }
-
     fn close(&self) -> Result<(), DeployError> {
         Ok(self.fleet.close()?)
     }
 
-    fn fleet(&self) -> Option<&Arc<Fleet>> {
-        Some(&self.fleet)
+    fn fetcher(&self, kind: FileKind) -> Option<Fetcher> {
+        let fleet = Arc::clone(&self.fleet);
+        Some(Box::new(move || fleet.fetch(kind)))
+    }
+
+    fn leave(&self) {
+        self.fleet.leave();
+    }
+
+    fn hosts(&self) -> Vec<HostRecord> {
+        self.fleet.hosts.iter().map(Host::record).collect()
+    }
+
+    fn round_trip(&self) -> Duration {
+        let of = |host: &Host| lock(&host.connection.clock).round_trip();
+        self.fleet.hosts.iter().map(of).max().unwrap_or_default()
+    }
+
+    fn take_stalls(&self) -> Stalls {
+        let stalls = self.fleet.hosts.iter().map(|host| host.connection.take_stalls());
+        stalls.fold(Stalls::default(), Stalls::worst)
+    }
+
+    fn loss(&self) -> watch::Receiver<Option<Failure>> {
+        self.fleet.loss.subscribe()
     }
 
     fn disks(&self) -> Option<&dyn NodeDisks> {

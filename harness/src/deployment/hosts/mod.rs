@@ -40,25 +40,21 @@ mod protocol;
 mod ssh;
 mod survey;
 
-pub(crate) use fleet::{Fleet, HostRecord};
 pub(crate) use names::{names, placement};
-pub(crate) use protocol::{FileKind, HostFacts};
+pub(crate) use protocol::HostFacts;
 pub(crate) use survey::{HostSetup, survey};
 
-use super::launcher::OnWait;
+use super::launcher::{FileKind, OnWait};
 use super::traffic;
 use super::{Clock, DeployError, Deployment, Settings};
 use crate::systems::Addressing;
 use crate::values::exit::Failure;
 use faults::packets::{Layout, PacketNetwork};
+use fleet::Fleet;
 use launcher::HostLauncher;
 use protocol::{NodeRequest, Orders, Request};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// A call opens a connection and greets the node, which may ask its peers.
-const ROUND_TRIPS_PER_CALL: u32 = 5;
 
 /// Starts the nodes on the hosts, and waits until they are ready.
 pub(super) fn start(
@@ -138,35 +134,4 @@ fn join(fleet: &Arc<Fleet>, settings: &Settings) -> Result<Arc<PacketNetwork>, F
     paths::check(fleet, &network, &ports)?;
     paths::watch(fleet, &network).map_err(|error| failed(&error))?;
     Ok(network)
-}
-
-impl Deployment {
-    /// Returns the hosts of the nodes, unless the nodes run on this machine.
-    pub(crate) fn fleet(&self) -> Option<&Arc<Fleet>> {
-        self.launcher().fleet()
-    }
-
-    /// Returns how much longer a call to a node may take than on one machine, including a new connection.
-    pub(crate) fn travel_time(&self) -> Duration {
-        self.fleet().map_or(Duration::ZERO, |fleet| fleet.round_trip() * ROUND_TRIPS_PER_CALL)
-    }
-
-    /// Returns the failure of the run, if a host has been lost.
-    pub(crate) fn host_loss(&self) -> Option<Failure> {
-        self.fleet()?.loss()
-    }
-
-    /// Completes when a host is lost.
-    pub(crate) fn await_host_loss(&self) -> impl Future<Output = Failure> + use<> {
-        let losses = self.fleet().map(|fleet| fleet.subscribe());
-        async move {
-            if let Some(mut losses) = losses
-                && let Ok(Some(loss)) =
-                    losses.wait_for(Option::is_some).await.map(|loss| loss.clone())
-            {
-                return loss;
-            }
-            std::future::pending().await
-        }
-    }
 }

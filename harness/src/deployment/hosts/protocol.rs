@@ -4,7 +4,7 @@
 //! frame = message_length:u32 bytes_length:u32 message:JSON bytes
 //! ```
 
-use crate::deployment::launcher::{ExitStatus, NodeSignal, Step};
+use crate::deployment::launcher::{ExitStatus, FileKind, NodeSignal, Step};
 use crate::deployment::leak::Leak;
 use crate::records::stall::Stalls;
 use crate::systems::{FixedAddresses, Isolation, NodeSettings, NodeSpec};
@@ -134,15 +134,6 @@ pub(super) enum NodeRequest {
     ReadClock,
     /// Sends an archive of these files of the node.
     SendFiles(FileKind),
-}
-
-/// The files of a node that come back after its end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum FileKind {
-    /// The data folder and the record of messages, which a valid run does not keep.
-    Data,
-    /// Everything else, such as configuration files.
-    Other,
 }
 
 /// The part of a [`NodeSpec`] that is the same on every machine.

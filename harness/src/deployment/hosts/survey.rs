@@ -7,7 +7,7 @@ use super::archive::Bundle;
 use super::connection::{CALL_LIMIT, Connection, TRANSFER_LIMIT};
 use super::protocol::{self, HostFacts, Place, Request, SystemCopy, ToAgent, Unfit};
 use crate::deployment::launcher::LaunchError;
-use crate::deployment::lock;
+use crate::deployment::{lock, side_by_side};
 use crate::systems::{Selection, is_file};
 use crate::values::exit::Failure;
 use std::collections::BTreeMap;
@@ -58,13 +58,7 @@ fn connect_all(setup: &HostSetup) -> Result<Vec<(Arc<Connection>, HostFacts)>, F
         let facts = examine(&connection, system, bundles);
         Ok((connection, facts))
     };
-    let results: Vec<Result<_, Failure>> = std::thread::scope(|scope| {
-        let threads = Vec::from_iter(setup.hosts.iter().map(|host| scope.spawn(|| connect(host))));
-        let results = threads.into_iter().map(|thread| thread.join());
-        results
-            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
-    });
+    let results: Vec<Result<_, Failure>> = side_by_side(setup.hosts.iter(), connect);
     let connections: Vec<_> = results.iter().flatten().map(|(one, _)| Arc::clone(one)).collect();
     let (mut fit, mut failures) = (Vec::new(), Vec::new());
     for result in results {

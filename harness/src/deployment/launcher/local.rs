@@ -130,10 +130,6 @@ impl Launcher for LocalLauncher {
         Some(ProcessUsage { pid: process.pid.unsigned_abs(), cpu_ms, stopped })
     }
 
-    fn logs(&self) -> &BTreeMap<NodeId, PathBuf> {
-        &self.logs
-    }
-
     fn close(&self) -> Result<(), DeployError> {
         let kept = self.disks.copy_files().map_err(DeployError::Disk);
         self.supervisor.close()?;

@@ -1,48 +1,67 @@
 //! How nodes are launched: the [`Launcher`] trait, and its implementation for local processes.
 //!
 //! Read `local` next. `steps` says what it runs, and `files` writes the files of nodes. `clocks` and `disks` are two of its optional abilities, and [`disk_server`] is
-//! the process behind the disks.
+//! the process behind the disks. `site` says where the user's programs run.
 //!
 //! A launcher only does what it is told. It never restarts a node, and does not decide whether an
 //! exit was expected; the deployment does both.
 
 mod clocks;
-mod container;
 mod damage;
 pub mod disk_server;
 mod disks;
 mod files;
 mod local;
+mod site;
 mod steps;
 
 // All launchers share the supervisor's words for signals, exits and errors.
 pub(crate) use super::supervisor::{
     ExitHook, ExitStatus, NodeSignal, ProcessExit, SupervisorError as LaunchError,
 };
-pub(crate) use container::Container;
 pub(super) use disks::DiskSet;
 pub(super) use local::LocalLauncher;
+pub(crate) use site::{ClientsHost, Site};
 pub(crate) use steps::{ReadyCheck, Step, assertion_file};
 
 use super::error::DeployError;
-use super::hosts::Fleet;
 use super::leak::NodeProcess;
+use super::record::HostRecord;
+use super::settings::{NodePaths, Settings};
+use crate::records::stall::Stalls;
 use crate::systems::{Lifecycle, NodeSpec, Probe, System};
+use crate::values::exit::Failure;
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, TruncatedFile};
 use faults::netns::Namespaces;
 use faults::{Clocks, CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Is told again and again what the start is waiting for, as in `for n2: nothing is listening at …`.
 pub(crate) type OnWait<'a> = &'a dyn Fn(String);
 
+/// Copies files to the run folder. It blocks.
+pub(crate) type Fetcher = Box<dyn FnOnce() -> Result<(), String> + Send>;
+
+/// The files of a node that come back after its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum FileKind {
+    /// The data folder and the record of messages, which a valid run does not keep.
+    Data,
+    /// Everything else, such as configuration files.
+    Other,
+}
+
 /// Runs the nodes of one deployment. Dropping a launcher ends every node.
+///
+/// A launcher appends a node's output to the node's log as it is written, and all of it before it reports an exit.
 ///
 /// Every call blocks, for a limited time. A process ID must be positive, and has to be unique only
 /// among the processes of one node. [`LaunchError::Refused`] means that a request had no effect.
@@ -126,22 +145,54 @@ pub(crate) trait Launcher: Send + Sync {
     /// Returns the CPU time that a process has used. `None` if it has ended.
     fn usage(&self, process: NodeProcess) -> Option<ProcessUsage>;
 
-    /// Returns the file on this machine from which each node's log is read. The launcher appends
-    /// the node's output as it is written, and all of it before it reports an exit.
-    fn logs(&self) -> &BTreeMap<NodeId, PathBuf>;
-
     /// Leaves the nodes' data in their data folders, ends everything that still runs, and removes
     /// what the launcher has created. The error says what is left.
     fn close(&self) -> Result<(), DeployError>;
 
-    /// Returns all containers of the run, nodes or not.
-    fn containers(&self) -> &[Container] {
-        &[]
+    /// Returns the work that copies these files of the nodes to the run folder. `None` if the nodes write them there.
+    fn fetcher(&self, _kind: FileKind) -> Option<Fetcher> {
+        None
     }
 
-    /// Returns the hosts of the nodes, unless the nodes run on this machine.
-    fn fleet(&self) -> Option<&Arc<Fleet>> {
+    /// Removes what had to outlive [`close`](Self::close) until the files of the run were read.
+    fn leave(&self) {}
+
+    /// Describes the machines of the nodes, other than this one.
+    fn hosts(&self) -> Vec<HostRecord> {
+        Vec::new()
+    }
+
+    /// Returns the round trip to the farthest node.
+    fn round_trip(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Returns the worst delays of other machines, and of the ways to them, since the last call.
+    fn take_stalls(&self) -> Stalls {
+        Stalls::default()
+    }
+
+    /// Returns a receiver of the failure that ends the run when a machine is lost.
+    fn loss(&self) -> watch::Receiver<Option<Failure>> {
+        watch::channel(None).1
+    }
+
+    /// Returns the files to which assertions are written, each with the name and the node of its writer.
+    fn assertion_files(&self, settings: &Settings) -> Vec<(String, Option<NodeId>, PathBuf)> {
+        let of = |(node, paths): (&NodeId, &NodePaths)| {
+            (node.to_string(), Some(*node), assertion_file(settings.system, &paths.data))
+        };
+        settings.nodes.iter().map(of).collect()
+    }
+
+    /// Returns the place in which programs of a service run, if there is such a service.
+    fn service(&self, _name: &str) -> Option<Arc<dyn Site>> {
         None
+    }
+
+    /// Runs a shell line in every replica of every service. Returns its output from those in which it succeeds.
+    fn run_in_services(&self, _line: &str) -> Vec<(Arc<dyn Site>, String)> {
+        Vec::new()
     }
 
     /// Returns what has gone wrong so far with processes that are no nodes.

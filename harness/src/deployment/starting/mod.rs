@@ -1,5 +1,5 @@
-//! Starts nodes and waits until they are ready, with any launcher and any traffic. `local` chooses
-//! the two for this machine.
+//! Starts nodes and waits until they are ready, with any launcher and any traffic. `choice` chooses
+//! the two.
 //!
 //! | read | for |
 //! |---|---|
@@ -7,12 +7,13 @@
 //! | `readiness` | when a node with fixed addresses is ready; any other node reports its addresses in a ready line |
 //! | `restart` | later starts, and how long they may take |
 
-mod local;
+mod choice;
 mod preparation;
 mod readiness;
 mod restart;
 mod snapshot_interval;
 
+pub(crate) use choice::mounts;
 pub(super) use restart::ActiveFaults;
 pub(super) use snapshot_interval::SnapshotIntervals;
 
@@ -178,7 +179,7 @@ impl Inner {
     }
 
     fn log(&self, node: NodeId) -> Result<&Path, DeployError> {
-        Ok(self.launcher.logs().get(&node).ok_or(DeployError::NoSuchNode(node))?.as_path())
+        Ok(&self.settings.nodes.get(&node).ok_or(DeployError::NoSuchNode(node))?.log)
     }
 }
 

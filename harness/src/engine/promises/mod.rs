@@ -23,15 +23,15 @@ pub(super) use drivers::Drivers;
 use super::context::RunContext;
 use super::opening::{show_wait, wait};
 use crate::deployment::Deployment;
+use crate::deployment::launcher::ClientsHost;
 use crate::records::recorder::Recorder;
 use crate::records::{Ending, ProgramRole, RunFolder, Stated};
 use crate::systems::compose::TEMPLATES;
-use crate::systems::{NodeCommand, OwnCommand, PROGRAMS};
+use crate::systems::{OwnCommand, PROGRAMS};
 use crate::values::exit::Failure;
 use collector::Source;
-use runner::{Location, Program, Runner};
+use runner::{Program, Runner};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -59,16 +59,6 @@ pub(super) fn collect(
     collector
 }
 
-/// Reads the last assertions once all nodes have stopped, and removes the files and folders that took them.
-pub(super) fn finish(run: &RunContext<'_>) {
-    run.collector.finish();
-    let own = run.deployment.containers().iter().map(|container| container.folder.as_path());
-    // A folder stays if a container has left other files in it.
-    own.clone()
-        .chain(own.filter_map(Path::parent))
-        .for_each(|folder| drop(std::fs::remove_dir(folder)));
-}
-
 /// The user's programs of one run. There may be none.
 pub(super) struct Programs {
     runner: Arc<Runner>,
@@ -82,8 +72,10 @@ impl Programs {
     /// There is nothing to run, or the first program does not pass within `limit`.
     pub(super) async fn open(run: &RunContext<'_>, limit: Duration) -> Result<Self, Failure> {
         let runner = Arc::new(Runner {
-            deployment: run.deployment.clone(),
-            folder: run.folder.clone(),
+            machine: ClientsHost {
+                host: run.deployment.clients_host(),
+                folder: run.folder.clone(),
+            },
             recorder: Arc::clone(&run.worker_context.recorder),
             collector: Arc::clone(&run.collector),
             notes: run.notes.clone(),
@@ -95,7 +87,7 @@ impl Programs {
             if run.plan.has_only_programs() { workload(run, limit).await? } else { Vec::new() };
         let own = run.deployment.under_test().profile().programs.check.as_ref();
         match (run.plan.anchored_programs().check, own) {
-            (Some(path), _) => all.push(on_machine(&path, ProgramRole::Eventually)),
+            (Some(path), _) => all.push(Program::at(&path, ProgramRole::Eventually)),
             (None, Some(own)) => all.push(of_system(run, "check", own, ProgramRole::Eventually)?),
             (None, None) => {}
         }
@@ -172,13 +164,13 @@ async fn workload(run: &RunContext<'_>, limit: Duration) -> Result<Vec<Program>,
         (Some(path), _) if path.is_dir() => {
             (path.display().to_string(), template::files_on_machine(&path))
         }
-        (Some(path), _) => return Ok(vec![on_machine(&path, ProgramRole::SerialDriver)]),
+        (Some(path), _) => return Ok(vec![Program::at(&path, ProgramRole::SerialDriver)]),
         (None, Some(own)) => {
             return Ok(vec![of_system(run, "workload", own, ProgramRole::SerialDriver)?]);
         }
-        (None, None) => (format!("{TEMPLATES}/* of any container"), files_in_containers(run).await),
+        (None, None) => (format!("{TEMPLATES}/* of any container"), files_in_services(run).await),
     };
-    let is_in_containers = files.iter().any(|file| matches!(file.location, Location::Container(_)));
+    let is_in_containers = files.iter().any(|file| file.service.is_some());
     let programs = template::choose(files, &mut run.plan.seed.stream("template")).map_err(|why| {
         Failure::usage(format!("workload `{PROGRAMS}` finds no test template to run in {place}: {why}"))
             .hint("`harness help promises` says how to name programs, and `harness help compose` how to add a client")
@@ -190,26 +182,11 @@ async fn workload(run: &RunContext<'_>, limit: Duration) -> Result<Vec<Program>,
     Ok(programs)
 }
 
-async fn files_in_containers(run: &RunContext<'_>) -> Vec<template::TemplateFile> {
-    let list = |container: &crate::deployment::launcher::Container| {
-        let container = container.clone();
-        tokio::task::spawn_blocking(move || {
-            // This fails in a container that has no shell, or that has ended after its set-up.
-            let listing = runner::shell(&container, &template::listing_line()).unwrap_or_default();
-            template::files_in_listing(&Location::Container(container), &listing)
-        })
-    };
-    let mut files = Vec::new();
-    for listed in run.deployment.containers().iter().map(list).collect::<Vec<_>>() {
-        files.extend(listed.await.unwrap_or_default());
-    }
-    files
-}
-
-fn on_machine(path: &Path, role: ProgramRole) -> Program {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let command = NodeCommand { program: path.to_owned(), args: Vec::new(), env: Vec::new() };
-    Program { name, role, location: Location::Machine, command }
+async fn files_in_services(run: &RunContext<'_>) -> Vec<template::TemplateFile> {
+    let deployment = run.deployment.clone();
+    let list = move || deployment.launcher().run_in_services(&template::listing_line());
+    let listings = tokio::task::spawn_blocking(list).await.unwrap_or_default();
+    listings.iter().flat_map(|(site, text)| template::files_in_listing(Some(site), text)).collect()
 }
 
 /// Returns the program under the `key` of the system's file.
@@ -219,16 +196,12 @@ fn of_system(
     own: &OwnCommand,
     role: ProgramRole,
 ) -> Result<Program, Failure> {
-    let location = match &own.service {
-        None => Location::Machine,
-        Some(service) => {
-            let found = run.deployment.containers().iter().find(|one| one.service == *service);
-            let missing =
-                || Failure::usage(format!("`programs.{key}`: there is no service `{service}`"));
-            Location::Container(found.ok_or_else(missing)?.clone())
-        }
+    let find = |name: &String| {
+        let missing = || Failure::usage(format!("`programs.{key}`: there is no service `{name}`"));
+        run.deployment.launcher().service(name).ok_or_else(missing)
     };
-    Ok(Program { name: format!("programs.{key}"), role, location, command: own.command.clone() })
+    let service = own.service.as_ref().map(find).transpose()?;
+    Ok(Program { name: format!("programs.{key}"), role, service, command: own.command.clone() })
 }
 
 /// Returns the variables that tell a program where the nodes are.

@@ -1,39 +1,36 @@
-//! Runs one of the user's programs once, on the clients' host or in a container, and records how it ended.
+//! Runs one of the user's programs once, on the clients' host or in a service, and records how it ended.
 
 use super::collector::{Collector, Source};
-use crate::deployment::Deployment;
-use crate::deployment::launcher::Container;
+use crate::deployment::launcher::{ClientsHost, Site};
 use crate::records::recorder::Recorder;
-use crate::records::{ASSERTIONS_VARIABLE, Ending, ProgramRole, ProgramRun, RunFolder, Stated};
-use crate::systems::{ClientNotes, CommandOutput, NodeCommand, RetriedCommand};
+use crate::records::{Ending, ProgramRole, ProgramRun, Stated};
+use crate::systems::{ClientNotes, CommandOutput, NodeCommand};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
-
-/// How long a command of the harness may take in a container.
-const CONTAINER_LIMIT: Duration = Duration::from_secs(20);
 
 /// One of the user's programs.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Program {
     pub(super) name: String,
     pub(super) role: ProgramRole,
-    pub(super) location: Location,
+    /// `None` if the program runs on this machine.
+    pub(super) service: Option<Arc<dyn Site>>,
     pub(super) command: NodeCommand,
 }
 
-/// Where a program runs.
-#[derive(Clone, Debug)]
-pub(super) enum Location {
-    /// On this machine: on the clients' host if the test's network has one.
-    Machine,
-    Container(Container),
+impl Program {
+    /// Returns the executable file at `path` on this machine, without arguments.
+    pub(super) fn at(path: &Path, role: ProgramRole) -> Self {
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let command = NodeCommand { program: path.to_owned(), args: Vec::new(), env: Vec::new() };
+        Self { name, role, service: None, command }
+    }
 }
 
 /// What all executions of programs in a run share.
 pub(super) struct Runner {
-    pub(super) deployment: Deployment,
-    pub(super) folder: RunFolder,
+    pub(super) machine: ClientsHost,
     pub(super) recorder: Arc<Recorder>,
     pub(super) collector: Arc<Collector>,
     pub(super) notes: Arc<dyn ClientNotes>,
@@ -75,28 +72,13 @@ impl Runner {
         let number = self.executions.fetch_add(1, Ordering::Relaxed);
         let mut command = program.command.clone();
         command.env.extend(self.environment.iter().cloned());
-        let (file, node, command) = match &program.location {
-            Location::Machine => {
-                let file = self.folder.program_assertions(number);
-                let file = std::path::absolute(&file).unwrap_or(file);
-                command.env.push((ASSERTIONS_VARIABLE.to_owned(), file.display().to_string()));
-                (file, None, RetriedCommand::on(self.deployment.clients_host(), command))
-            }
-            Location::Container(container) => {
-                let file = container.folder.join(format!("{number}.jsonl"));
-                (file, container.node, in_container(container, command, number))
-            }
-        };
-        let (source, began) = (Source { name: program.name.clone(), node }, self.recorder.now());
+        let site = program.service.as_deref().unwrap_or(&self.machine);
+        let (command, file) = site.prepare(command, number);
+        let source = Source { name: program.name.clone(), node: site.node() };
+        let began = self.recorder.now();
         self.collector.watch(file.clone(), source.clone());
         let output = command.attempt_logged(is_over, &|bytes| self.log(program, number, bytes));
-        let has_started = match &program.location {
-            Location::Machine => true,
-            Location::Container(container) => {
-                leave_container(container, number, output.is_cancelled())
-            }
-        };
-        let ending = ending(&output, has_started);
+        let ending = ending(&output, site.finish(number, output.is_cancelled()));
         self.collector
             .finish_program(&file, matches!(ending, Ending::Passed | Ending::Failed { .. }));
         let run = ProgramRun { role: program.role, began, ending: ending.clone() };
@@ -124,38 +106,4 @@ fn ending(output: &CommandOutput, has_started: bool) -> Ending {
     } else {
         Ending::Failed { why: output.failure() }
     }
-}
-
-/// Returns the command that runs a program in a container. The engine cannot end what it has executed there, so a shell
-/// first leaves the process ID in the container's folder.
-fn in_container(container: &Container, command: NodeCommand, number: u64) -> RetriedCommand {
-    let NodeCommand { program, args, mut env } = command;
-    let folder = Container::FOLDER;
-    env.push((ASSERTIONS_VARIABLE.to_owned(), format!("{folder}/{number}.jsonl")));
-    let line = format!(r#"echo $$ >{folder}/{number}.pid && exec "$@""#);
-    let words = ["sh", "-c", &line, "sh", &program.to_string_lossy()].map(str::to_owned);
-    let words: Vec<String> = words.into_iter().chain(args).collect();
-    RetriedCommand::on(None, container.command(&words, env))
-}
-
-/// Removes the process ID of an execution, and ends its process group first if it `is_running`. Returns whether
-/// the execution had started.
-fn leave_container(container: &Container, number: u64, is_running: bool) -> bool {
-    if is_running {
-        let file = format!("{}/{number}.pid", Container::FOLDER);
-        // This fails if the container is down, and then the program has ended with it.
-        let _ = shell(
-            container,
-            &format!("read id <{file} && {{ kill -KILL -$id || kill -KILL $id; }}"),
-        );
-    }
-    std::fs::remove_file(container.folder.join(format!("{number}.pid"))).is_ok()
-}
-
-/// Runs a shell line in a container, and returns its output if it succeeds.
-pub(super) fn shell(container: &Container, line: &str) -> Option<String> {
-    let command = container.command(&["sh", "-c", line].map(str::to_owned), Vec::new());
-    let deadline = Instant::now() + CONTAINER_LIMIT;
-    let output = RetriedCommand::on(None, command).attempt(&|| Instant::now() >= deadline);
-    output.is_success().then(|| output.text())
 }

@@ -3,15 +3,16 @@
 //! One run plays one template. The seed chooses it, and also chooses one `first_` program, and between a singleton driver
 //! and the other drivers.
 
-use super::runner::{Location, Program};
+use super::runner::Program;
+use crate::deployment::launcher::Site;
 use crate::records::ProgramRole;
-use crate::systems::NodeCommand;
 use crate::systems::compose::TEMPLATES;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const PREFIXES: [(&str, ProgramRole); 7] = [
     ("first_", ProgramRole::First),
@@ -24,9 +25,8 @@ const PREFIXES: [(&str, ProgramRole); 7] = [
 ];
 
 /// A file in a template.
-#[derive(Clone, Debug)]
 pub(super) struct TemplateFile {
-    pub(super) location: Location,
+    pub(super) service: Option<Arc<dyn Site>>,
     pub(super) path: PathBuf,
     pub(super) is_executable: bool,
 }
@@ -44,7 +44,7 @@ pub(super) fn files_on_machine(folder: &Path) -> Vec<TemplateFile> {
     paths.sort_unstable();
     let file = |path: PathBuf| {
         let mode = path.metadata().ok().filter(std::fs::Metadata::is_file)?.permissions().mode();
-        Some(TemplateFile { location: Location::Machine, path, is_executable: mode & 0o111 != 0 })
+        Some(TemplateFile { service: None, path, is_executable: mode & 0o111 != 0 })
     };
     paths.into_iter().filter_map(file).collect()
 }
@@ -56,11 +56,14 @@ pub(super) fn listing_line() -> String {
     )
 }
 
-pub(super) fn files_in_listing(location: &Location, listing: &str) -> Vec<TemplateFile> {
+pub(super) fn files_in_listing(
+    service: Option<&Arc<dyn Site>>,
+    listing: &str,
+) -> Vec<TemplateFile> {
     let file = |line: &str| {
         let (mark, path) = line.split_at_checked(1)?;
         Some(TemplateFile {
-            location: location.clone(),
+            service: service.cloned(),
             path: path.into(),
             is_executable: mark == "x",
         })
@@ -83,19 +86,13 @@ pub(super) fn choose(
     rng: &mut ChaCha8Rng,
 ) -> Result<Vec<Program>, String> {
     let mut templates: BTreeMap<PathBuf, Vec<Program>> = BTreeMap::new();
-    for TemplateFile { location, path, is_executable } in files {
+    for TemplateFile { service, path, is_executable } in files {
         let (Some(role), Some(folder)) = (role(&path), path.parent()) else { continue };
         if !is_executable {
             return Err(format!("{} is not executable; `chmod +x` it", path.display()));
         }
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let command = NodeCommand { program: path.clone(), args: Vec::new(), env: Vec::new() };
-        templates.entry(folder.to_owned()).or_default().push(Program {
-            name,
-            role,
-            location,
-            command,
-        });
+        let program = Program { service, ..Program::at(&path, role) };
+        templates.entry(folder.to_owned()).or_default().push(program);
     }
     let templates = templates.into_values().filter(|all| all.iter().any(|one| one.role.works()));
     let Some(mut programs) = pick(templates.collect(), rng) else {
@@ -127,7 +124,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn chosen(listing: &str, seed: u64) -> Result<String, String> {
-        let files = files_in_listing(&Location::Machine, &listing.replace(' ', "\n"));
+        let files = files_in_listing(None, &listing.replace(' ', "\n"));
         let programs = choose(files, &mut Seed(seed).stream("test"))?;
         Ok(programs.into_iter().map(|one| one.name).collect::<Vec<_>>().join(" "))
     }

@@ -4,10 +4,10 @@ use super::output::{Outbox, Tails};
 use super::{Reply, launched, reply, value};
 use crate::deployment::hosts::archive;
 use crate::deployment::hosts::protocol::{
-    self, Audited, FileKind, FromAgent, NodeRequest, Orders, OutputFile, PortableSpec, Refusal,
+    self, Audited, FromAgent, NodeRequest, Orders, OutputFile, PortableSpec, Refusal,
 };
 use crate::deployment::launcher::{
-    LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
+    FileKind, LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
 };
 use crate::deployment::supervisor::{Mounts, Supervisor};
 use crate::deployment::traffic::hosts::NodePorts;

@@ -1,10 +1,25 @@
 //! Chooses the launcher and the traffic for a cluster.
 
 use super::OnWait;
+use crate::deployment::hosts::HostSetup;
 use crate::deployment::launcher::LocalLauncher;
-use crate::deployment::supervisor::Supervisor;
+use crate::deployment::supervisor::{Mounts, Supervisor};
 use crate::deployment::{Clock, DeployError, Deployment, Settings, containers, hosts, traffic};
+use crate::systems::System;
 use crate::values::exit::Failure;
+
+/// Returns how this machine's supervisor must mount simulated disks. `None` if the launcher mounts them elsewhere.
+pub(crate) fn mounts(system: &dyn System, hosts: Option<&HostSetup>) -> Option<Mounts> {
+    let has_containers = system.profile().nodes.containers.is_some();
+    hosts.is_none().then_some(if has_containers { Mounts::Shared } else { Mounts::Private })
+}
+
+impl Settings {
+    /// Returns whether the launcher notes when each part of a node's log was written.
+    pub(crate) fn has_stamped_logs(&self) -> bool {
+        self.hosts.is_some()
+    }
+}
 
 impl Deployment {
     /// Starts the proxies and nodes, and returns once every node is ready. Blocks for up to
