@@ -337,9 +337,7 @@ async fn conclude(
         read_all_keys(run, generator).await?;
     }
     programs.check(run, are_drivers_done).await;
-    if let Some(shards) = &run.nemesis_hooks.shards {
-        shards.conclude(run.plan.recovery_limit).await;
-    }
+    run.nemesis_hooks.groups.conclude(run.plan.recovery_limit).await;
     let live = run.deployment.live();
     if live.len() > 1 {
         let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));

@@ -60,13 +60,11 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
     if system.profile().nodes.has_leaders {
         elect(run, limit).await?;
     }
-    if let Some(shards) = &run.nemesis_hooks.shards {
-        let what = || "for the leaders of the shards".to_owned();
-        wait(run, limit, what, shards.await_leaders()).await?.ok_or_else(|| {
-            let message = format!("some shard had no leader within {} s", limit.as_secs());
-            Failure::environment(message).details(stop::log_lines(run))
-        })?;
-    }
+    let what = || "for the leaders of the shards".to_owned();
+    wait(run, limit, what, run.nemesis_hooks.groups.await_leaders()).await?.ok_or_else(|| {
+        let message = format!("some shard had no leader within {} s", limit.as_secs());
+        Failure::environment(message).details(stop::log_lines(run))
+    })?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {
         let deployment = run.deployment.clone();

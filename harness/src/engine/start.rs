@@ -4,6 +4,7 @@ use super::audits::Audits;
 use super::client_notes::RunNotes;
 use super::context::RunContext;
 use super::nemesis_hooks::NemesisHooks;
+use super::observer::groups::{Groups, OneGroup};
 use super::observer::shards::ShardObserver;
 use super::opening::show_wait;
 use super::sampler::Sampler;
@@ -86,10 +87,13 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let observers = ClientObservers { notes: hears, revisions: revisions.clone() };
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
-    let shards =
-        ShardObserver::start(&deployment, folder, &view, &recorder, plan.seed.derive("focus"))?;
+    let focus = plan.seed.derive("focus");
+    let groups: Arc<dyn Groups> = match deployment.under_test().profile().shards {
+        Some(calls) => ShardObserver::start(calls, &deployment, folder, &view, &recorder, focus)?,
+        None => Arc::new(OneGroup),
+    };
     let nemesis_hooks =
-        NemesisHooks::new(recorder, Arc::clone(&view), shards, receipts, Arc::clone(&sink));
+        NemesisHooks::new(recorder, Arc::clone(&view), groups, receipts, Arc::clone(&sink));
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
     let run = RunContext {
         host,

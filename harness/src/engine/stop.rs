@@ -26,7 +26,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     warn_of_failing_probe(run);
     run.deployment.launcher().warnings().into_iter().for_each(|warning| run.warn(warning));
     run.observer.stop();
-    run.nemesis_hooks.shards.iter().for_each(|shards| shards.stop());
+    run.nemesis_hooks.groups.stop();
     let stopped = run.deployment.stop(grace).await;
     super::judge::fetch(run, FileKind::Other).await;
     run.collector.finish();

@@ -57,7 +57,7 @@ pub(super) fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure
     for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
         generator.exclude(f);
     }
-    if plan.shards.is_some() {
+    if plan.tuning().follows_writes {
         generator.follow_writes();
     }
     Ok(Arc::new(Mutex::new(generator)))
@@ -160,7 +160,7 @@ fn spawn_workers(
 ) -> JoinSet<Result<(), RecordError>> {
     let plan = run.plan;
     let mut workers: JoinSet<_> = ready.into_iter().map(|one| one.run(stopped.clone())).collect();
-    if plan.has_fast_rounds() && run.workload.is_key_value() && plan.shards.is_none() {
+    if plan.has_fast_rounds() && run.workload.is_key_value() && plan.tuning().follows_handovers {
         let context = WorkerContext { deadline: plan.attempt, ..run.worker_context.clone() };
         workers.spawn(handover::follow(context, run.view.watch(), stopped.clone()));
     }

@@ -89,17 +89,13 @@ impl Plan {
     ) -> Result<(), Failure> {
         if request.attempt.is_none() {
             // Clients must give up on a deposed leader early enough to write through the new leader.
-            // With shards, a node finds the new leader by itself, and an attempt takes several rounds of consensus.
-            let attempt =
-                if self.shards.is_some() { self.election * 5 } else { self.election * 5 / 3 };
-            self.attempt = attempt.min(self.attempt);
+            self.attempt = (self.tuning().attempt)(self.election).min(self.attempt);
             self.deadline = self.attempt * ATTEMPTS;
         }
         if system.profile().clients.has_leases && choice::has_leases(self.seed) {
             self.lease_drift_ppm.get_or_insert(self.fault_budget.drift_ppm);
         }
-        let draw = if self.shards.is_some() { Round::with_shards } else { faults::rounds };
-        self.rounds = draw(&self.schedule_settings(), self.election)
+        self.rounds = (self.tuning().rounds)(&self.schedule_settings(), self.election)
             .map_err(|error| Failure::usage(error.to_string()))?;
         Ok(())
     }

@@ -4,7 +4,8 @@ use super::{Plan, Request, check_range};
 use crate::systems::{self, Layers, Profile, System};
 use crate::values::exit::Failure;
 use clap::builder::ArgPredicate;
-use faults::{Capability, Entry, registry};
+use faults::{Capability, Entry, Fault, Round, ScheduleError, Settings, registry};
+use std::time::Duration;
 
 /// The default of `--rate` with shards. A transaction takes a round of consensus for each of its shards, and holds its
 /// locks meanwhile.
@@ -16,6 +17,37 @@ const KEYS_PER_SHARD: usize = 3;
 pub(super) const SHARDED_CLIENTS: &str = "12";
 /// The value of `--keys` that [`complete`] replaces by a number for each shard.
 pub(super) const CHOSEN_KEYS: &str = "4294967295";
+
+/// How clients and fast rounds are fitted to the groups of a cluster.
+pub(crate) struct Tuning {
+    /// Whether read-only clients mostly read a key that was just written.
+    pub(crate) follows_writes: bool,
+    /// Whether a further client probes each leader change for stale reads.
+    pub(crate) follows_handovers: bool,
+    /// How many deadlines of a read-only client fit into one attempt.
+    pub(crate) reads_per_attempt: u32,
+    /// Returns the timeout of an attempt, given the election timeout.
+    pub(super) attempt: fn(Duration) -> Duration,
+    pub(super) rounds: fn(&Settings, Duration) -> Result<Vec<Round>, ScheduleError>,
+}
+
+const ONE_GROUP: Tuning = Tuning {
+    follows_writes: false,
+    follows_handovers: true,
+    reads_per_attempt: 2,
+    attempt: |election| election * 5 / 3,
+    rounds: faults::rounds,
+};
+
+const SHARDED: Tuning = Tuning {
+    follows_writes: true,
+    follows_handovers: false,
+    // A read across shards holds locks, so giving up early would only delay the writers.
+    reads_per_attempt: 1,
+    // A node finds the new leader by itself, and an attempt takes several rounds of consensus.
+    attempt: |election| election * 5,
+    rounds: Round::with_shards,
+};
 
 /// Returns the conditions under which a flag has the default `value`: with `--shards`, or with a bug that implies it.
 pub(super) fn with_shards(value: &'static str) -> Vec<(&'static str, ArgPredicate, &'static str)> {
@@ -87,6 +119,12 @@ pub(super) fn with_layers(
     }
 }
 
+/// Checks that the system has the layers on which a class of faults acts. The error says why not.
+pub(super) fn check_fault(fault: &dyn Fault, system: &dyn System) -> Result<(), String> {
+    let is_possible = !fault.needs_shards() || system.profile().shards.is_some();
+    is_possible.then_some(()).ok_or_else(|| "the run has no `--shards`".to_owned())
+}
+
 impl Request {
     pub(super) fn layers(&self) -> Layers {
         Layers { shards: self.shards, relays: self.relays }
@@ -97,6 +135,10 @@ impl Plan {
     /// Returns the shards and relays of the cluster.
     pub(crate) fn layers(&self) -> Layers {
         Layers { shards: self.shards, relays: self.relays }
+    }
+
+    pub(crate) fn tuning(&self) -> Tuning {
+        if self.shards.is_some() { SHARDED } else { ONE_GROUP }
     }
 
     /// Checks that the workload, the faults and the number of nodes fit the layers.

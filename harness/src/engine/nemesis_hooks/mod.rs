@@ -5,7 +5,7 @@ mod signs;
 
 use crate::deployment::RunObserver;
 use crate::engine::observer::ClusterView;
-use crate::engine::observer::shards::ShardObserver;
+use crate::engine::observer::groups::Groups;
 use crate::records::event::{Event, Sink};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::systems::NodeStatus;
@@ -38,7 +38,7 @@ const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(10);
 pub(super) struct NemesisHooks {
     pub(super) recorder: Arc<Recorder>,
     pub(super) view: Arc<ClusterView>,
-    pub(super) shards: Option<Arc<ShardObserver>>,
+    pub(super) groups: Arc<dyn Groups>,
     pub(super) receipts: Arc<JsonLines>,
     pub(super) sink: Arc<dyn Sink>,
     healed: Arc<Notify>,
@@ -70,12 +70,12 @@ impl NemesisHooks {
     pub(super) fn new(
         recorder: Arc<Recorder>,
         view: Arc<ClusterView>,
-        shards: Option<Arc<ShardObserver>>,
+        groups: Arc<dyn Groups>,
         receipts: JsonLines,
         sink: Arc<dyn Sink>,
     ) -> Self {
         let (receipts, healed, state) = (Arc::new(receipts), Arc::default(), Arc::default());
-        Self { recorder, view, shards, receipts, sink, healed, state }
+        Self { recorder, view, groups, receipts, sink, healed, state }
     }
 
     /// Returns a handle that is notified after each heal. In a run with rounds, some heals are skipped.
@@ -90,8 +90,8 @@ impl NemesisHooks {
 
     /// Returns the first write error of the nemesis, if any.
     pub(super) fn failure(&self) -> Option<String> {
-        let shards = || self.shards.as_ref()?.failure();
-        self.receipts.failure().or_else(shards).or_else(|| self.lock().failure.clone())
+        let failure = self.receipts.failure().or_else(|| self.groups.failure());
+        failure.or_else(|| self.lock().failure.clone())
     }
 
     /// Returns how long the next round has been waiting for the cluster to recover; zero if no round waits.
@@ -134,41 +134,24 @@ impl NemesisHooks {
         }
         let statuses = || nodes.iter().map(|node| self.view.status(*node));
         let (before, since) = (self.successes(), self.recorder.now());
-        // A workload may have no reads, or only reads. With shards, writes may queue behind the locks of reads for long,
-        // so the leaders of the shards stand in for them.
-        let has_both = |now: [u64; 2]| {
-            now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
-        };
-        let has_served = |now| now != before && (self.shards.is_some() || has_both(now));
-        while !has_served(self.successes()) {
-            tokio::time::sleep(RECOVERY_POLL).await;
-        }
+        until(|| self.groups.has_served(before, self.successes())).await;
         // After all nodes have restarted, their last status may be older than the first commit.
         let highest = |index: fn(NodeStatus) -> u64| statuses().flatten().map(index).max();
-        while highest(|status| status.commit) == Some(0) && highest(|status| status.last) > Some(0)
-        {
-            tokio::time::sleep(RECOVERY_POLL).await;
-        }
+        until(|| highest(|one| one.commit) != Some(0) || highest(|one| one.last) <= Some(0)).await;
         let commit = highest(|status| status.commit).unwrap_or(0);
         if commit == 0 {
             return self.await_usual_signs(nodes, since).await;
         }
-        while !statuses().all(|status| status.is_some_and(|status| status.applied >= commit)) {
-            tokio::time::sleep(RECOVERY_POLL).await;
-        }
+        until(|| statuses().all(|one| one.is_some_and(|one| one.applied >= commit))).await;
     }
 
     /// Waits until the nodes serve and report their roles as they did before the first round.
     async fn await_usual_signs(&self, nodes: &[NodeId], since: Nanos) {
         let healthy = self.lock().healthy.clone();
         let Some(healthy) = healthy else { return self.learn_usual_signs(nodes, since).await };
-        while !healthy.serves_again(&self.recorder.service(), since) {
-            tokio::time::sleep(RECOVERY_POLL).await;
-        }
+        until(|| healthy.serves_again(&self.recorder.service(), since)).await;
         let served = Instant::now();
-        while !healthy.has_its_roles(nodes, &self.view) && served.elapsed() < ROLES_LIMIT {
-            tokio::time::sleep(RECOVERY_POLL).await;
-        }
+        until(|| healthy.has_its_roles(nodes, &self.view) || served.elapsed() >= ROLES_LIMIT).await;
     }
 
     /// Learns how the healthy cluster looks. A node must serve in two periods, so that two leaders in a row are not
@@ -216,13 +199,19 @@ impl NemesisHooks {
     }
 }
 
+async fn until(is_reached: impl Fn() -> bool) {
+    while !is_reached() {
+        tokio::time::sleep(RECOVERY_POLL).await;
+    }
+}
+
 impl RunObserver for NemesisHooks {
     fn now(&self) -> Nanos {
         self.recorder.now()
     }
 
     fn leader(&self) -> Option<NodeId> {
-        if let Some(leader) = self.shards.as_ref().and_then(|shards| shards.focused_leader()) {
+        if let Some(leader) = self.groups.focused_leader() {
             return Some(leader);
         }
         let state = self.lock();
@@ -237,12 +226,11 @@ impl RunObserver for NemesisHooks {
     }
 
     fn leader_changes(&self) -> u64 {
-        let of_shards = self.shards.as_ref().map_or(0, |shards| shards.leader_changes());
-        self.view.watch_leader_changes() + of_shards
+        self.groups.leader_changes() + self.view.watch_leader_changes()
     }
 
     fn shards(&self) -> Option<&dyn Shards> {
-        Some(&**self.shards.as_ref()?)
+        self.groups.shards()
     }
 
     fn recovered(&self, nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
@@ -251,10 +239,8 @@ impl RunObserver for NemesisHooks {
             self.lock().waiting_since = Some(Instant::now());
             tracing::debug!("waiting for the cluster to recover before the next round");
             self.await_recovery(&nodes).await;
-            if let Some(shards) = &self.shards {
-                shards.await_leaders().await;
-                shards.refocus();
-            }
+            self.groups.await_leaders().await;
+            self.groups.refocus();
             let mut state = self.lock();
             (state.waiting_since, state.rounds) = (None, state.rounds + 1);
         })
@@ -271,9 +257,9 @@ impl RunObserver for NemesisHooks {
             let _ = self.view.watch_leader_changes();
         }
         self.emit_event(fault, &value);
-        match (&self.shards, value["id"].as_u64()) {
-            (Some(shards), Some(id)) if value["phase"] == "start" => shards.note_fault(id),
-            (Some(shards), _) if !is_round && self.lock().active.is_empty() => shards.refocus(),
+        match value["id"].as_u64() {
+            Some(id) if value["phase"] == "start" => self.groups.note_fault(id),
+            _ if !is_round && self.lock().active.is_empty() => self.groups.refocus(),
             _ => {}
         }
         if let Err(error) = self.recorder.nemesis(fault, value) {

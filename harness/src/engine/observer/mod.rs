@@ -6,9 +6,10 @@
 //!
 //! The answers are not reliable: a deposed leader still claims to lead, and a paused one does not answer. If several
 //! nodes claim to lead, the one with the highest term counts, and among equal terms the newest claim. No check of the clients' history uses any of this.
-//! If nodes report their exact Raft state, `safety` looks for contradictions in it. `shards` observes the groups of a
-//! cluster with shards.
+//! If nodes report their exact Raft state, `safety` looks for contradictions in it. `groups` says what else a run
+//! knows of the consensus groups, and `shards` observes it in a cluster with shards.
 
+pub(super) mod groups;
 mod safety;
 pub(super) mod shards;
 

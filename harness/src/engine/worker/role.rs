@@ -33,11 +33,9 @@ impl ClientRole {
     /// completed. In a run with fast rounds, a reader therefore gives up quickly on a deposed leader and starts a new read.
     #[must_use]
     pub(crate) fn deadline_in(self, plan: &Plan) -> Duration {
-        match (self.reads_only() && plan.has_fast_rounds(), plan.shards) {
-            (false, _) => plan.deadline,
-            (true, None) => plan.attempt / 2,
-            // A read across shards holds locks, so giving up early would only delay the writers.
-            (true, Some(_)) => plan.attempt,
+        match self.reads_only() && plan.has_fast_rounds() {
+            true => plan.attempt / plan.tuning().reads_per_attempt,
+            false => plan.deadline,
         }
     }
 

@@ -498,9 +498,8 @@ fn find_faults(
             .and(restores::check_workload(fault, workload.name()))
     };
     if is_drawn(request) {
-        let has_shards = system.profile().shards.is_some();
-        for fault in faults::registry::all().iter().filter(|one| has_shards || !one.needs_shards())
-        {
+        let has_layers = |fault: &&&dyn Fault| scaling::check_fault(**fault, system).is_ok();
+        for fault in faults::registry::all().iter().filter(has_layers) {
             // Rounds ignore `left_out_of_all`. A system that does not expect message faults is ruled out below.
             let wanted = fault
                 .left_out_of_all()
@@ -557,9 +556,7 @@ fn check_applicable(
     machines: &Machines,
     nodes: u16,
 ) -> Result<(), String> {
-    if fault.needs_shards() && system.profile().shards.is_none() {
-        return Err("the run has no `--shards`".to_owned());
-    }
+    scaling::check_fault(fault, system)?;
     if let Some(why) = system.profile().faults.why_impossible(fault, system.name()) {
         return Err(why);
     }

@@ -8,6 +8,7 @@ mod handovers;
 mod view;
 
 use super::ClusterView;
+use super::groups::Groups;
 use crate::deployment::Deployment;
 use crate::records::RunFolder;
 use crate::records::recorder::{JsonLines, Recorder};
@@ -15,6 +16,7 @@ use crate::records::shards::{ShardEvent, ShardRecord, ShardsHeader};
 use crate::systems::{ShardCalls, ShardReader};
 use crate::values::exit::Failure;
 use crate::verdicts::ShardComparison;
+use faults::{BoxFuture, Shards};
 use history::NodeId;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -47,15 +49,15 @@ pub(in crate::engine) struct ShardObserver {
 }
 
 impl ShardObserver {
-    /// Starts to poll the nodes, until [`Self::stop`]. Returns `None` if the system has no shards.
+    /// Starts to poll the nodes, until [`Self::stop`].
     pub(in crate::engine) fn start(
+        calls: ShardCalls,
         deployment: &Deployment,
         folder: &RunFolder,
         cluster: &Arc<ClusterView>,
         recorder: &Arc<Recorder>,
         seed: u64,
-    ) -> Result<Option<Arc<Self>>, Failure> {
-        let Some(calls) = deployment.under_test().profile().shards else { return Ok(None) };
+    ) -> Result<Arc<Self>, Failure> {
         let path = folder.shards();
         let lines = JsonLines::start(crate::engine::start::create(&path)?, &ShardsHeader::CURRENT)
             .map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
@@ -72,64 +74,7 @@ impl ShardObserver {
         let (nodes, start) = (deployment.nodes().into_iter(), Instant::now());
         *lock(&observer.tasks) =
             nodes.map(|node| Arc::clone(&observer).follow(node, start)).collect();
-        Ok(Some(observer))
-    }
-
-    /// Stops polling.
-    pub(in crate::engine) fn stop(&self) {
-        lock(&self.tasks).abort_all();
-    }
-
-    /// Returns the first write error, if any.
-    pub(in crate::engine) fn failure(&self) -> Option<String> {
-        self.lines.failure()
-    }
-
-    /// Returns the leader of the shard that faults aim at, or `None` if they aim at the group that keeps the map.
-    pub(in crate::engine) fn focused_leader(&self) -> Option<NodeId> {
-        lock(&self.view).focused_leader()
-    }
-
-    /// Returns how often a shard has changed its leader while faults aimed at it.
-    pub(in crate::engine) fn leader_changes(&self) -> u64 {
-        lock(&self.view).leader_changes()
-    }
-
-    /// Chooses the group that the next faults aim at.
-    pub(in crate::engine) fn refocus(&self) {
-        lock(&self.view).refocus();
-    }
-
-    /// Records what the shards were doing when a fault began.
-    pub(in crate::engine) fn note_fault(&self, id: u64) {
-        let view = lock(&self.view);
-        let (prepared, in_transit) = (view.prepared(), view.map().in_transit.is_some());
-        self.write(ShardEvent::Fault { id, prepared, in_transit });
-    }
-
-    /// Waits until every shard has a leader that its replicas follow.
-    pub(in crate::engine) async fn await_leaders(&self) {
-        while !lock(&self.view).has_leaders() {
-            sleep(PERIOD / 3).await;
-        }
-    }
-
-    /// Waits for at most `limit` until the shards are at rest, and records their last digests.
-    pub(in crate::engine) async fn conclude(&self, limit: Duration) {
-        self.stop();
-        let end = Instant::now() + limit;
-        let unfinished = loop {
-            let live = self.deployment.live();
-            for node in self.deployment.nodes() {
-                self.poll(node, &mut None, true).await;
-            }
-            let unfinished = lock(&self.view).unfinished(&live);
-            if unfinished.is_none() || Instant::now() >= end {
-                break unfinished;
-            }
-            sleep(DIGEST_PERIOD / 5).await;
-        };
-        self.write(ShardEvent::End { unfinished });
+        Ok(observer)
     }
 
     /// Polls one node. All nodes are asked for digests at the same times, so that they are often at the same index.
@@ -170,6 +115,70 @@ impl ShardObserver {
             self.cluster.record_violation();
         }
         self.lines.append(&ShardRecord { time: self.recorder.now(), what });
+    }
+}
+
+impl Groups for ShardObserver {
+    /// Writes may queue behind the locks of reads for long, so the leaders of the shards stand in for them.
+    fn has_served(&self, before: [u64; 2], now: [u64; 2]) -> bool {
+        now != before
+    }
+
+    fn await_leaders(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            while !lock(&self.view).has_leaders() {
+                sleep(PERIOD / 3).await;
+            }
+        })
+    }
+
+    fn focused_leader(&self) -> Option<NodeId> {
+        lock(&self.view).focused_leader()
+    }
+
+    fn leader_changes(&self) -> u64 {
+        lock(&self.view).leader_changes()
+    }
+
+    fn refocus(&self) {
+        lock(&self.view).refocus();
+    }
+
+    fn note_fault(&self, id: u64) {
+        let view = lock(&self.view);
+        let (prepared, in_transit) = (view.prepared(), view.map().in_transit.is_some());
+        self.write(ShardEvent::Fault { id, prepared, in_transit });
+    }
+
+    fn shards(&self) -> Option<&dyn Shards> {
+        Some(self)
+    }
+
+    fn conclude(&self, limit: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.stop();
+            let end = Instant::now() + limit;
+            let unfinished = loop {
+                let live = self.deployment.live();
+                for node in self.deployment.nodes() {
+                    self.poll(node, &mut None, true).await;
+                }
+                let unfinished = lock(&self.view).unfinished(&live);
+                if unfinished.is_none() || Instant::now() >= end {
+                    break unfinished;
+                }
+                sleep(DIGEST_PERIOD / 5).await;
+            };
+            self.write(ShardEvent::End { unfinished });
+        })
+    }
+
+    fn stop(&self) {
+        lock(&self.tasks).abort_all();
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.lines.failure()
     }
 }
 
