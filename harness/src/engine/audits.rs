@@ -49,28 +49,19 @@ impl Audits {
             loop {
                 healed.notified().await;
                 // The result of the audit is in `found`.
-                let _ = repeated.audit().await;
+                let _ = repeated.audit(false).await;
             }
         });
         Self { auditor, task }
     }
 
-    /// Runs an audit immediately.
+    /// Runs an audit immediately. `after_failure`, an audit that is impossible (for example, because the nodes are gone)
+    /// is not an error.
     ///
     /// # Errors
     /// When this or an earlier audit found such a connection, or when the audit is not possible.
-    pub(super) async fn audit(&self) -> Result<(), Failure> {
-        let audited = self.auditor.audit().await;
-        self.found().map_or(audited, Err)
-    }
-
-    /// Runs the final audit. After a failure, an audit that is impossible (for example, because the nodes are gone) is
-    /// not an error.
-    ///
-    /// # Errors
-    /// As for [`audit`](Self::audit).
-    pub(super) async fn final_audit(&self, after_failure: bool) -> Result<(), Failure> {
-        let audited = self.auditor.run_audit(after_failure).await;
+    pub(super) async fn audit(&self, after_failure: bool) -> Result<(), Failure> {
+        let audited = self.auditor.audit(after_failure).await;
         self.found().map_or(audited, Err)
     }
 
@@ -111,11 +102,7 @@ pub(super) fn with_final_audit(
 }
 
 impl Auditor {
-    async fn audit(&self) -> Result<(), Failure> {
-        self.run_audit(false).await
-    }
-
-    async fn run_audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
+    async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
         let deployment = self.deployment.clone();
         let auditing = tokio::task::spawn_blocking(move || deployment.audit());
         let (failure, is_leak) = match tokio::time::timeout(LIMIT, auditing).await {

@@ -2,6 +2,7 @@
 
 use super::audits::Audits;
 use super::client_notes::RunNotes;
+use super::load::Load;
 use super::nemesis_hooks::NemesisHooks;
 use super::promises::Collector;
 use super::sampler::Sampler;
@@ -30,6 +31,7 @@ pub(super) struct RunContext<'a> {
     pub(super) options: &'a Options,
     pub(super) sink: Arc<dyn Sink>,
     pub(super) workload: &'static dyn Workload,
+    pub(super) load: Box<dyn Load>,
     pub(super) header: Header,
     pub(super) nodes: Vec<NodeId>,
     pub(super) deployment: Deployment,

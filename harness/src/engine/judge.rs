@@ -107,7 +107,7 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
             verdict.harness.stall_max_ms
         ));
     }
-    if !run.plan.has_only_programs() {
+    if run.load.has_history() {
         run.emit(Event::Checked { took: started.elapsed(), operations, keys });
     }
     run.enter(Phase::Report);

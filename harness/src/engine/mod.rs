@@ -9,13 +9,14 @@
 //!
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`).
 //! 2. The clients work while the nemesis plays the schedule (`work`).
-//! 3. All faults are healed, and the system has to recover within its limit (`settle`). If the
+//! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
-//! 4. Every key is read through every node (`final_reads`), and every node is asked for digests of
+//! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
 //!    its own state (`replicas`), and for those of its shards.
 //! 5. The nodes stop (`stop`). Only then are the files judged, as `harness check` would judge them (`judge`).
 //!
-//! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`promises`).
+//! The user's own programs run in steps 1, 2 and 4, beside the clients or in their place (`promises`). `load` has all
+//! that differs between a run with clients and one with only programs.
 //!
 //! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The run then heals,
 //! stops and judges what it has. Every wait has a limit. If something outside the system under test fails, the run
@@ -27,15 +28,14 @@ mod audits;
 mod client_notes;
 mod context;
 mod fail_fast;
-mod final_reads;
 mod judge;
+mod load;
 mod nemesis_hooks;
 pub mod observer;
 mod opening;
 mod promises;
 mod replicas;
 mod sampler;
-mod settle;
 mod signals;
 mod start;
 mod stop;
@@ -47,13 +47,13 @@ use crate::deployment::supervisor::Supervisor;
 use crate::engine::observer::Nodes;
 use crate::plans::Plan;
 use crate::records::event::{Event, NullSink, Phase, Sink};
-use crate::records::recorder::RecordError;
 use crate::records::{RunFolder, write_json};
 use crate::systems::{ClientObservers, ClientSettings};
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::VerdictDocument;
 use crate::verdicts::judging::{self, CheckOptions};
 use context::RunContext;
+use faults::PlayedSchedule;
 use promises::{Drivers, Programs};
 use replicas::Comparisons;
 pub use signals::Signals;
@@ -63,8 +63,6 @@ use std::time::{Duration, Instant};
 use tracing::debug;
 use workloads::KvClient;
 
-/// How long the final reads may take.
-const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
 /// How long nodes may take to stop cleanly before they are killed.
 const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How long nodes may take to stop cleanly if the run ends early.
@@ -246,7 +244,7 @@ async fn final_audit(
     run: &RunContext<'_>,
     ended: Result<EndReason, Failure>,
 ) -> Result<EndReason, Failure> {
-    let audit = run.audits.final_audit(ended.is_err());
+    let audit = run.audits.audit(ended.is_err());
     match unless_interrupted(audit, run.signals.reached(1)).await {
         Some(audited) => audits::with_final_audit(ended, audited),
         None => {
@@ -287,24 +285,14 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
         }
         opened = opening::open(run) => opened?,
     };
-    let interrupted = run.signals.reached(1);
-    tokio::select! {
-        biased;
-        () = interrupted => {
-            run.emit(Event::Stopping);
-            return Ok(EndReason::Interrupted);
-        }
-        audited = run.audits.audit() => audited?,
-    }
-    let generator = (!run.plan.has_only_programs()).then(|| work::generator(run)).transpose()?;
     let comparisons = compare_replicas(run);
     let drivers = programs.drive(run);
-    let worked = work::work(run, generator.as_ref(), &drivers).await?;
-    debug!(reason = ?worked.ending, "the work has ended");
+    let (ending, played) = work::work(run, &drivers).await?;
+    debug!(reason = ?ending, "the work has ended");
     drop(comparisons);
-    report_heal(run, &worked);
-    if worked.ending != EndReason::Complete {
-        return Ok(worked.ending);
+    report_heal(run, played);
+    if ending != EndReason::Complete {
+        return Ok(ending);
     }
     if let Some(failure) = run.notes.never_answered() {
         return Err(failure);
@@ -316,26 +304,21 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
             run.emit(Event::Stopping);
             Ok(EndReason::Interrupted)
         }
-        ended = conclude(run, generator.as_ref(), &programs, drivers) => ended.map(|()| EndReason::Complete),
+        ended = conclude(run, &programs, drivers) => ended.map(|()| EndReason::Complete),
     }
 }
 
 /// Runs the phases after the last heal.
 async fn conclude(
     run: &mut RunContext<'_>,
-    generator: Option<&work::SharedGenerator>,
     programs: &Programs,
     drivers: Drivers,
 ) -> Result<(), Failure> {
     run.enter(Phase::Settle);
-    if generator.is_some() {
-        await_service(run).await?;
-    }
-    let are_drivers_done = programs.settle(run, drivers).await;
+    let rest = run.load.settle(run).await?;
+    let are_drivers_done = programs.settle(run, drivers, rest).await;
     run.enter(Phase::FinalReads);
-    if let Some(generator) = generator {
-        read_all_keys(run, generator).await?;
-    }
+    run.load.final_reads(run).await?;
     programs.check(run, are_drivers_done).await;
     run.nemesis_hooks.groups.conclude(run.plan.recovery_limit).await;
     let live = run.deployment.live();
@@ -356,55 +339,14 @@ fn compare_replicas(run: &RunContext<'_>) -> Comparisons {
     Comparisons::start(nodes, run.nodes.clone(), view, journal, run.plan.rate_per_second)
 }
 
-fn report_heal(run: &RunContext<'_>, worked: &work::WorkResult) {
-    let Some(played) = &worked.played else {
+fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
+    let Some(played) = played else {
         run.warn("healing did not end in time; what was left was released".to_owned());
         return;
     };
     for (id, why) in &played.unhealed {
         run.warn(format!("fault {id} was not healed: {why}"));
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes a value")]
-fn unrecorded(error: RecordError) -> Failure {
-    Failure::environment(error.to_string())
-}
-
-/// Waits until every node serves, and then until the nodes must agree.
-async fn await_service(run: &RunContext<'_>) -> Result<(), Failure> {
-    let live = run.deployment.live();
-    let limit = run.plan.recovery_limit;
-    debug!(?limit, nodes = live.len(), "waiting until every node serves");
-    let settled = settle::settle(&run.worker_context, run.workload, &live, limit)
-        .await
-        .map_err(unrecorded)?;
-    run.emit(Event::AllHealed { first_ok: settled.first_ok });
-    for node in &settled.late {
-        let asked = run.workload.recovery(*node, 1);
-        let asked: Vec<&str> = asked.iter().map(|step| step.f).collect();
-        let asked = asked.join(" and a ");
-        run.warn(format!("{node} did not serve a {asked} within {} s", limit.as_secs()));
-    }
-    debug!(time = ?run.workload.quiet(), "waiting for the nodes to agree");
-    tokio::time::sleep(run.workload.quiet()).await;
-    Ok(())
-}
-
-async fn read_all_keys(
-    run: &RunContext<'_>,
-    generator: &work::SharedGenerator,
-) -> Result<(), Failure> {
-    let reads = work::final_reads(generator);
-    let live = run.deployment.live();
-    let read = final_reads::final_reads(&run.worker_context, &live, reads, FINAL_READS_LIMIT)
-        .await
-        .map_err(unrecorded)?;
-    run.emit(Event::FinalReads { ok: read.ok, asked: read.asked });
-    if read.ok < read.asked {
-        run.warn(format!("{} of {} final reads got no answer", read.asked - read.ok, read.asked));
-    }
-    Ok(())
 }
 
 /// Writes a verdict document with the error to the run folder, if possible.

@@ -40,7 +40,7 @@ const ATTEMPTS_PER_NODE: u64 = 3;
 /// The size beyond which the log of the set-up takes only the end of a successful attempt, in bytes.
 const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
 
-/// Waits until the cluster can take work. Returns the user's programs.
+/// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
 pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
     run.enter(Phase::Elect);
     let (run, system) = (&*run, run.deployment.under_test());
@@ -50,12 +50,7 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
         if let Some(command) = lifecycle.setup(addresses, host) {
             set_up(run, command, limit).await?;
         }
-        if !run.plan.has_only_programs() {
-            if let Some(step) = &system.profile().clients.set_up {
-                set_up_clients(run, step, limit).await?;
-            }
-            first_operations(run, limit).await?;
-        }
+        run.load.open(run, limit).await?;
     }
     if system.profile().nodes.has_leaders {
         elect(run, limit).await?;
@@ -72,7 +67,7 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
         let written = written.map_err(|error| Failure::environment(error.to_string()))?;
         written.map_err(|error| Failure::environment(error.to_string()))?;
     }
-    Ok(programs)
+    run.audits.audit(false).await.map(|()| programs)
 }
 
 /// Shows that the run has been waiting for `what` since `began`, unless that is only a moment.
@@ -232,7 +227,11 @@ impl Refusals {
     }
 }
 
-async fn first_operations(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
+/// Sets up the clients if they need that, and repeats their first operations until these succeed.
+pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
+    if let Some(step) = &run.deployment.under_test().profile().clients.set_up {
+        set_up_clients(run, step, limit).await?;
+    }
     let refusals = Mutex::new(Refusals::default());
     let so_far = || {
         let refusals = refusals.lock().unwrap_or_else(PoisonError::into_inner);
@@ -276,8 +275,7 @@ async fn repeat_operations(
         let mut steps = steps.iter().filter(|step: &&Invocation| functions.contains(&step.f));
         let Some(step) = steps.nth(done) else { break };
         refusals().function = step.f;
-        let completion = session.perform(step).await;
-        match completion.map_err(|error| Failure::environment(error.to_string()))? {
+        match session.perform(step).await? {
             Completion::Ok(_) => {
                 done += 1;
                 refusals().counts.clear();

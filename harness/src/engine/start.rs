@@ -102,6 +102,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         options,
         sink,
         workload,
+        load: super::load::choose(plan),
         header,
         nodes,
         deployment,

@@ -1,6 +1,7 @@
 //! Tests the final phases and `--fail-fast` with scripted clients.
 
-use super::{EARLY_AUDIT_LIMIT, fail_fast, final_reads, settle, unless_interrupted};
+use super::load::{final_reads, settle};
+use super::{EARLY_AUDIT_LIMIT, fail_fast, unless_interrupted};
 use crate::engine::worker::{Clients, WorkerContext, with_reuse};
 use crate::records::recorder::Recorder;
 use history::{Header, NodeId};

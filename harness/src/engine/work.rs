@@ -5,19 +5,16 @@ use super::context::RunContext;
 use super::fail_fast::{self, WatchResult};
 use super::promises::Drivers;
 use crate::deployment::RealEnvironment;
-use crate::engine::worker::{
-    Pace, ReadyWorker, Worker, WorkerContext, handover, makes_single_attempts, prepare, roles,
-};
-use crate::records::event::{self, Event, Phase};
+use crate::engine::worker::{ReadyWorker, WorkerContext, handover, prepare};
+use crate::records::event::{Event, Phase};
 use crate::records::recorder::RecordError;
 use crate::values::exit::Failure;
 use faults::{Nemesis, PlayedSchedule};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-use workloads::{Generator, Settings};
 
 /// How often to update the live line.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,50 +26,16 @@ const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
 /// less, because each of its steps has a limit.
 const HEAL_LIMIT: Duration = Nemesis::LONGEST_STOP.saturating_add(Duration::from_secs(5));
 
-/// The generator of the operations. The final reads use it after the work.
-pub(super) type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
-
-/// The result of the work phase.
-pub(super) struct WorkResult {
-    /// Why the phase ended.
-    pub(super) ending: EndReason,
-    /// What the nemesis did; `None` if it did not end in time.
-    pub(super) played: Option<PlayedSchedule>,
-}
-
-/// Creates the generator that the plan defines.
-pub(super) fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
-    let plan = run.plan;
-    let settings = Settings {
-        seed: plan.seed.derive("operations"),
-        keys: plan.keys,
-        retire_operations: plan.retire_operations,
-        retire_unknown: plan.retire_unknown,
-    };
-    let mut generator = run.workload.generator(&settings).ok_or_else(|| {
-        let name = run.workload.name();
-        Failure::usage(format!("histories of workload `{name}` can only be judged"))
-    })?;
-    let asked = plan.functions(run.workload);
-    for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
-        generator.exclude(f);
-    }
-    if plan.tuning().follows_writes {
-        generator.follow_writes();
-    }
-    Ok(Arc::new(Mutex::new(generator)))
-}
-
 /// Runs the clients and the nemesis for the planned time, or until something ends the run early. Then heals all
-/// faults. The time counts from when the clients are ready.
+/// faults. The time counts from when the clients are ready. Returns why the work ended, and what the nemesis did if it
+/// ended in time.
 pub(super) async fn work(
     run: &mut RunContext<'_>,
-    generator: Option<&SharedGenerator>,
     drivers: &Drivers,
-) -> Result<WorkResult, Failure> {
-    let interrupted = run.signals.reached(1);
+) -> Result<(EndReason, Option<PlayedSchedule>), Failure> {
+    let (workers, interrupted) = (run.load.workers(run)?, run.signals.reached(1));
     let ready = tokio::select! {
-        ready = prepare(generator.map(|generator| create_workers(run, generator)).unwrap_or_default()) => ready,
+        ready = prepare(workers) => ready,
         // The work then ends at once.
         () = interrupted => Vec::new(),
     };
@@ -125,32 +88,11 @@ pub(super) async fn work(
         .ok()
         .transpose()
         .map_err(|error| Failure::environment(format!("the nemesis failed: {error}")))?;
-    Ok(WorkResult { ending, played })
+    Ok((ending, played))
 }
 
 fn heal_limit(run: &RunContext<'_>) -> Duration {
     HEAL_LIMIT + Nemesis::longest_restarts(run.deployment.restart_limit(), run.nodes.len())
-}
-
-fn create_workers(run: &RunContext<'_>, generator: &SharedGenerator) -> Vec<Worker> {
-    let plan = run.plan;
-    let rng = plan.seed.stream("pace");
-    let pace = Pace::new(f64::from(plan.rate_per_second), rng);
-    let pace = Arc::new(if plan.has_fast_rounds() { pace.in_bursts() } else { pace });
-    let mut workers = Vec::new();
-    for (number, role) in roles(plan.clients, &run.nodes).into_iter().enumerate() {
-        let mut context = run.worker_context.clone();
-        context.deadline = role.deadline_in(plan);
-        workers.push(Worker {
-            number,
-            role,
-            single_attempts: makes_single_attempts(plan.clients, number),
-            pace: Arc::clone(&pace),
-            generator: Arc::clone(generator),
-            context,
-        });
-    }
-    workers
 }
 
 fn spawn_workers(
@@ -176,12 +118,6 @@ fn spawn_nemesis(
     let (repeats, budget) = (run.plan.repeat_ineffective, run.plan.fault_budget);
     let (pacing, settings) = (run.plan.pacing, run.plan.schedule_settings());
     let hooks = run.nemesis_hooks.clone();
-    hooks.set_pinned(
-        roles(run.plan.clients, &run.nodes).iter().filter_map(|role| role.node()).collect(),
-    );
-    if run.plan.has_only_programs() {
-        hooks.do_without_clients(pacing.failover);
-    }
     let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone());
     let mut stopped = stopped.clone();
     tokio::spawn(async move {
@@ -219,7 +155,7 @@ async fn await_end(
     );
     let watch = fail_fast::watch(recorder, run.workload, run.header.clone());
     let fail_fast = run.options.fail_fast;
-    let mut watching = fail_fast && !run.plan.has_only_programs();
+    let mut watching = fail_fast && run.load.has_history();
     let broken_assertion = Arc::clone(&run.collector).violation();
     let (leak, not_a_client) = (run.audits.leak(), run.notes.not_a_client());
     tokio::pin!(interrupted, watch_nodes, watch, leak, not_a_client, broken_assertion);
@@ -243,7 +179,7 @@ async fn await_end(
                 }
             },
             Some(ended) = workers.join_next() => check(ended)?,
-            _ = progress.tick() => emit_progress(run, start),
+            _ = progress.tick() => run.emit(run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {
                 // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
                 if fail_fast && run.nemesis_hooks.waiting_time() > run.plan.recovery_limit {
@@ -280,32 +216,7 @@ async fn drain(
 
 fn check(ended: Result<Result<(), RecordError>, tokio::task::JoinError>) -> Result<(), Failure> {
     match ended {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(Failure::environment(error.to_string())),
+        Ok(recorded) => Ok(recorded?),
         Err(error) => Err(Failure::environment(format!("a client of the harness failed: {error}"))),
     }
-}
-
-fn emit_progress(run: &RunContext<'_>, start: Instant) {
-    if run.plan.has_only_programs() {
-        let with = format!("{} s of {} s", start.elapsed().as_secs(), run.plan.time.as_secs());
-        return run.emit(Event::Busy { word: "Working", with, elapsed: start.elapsed() });
-    }
-    let seen = run.worker_context.recorder.take_throughput();
-    let leader = run.view.leader();
-    run.emit(Event::Progress(event::WorkProgress {
-        elapsed: start.elapsed(),
-        total: run.plan.time,
-        operations: seen.operations,
-        rate_per_second: seen.rate_per_second,
-        p99: seen.p99,
-        leader: leader.map(|leader| leader.node),
-        term: leader.map_or(0, |leader| leader.term),
-        faults: run.nemesis_hooks.active(),
-    }));
-}
-
-/// Returns the final reads to perform through each node.
-pub(super) fn final_reads(generator: &SharedGenerator) -> Vec<workloads::Invocation> {
-    generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads()
 }

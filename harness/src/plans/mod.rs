@@ -218,17 +218,13 @@ impl Plan {
 
     /// Returns the system under test.
     pub(crate) fn system(&self) -> Result<&'static dyn System, Failure> {
-        let system =
-            subject::find_system(self.subject, &self.selection(), self.has_only_programs())?;
+        let system = subject::find_system(self.subject, &self.selection(), Some(&self.workload))?;
         scaling::with_layers(system, self.layers())
     }
 
     /// Returns the workload, or `None` if this version of the harness does not know it.
     pub(crate) fn workload(&self) -> Option<&'static dyn Workload> {
-        if self.has_only_programs() {
-            return Some(&programs::NoOperations);
-        }
-        self.subject.workload.or_else(|| workloads::by_name(&self.workload))
+        self.subject.workload.or_else(|| workload::by_name(&self.workload))
     }
 
     /// Returns the system's own name, or its name in the plan if the system is unavailable.

@@ -44,7 +44,7 @@ impl Programs {
 impl Plan {
     /// Returns whether only the user's programs work, and no client of the harness.
     pub(crate) fn has_only_programs(&self) -> bool {
-        self.workload == PROGRAMS && self.subject.workload.is_none()
+        self.subject.is_programs(Some(&self.workload))
     }
 
     /// Returns the programs with paths that do not depend on the working directory.

@@ -1,6 +1,6 @@
 //! A system and a workload that are given as values, because no list knows their names.
 
-use crate::systems::{self, Selection, System};
+use crate::systems::{self, PROGRAMS, Selection, System};
 use crate::values::exit::Failure;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -16,20 +16,25 @@ pub(crate) struct Subject {
 }
 
 impl Subject {
+    /// Returns whether the `workload` of this name stands for the user's programs.
+    pub(super) fn is_programs(&self, workload: Option<&str>) -> bool {
+        workload == Some(PROGRAMS) && self.workload.is_none()
+    }
+
     fn names(&self) -> (Option<&str>, Option<&str>) {
         (self.system.map(|system| system.name()), self.workload.map(Workload::name))
     }
 }
 
-/// Returns the system of the subject, or else the selected one. It needs no client if `has_only_programs`.
+/// Returns the system of the subject, or else the selected one. It needs no client if the `workload` is the user's programs.
 pub(super) fn find_system(
     subject: Subject,
     selection: &Selection,
-    has_only_programs: bool,
+    workload: Option<&str>,
 ) -> Result<&'static dyn System, Failure> {
     match subject.system {
         Some(system) => Ok(system),
-        None if has_only_programs => systems::select_for_programs(selection),
+        None if subject.is_programs(workload) => systems::select_for_programs(selection),
         None => systems::select(selection),
     }
 }

@@ -16,18 +16,21 @@ pub(super) fn find_consistency(
     typed.or_else(|| system.consistency(workload, nodes)).map(str::to_owned)
 }
 
+/// Returns the built-in workload of this name, or the one that stands for the user's programs.
+pub(super) fn by_name(name: &str) -> Option<&'static dyn Workload> {
+    if name == PROGRAMS { Some(&NoOperations) } else { workloads::by_name(name) }
+}
+
 /// Finds a workload that can be run with this system.
 pub(super) fn find_workload(
     name: &str,
     system: &dyn System,
 ) -> Result<&'static dyn Workload, Failure> {
-    if name == PROGRAMS {
-        return Ok(&NoOperations);
-    }
     let runs = |workload: &&&dyn Workload| workload.runs();
     let known: Vec<&str> =
         workloads::all().iter().filter(runs).map(|workload| workload.name()).collect();
-    match workloads::by_name(name) {
+    match by_name(name) {
+        Some(workload) if name == PROGRAMS => Ok(workload),
         None => Err(Failure::unknown_name("workload", name, "--workload", &known)),
         Some(workload) if !workload.runs() => Err(Failure::usage(format!(
             "histories of workload `{}` can be judged, but the workload cannot be run; choose one of: {}",

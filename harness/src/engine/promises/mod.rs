@@ -19,6 +19,7 @@ mod template;
 
 pub(super) use collector::Collector;
 pub(super) use drivers::Drivers;
+pub(super) use runner::Program;
 
 use super::context::RunContext;
 use super::opening::{show_wait, wait};
@@ -30,7 +31,7 @@ use crate::systems::compose::TEMPLATES;
 use crate::systems::{OwnCommand, PROGRAMS};
 use crate::values::exit::Failure;
 use collector::Source;
-use runner::{Program, Runner};
+use runner::Runner;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -41,8 +42,6 @@ const CHECK_LIMIT: Duration = Duration::from_secs(120);
 const GRACE: Duration = Duration::from_secs(2);
 /// The same if a `finally_` program needs them to end by themselves.
 const GRACE_FOR_FINALLY: Duration = Duration::from_secs(60);
-/// The least time for the system to recover before a check, if no client of the harness can see that it has.
-const LEAST_REST: Duration = Duration::from_secs(3);
 /// How often to show a wait.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -83,8 +82,7 @@ impl Programs {
             last_logged: std::sync::Mutex::default(),
             executions: 0.into(),
         });
-        let mut all =
-            if run.plan.has_only_programs() { workload(run, limit).await? } else { Vec::new() };
+        let mut all = run.load.programs(run, limit).await?;
         let own = run.deployment.under_test().profile().programs.check.as_ref();
         match (run.plan.anchored_programs().check, own) {
             (Some(path), _) => all.push(Program::at(&path, ProgramRole::Eventually)),
@@ -109,18 +107,17 @@ impl Programs {
         Drivers::start(&self.runner, &self.all, run.plan.clients.total(), run.plan.seed)
     }
 
-    /// Ends the drivers after the last heal, and leaves the system time to recover. Returns whether all drivers ended by
-    /// themselves.
-    pub(super) async fn settle(&self, run: &RunContext<'_>, drivers: Drivers) -> bool {
+    /// Ends the drivers after the last heal, and lets the system `rest` if a check follows. Returns whether all drivers
+    /// ended by themselves.
+    pub(super) async fn settle(
+        &self,
+        run: &RunContext<'_>,
+        drivers: Drivers,
+        rest: Duration,
+    ) -> bool {
         let has = |role| self.all.iter().any(|one| one.role == role);
         let grace = if has(ProgramRole::Finally) { GRACE_FOR_FINALLY } else { GRACE };
-        let rest = match self.all.iter().any(|one| one.role.checks())
-            && run.plan.has_only_programs()
-            && !run.plan.faults.is_empty()
-        {
-            true => LEAST_REST.max(run.plan.pacing.failover.unwrap_or_default() * 2),
-            false => Duration::ZERO,
-        };
+        let rest = if self.all.iter().any(|one| one.role.checks()) { rest } else { Duration::ZERO };
         let both = async { tokio::join!(drivers.finish(grace), tokio::time::sleep(rest)) };
         !shown(run, "for the programs to end and the nodes to recover", both).await.0
     }
@@ -157,7 +154,10 @@ async fn shown<T>(run: &RunContext<'_>, what: &str, step: impl Future<Output = T
 }
 
 /// Returns the programs of the workload: from the command line, from the system's file, or from its containers.
-async fn workload(run: &RunContext<'_>, limit: Duration) -> Result<Vec<Program>, Failure> {
+pub(super) async fn workload(
+    run: &RunContext<'_>,
+    limit: Duration,
+) -> Result<Vec<Program>, Failure> {
     let own = &run.deployment.under_test().profile().programs;
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
     let (place, files) = match (path, &own.workload) {

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// One of the user's programs.
 #[derive(Clone)]
-pub(super) struct Program {
+pub(in crate::engine) struct Program {
     pub(super) name: String,
     pub(super) role: ProgramRole,
     /// `None` if the program runs on this machine.

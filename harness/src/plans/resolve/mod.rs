@@ -15,7 +15,7 @@ use super::{
     ClientCounts, Omitted, Plan, Subject, budget, choice, restores, rounds, scaling, schedule_file,
     single_node,
 };
-use crate::systems::{Installation, PROGRAMS, SeededBug, Setting, System, Timing};
+use crate::systems::{Installation, SeededBug, Setting, System, Timing};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use faults::{Budget, Fault, Schedule, ScheduleError};
@@ -53,8 +53,7 @@ impl Plan {
         seed: Seed,
         subject: Subject,
     ) -> Result<Self, Failure> {
-        let has_only_programs = Programs::workload_name(request) == Some(PROGRAMS);
-        let system = find_system(subject, &request.selection(), has_only_programs)?;
+        let system = find_system(subject, &request.selection(), Programs::workload_name(request))?;
         let request = &scaling::complete(request, system)?;
         Self::resolve_on(scaling::with_layers(system, request.layers())?, request, seed, subject)
     }

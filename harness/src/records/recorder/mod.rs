@@ -58,6 +58,12 @@ pub enum RecordError {
     },
 }
 
+impl From<RecordError> for crate::values::exit::Failure {
+    fn from(error: RecordError) -> Self {
+        Self::environment(error.to_string())
+    }
+}
+
 /// The clock and the history of one run, shared by workers, the nemesis and the final phases.
 pub struct Recorder {
     origin: Instant,

@@ -25,16 +25,16 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// The result of the final reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct ReadCounts {
+pub(in crate::engine) struct ReadCounts {
     /// Reads that succeeded.
-    pub(super) ok: u64,
+    pub(in crate::engine) ok: u64,
     /// Reads that were planned: keys times nodes, except those that a node redirected and another one served.
-    pub(super) asked: u64,
+    pub(in crate::engine) asked: u64,
 }
 
 /// Reads each of `keys` through each of `nodes`. The reads through a node end `limit` after its client is ready. Then
 /// ends all idle clients, because no operation follows.
-pub(super) async fn final_reads(
+pub(in crate::engine) async fn final_reads(
     context: &WorkerContext,
     nodes: &[NodeId],
     keys: Vec<Invocation>,

@@ -23,16 +23,16 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// The result of the recovery phase.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Recovery {
+pub(in crate::engine) struct Recovery {
     /// Time from the start of the phase to the first ok operation on any node.
-    pub(super) first_ok: Option<Duration>,
+    pub(in crate::engine) first_ok: Option<Duration>,
     /// Nodes that did not serve all operations in time.
-    pub(super) late: Vec<NodeId>,
+    pub(in crate::engine) late: Vec<NodeId>,
 }
 
 /// Invokes the workload's recovery operations on each of `nodes` until they succeed or `limit` has
 /// passed.
-pub(super) async fn settle(
+pub(in crate::engine) async fn settle(
     context: &WorkerContext,
     workload: &'static dyn Workload,
     nodes: &[NodeId],

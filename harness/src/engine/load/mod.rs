@@ -1,0 +1,194 @@
+//! The two kinds of run: the harness's clients work and leave a history, or only the user's programs work.
+//!
+//! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle` and `final_reads` are the last
+//! operations of the clients.
+
+pub(super) mod final_reads;
+pub(super) mod settle;
+
+use super::context::RunContext;
+use super::opening;
+use super::promises::{self, Program};
+use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles};
+use crate::plans::Plan;
+use crate::records::event::{Event, WorkProgress};
+use crate::values::exit::Failure;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+use workloads::{Generator, Settings};
+
+/// How long the final reads may take.
+const FINAL_READS_LIMIT: Duration = Duration::from_secs(30);
+/// The least time for the system to recover before a check, if no client can see that it has.
+const LEAST_REST: Duration = Duration::from_secs(3);
+
+type Step<'a, T = ()> = Pin<Box<dyn Future<Output = Result<T, Failure>> + 'a>>;
+type SharedGenerator = Arc<Mutex<Box<dyn Generator>>>;
+
+/// What works on the system during a run. The methods are in the order of the phases.
+pub(super) trait Load {
+    /// Waits until a system from a file serves this load.
+    fn open<'a>(&self, _run: &'a RunContext<'_>, _limit: Duration) -> Step<'a> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Finds the user's programs that do the work.
+    fn programs<'a>(&self, _run: &'a RunContext<'_>, _limit: Duration) -> Step<'a, Vec<Program>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Creates the clients, and tells the nemesis what they can show of a recovery.
+    fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure>;
+
+    /// Returns the event that shows how far the work has come.
+    fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event;
+
+    /// Waits until the system is seen to serve again. Returns how long checks must wait because that cannot be seen.
+    fn settle<'a>(&self, run: &'a RunContext<'_>) -> Step<'a, Duration>;
+
+    /// Reads every key through every node.
+    fn final_reads<'a>(&'a self, _run: &'a RunContext<'_>) -> Step<'a> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Returns whether the load leaves operations to be judged.
+    fn has_history(&self) -> bool;
+}
+
+pub(super) fn choose(plan: &Plan) -> Box<dyn Load> {
+    if plan.has_only_programs() { Box::new(ProgramLoad) } else { Box::<ClientLoad>::default() }
+}
+
+/// The user's programs, without any client of the harness.
+struct ProgramLoad;
+
+impl Load for ProgramLoad {
+    fn programs<'a>(&self, run: &'a RunContext<'_>, limit: Duration) -> Step<'a, Vec<Program>> {
+        Box::pin(promises::workload(run, limit))
+    }
+
+    fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure> {
+        run.nemesis_hooks.do_without_clients(run.plan.pacing.failover);
+        Ok(Vec::new())
+    }
+
+    fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event {
+        let with = format!("{} s of {} s", elapsed.as_secs(), run.plan.time.as_secs());
+        Event::Busy { word: "Working", with, elapsed }
+    }
+
+    fn settle<'a>(&self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
+        let rest = LEAST_REST.max(run.plan.pacing.failover.unwrap_or_default() * 2);
+        Box::pin(async move { Ok(if run.plan.faults.is_empty() { Duration::ZERO } else { rest }) })
+    }
+
+    fn has_history(&self) -> bool {
+        false
+    }
+}
+
+/// The harness's clients.
+#[derive(Default)]
+struct ClientLoad {
+    /// The generator of the work, which knows the keys for the final reads.
+    generator: OnceLock<SharedGenerator>,
+}
+
+impl Load for ClientLoad {
+    fn open<'a>(&self, run: &'a RunContext<'_>, limit: Duration) -> Step<'a> {
+        Box::pin(opening::first_operations(run, limit))
+    }
+
+    fn workers(&self, run: &RunContext<'_>) -> Result<Vec<Worker>, Failure> {
+        let (plan, generator) = (run.plan, generator(run)?);
+        let generator = self.generator.get_or_init(|| generator);
+        let pace = Pace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
+        let pace = Arc::new(if plan.has_fast_rounds() { pace.in_bursts() } else { pace });
+        let (roles, context) = (roles(plan.clients, &run.nodes), &run.worker_context);
+        run.nemesis_hooks.set_pinned(roles.iter().filter_map(|role| role.node()).collect());
+        let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
+            number,
+            role,
+            single_attempts: makes_single_attempts(plan.clients, number),
+            pace: Arc::clone(&pace),
+            generator: Arc::clone(generator),
+            context: WorkerContext { deadline: role.deadline_in(plan), ..context.clone() },
+        });
+        Ok(workers.collect())
+    }
+
+    fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event {
+        let (seen, leader) = (run.worker_context.recorder.take_throughput(), run.view.leader());
+        Event::Progress(WorkProgress {
+            elapsed,
+            total: run.plan.time,
+            operations: seen.operations,
+            rate_per_second: seen.rate_per_second,
+            p99: seen.p99,
+            leader: leader.map(|leader| leader.node),
+            term: leader.map_or(0, |leader| leader.term),
+            faults: run.nemesis_hooks.active(),
+        })
+    }
+
+    /// Also waits until the nodes must agree.
+    fn settle<'a>(&self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
+        Box::pin(async move {
+            let (live, limit) = (run.deployment.live(), run.plan.recovery_limit);
+            tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
+            let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
+            run.emit(Event::AllHealed { first_ok: settled.first_ok });
+            for node in &settled.late {
+                let asked = run.workload.recovery(*node, 1);
+                let asked = Vec::from_iter(asked.iter().map(|step| step.f)).join(" and a ");
+                run.warn(format!("{node} did not serve a {asked} within {} s", limit.as_secs()));
+            }
+            tracing::debug!(time = ?run.workload.quiet(), "waiting for the nodes to agree");
+            tokio::time::sleep(run.workload.quiet()).await;
+            Ok(Duration::ZERO)
+        })
+    }
+
+    fn final_reads<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a> {
+        Box::pin(async move {
+            let Some(generator) = self.generator.get() else { return Ok(()) };
+            let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
+            let (context, live) = (&run.worker_context, run.deployment.live());
+            let final_reads::ReadCounts { ok, asked } =
+                final_reads::final_reads(context, &live, reads, FINAL_READS_LIMIT).await?;
+            run.emit(Event::FinalReads { ok, asked });
+            if ok < asked {
+                run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
+            }
+            Ok(())
+        })
+    }
+
+    fn has_history(&self) -> bool {
+        true
+    }
+}
+
+/// Creates the generator that the plan defines.
+fn generator(run: &RunContext<'_>) -> Result<SharedGenerator, Failure> {
+    let plan = run.plan;
+    let settings = Settings {
+        seed: plan.seed.derive("operations"),
+        keys: plan.keys,
+        retire_operations: plan.retire_operations,
+        retire_unknown: plan.retire_unknown,
+    };
+    let mut generator = run.workload.generator(&settings).ok_or_else(|| {
+        let name = run.workload.name();
+        Failure::usage(format!("histories of workload `{name}` can only be judged"))
+    })?;
+    let asked = plan.functions(run.workload);
+    for f in run.workload.functions().iter().filter(|f| !asked.contains(f)) {
+        generator.exclude(f);
+    }
+    if plan.tuning().follows_writes {
+        generator.follow_writes();
+    }
+    Ok(Arc::new(Mutex::new(generator)))
+}
