@@ -22,7 +22,19 @@ impl Deployment {
     /// # Errors
     /// The node is not running, or has not ended in time.
     pub fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
-        self.inner.kill(node)
+        let pid = lock(&self.inner.process_log)
+            .record_intent(node, Intent::Kill)
+            .ok_or(DeployError::NotRunning(node))?;
+        if let Err(error) = self.inner.signal(node, NodeSignal::Kill) {
+            // After a timeout the signal may still be sent, so keep the intent.
+            if matches!(error, LaunchError::Refused(_)) {
+                lock(&self.inner.process_log).forget_intent(node, Intent::Kill);
+            }
+            return Err(error.into());
+        }
+        self.launcher().await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
+        self.inner.await_closed_ports(node)?;
+        Ok(sighting(node, pid, ProcessState::Gone))
     }
 
     /// Starts a dead node with its existing data, and returns once it is ready. Does nothing if the
@@ -182,22 +194,6 @@ impl Inner {
     pub(super) fn disks(&self) -> Result<&dyn NodeDisks, DeployError> {
         let missing = || DeployError::Disk("the launcher cannot reach the nodes' data".to_owned());
         self.launcher.disks().ok_or_else(missing)
-    }
-
-    fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
-        let pid = lock(&self.process_log)
-            .record_intent(node, Intent::Kill)
-            .ok_or(DeployError::NotRunning(node))?;
-        if let Err(error) = self.signal(node, NodeSignal::Kill) {
-            // After a timeout the signal may still be sent, so keep the intent.
-            if matches!(error, LaunchError::Refused(_)) {
-                lock(&self.process_log).forget_intent(node, Intent::Kill);
-            }
-            return Err(error.into());
-        }
-        self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
-        self.await_closed_ports(node)?;
-        Ok(sighting(node, pid, ProcessState::Gone))
     }
 
     /// Waits until the ports of a killed node with fixed addresses are closed. An open port shows

@@ -307,6 +307,7 @@ fn cause(intents: &[Intent], status: ExitStatus) -> ExitCause {
     let aborted = matches!(status, ExitStatus::Code(_) | ExitStatus::Signal(libc::SIGABRT));
     // With damaged files, a node may also hang during its start.
     let permitted = intents.contains(&Intent::PermitExit);
+    let stopped = intents.contains(&Intent::Stop);
     let explained = intents.iter().find_map(|intent| match intent {
         Intent::Kill if killed => Some(ExitCause::Fault),
         Intent::Remove if REMOVED_EXIT_CODES.map(ExitStatus::Code).contains(&status) => {
@@ -316,12 +317,8 @@ fn cause(intents: &[Intent], status: ExitStatus) -> ExitCause {
         Intent::KillUnready if killed => Some(ExitCause::NotReady),
         Intent::Stop => Some(ExitCause::Stop),
         Intent::Force if killed => Some(ExitCause::Stop),
-        Intent::PermitExit if gave_up && !intents.contains(&Intent::Stop) => {
-            Some(ExitCause::Permitted)
-        }
-        Intent::PermitAbort if aborted && !intents.contains(&Intent::Stop) => {
-            Some(ExitCause::Permitted)
-        }
+        Intent::PermitExit if gave_up && !stopped => Some(ExitCause::Permitted),
+        Intent::PermitAbort if aborted && !stopped => Some(ExitCause::Permitted),
         _ => None,
     });
     explained.unwrap_or(ExitCause::Unexplained)

@@ -23,6 +23,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use workloads::Workload;
 
+/// How often to update the live line.
+pub(super) const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
 /// The state of a run whose nodes have been started.
 pub(super) struct RunContext<'a> {
     pub(super) host: &'a Host,
@@ -96,6 +99,17 @@ impl RunContext<'_> {
             Some(why) => {
                 Err(Failure::environment(format!("the run folder cannot be written: {why}")))
             }
+        }
+    }
+}
+
+/// Awaits `step`, and calls `show` at intervals meanwhile.
+pub(super) async fn showing<T>(step: impl Future<Output = T>, show: impl Fn()) -> T {
+    tokio::pin!(step);
+    loop {
+        match tokio::time::timeout(PROGRESS_INTERVAL, &mut step).await {
+            Ok(done) => return done,
+            Err(_) => show(),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The end of a run: the verdict, the counterexample, the report, and the removal of unneeded files.
 
-use super::context::RunContext;
+use super::context::{PROGRESS_INTERVAL, RunContext, showing};
 use super::{EndReason, INTERRUPTED_CHECK_LIMIT, RunResult, write_error};
 use crate::deployment::PanicSearch;
 use crate::deployment::launcher::FileKind;
@@ -15,10 +15,7 @@ use crate::verdicts::judging::{self, CheckInput, CheckOptions};
 use crate::verdicts::{Verdict, VerdictDocument, injections};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-
-/// How often to update the progress line during the check.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+use std::time::Instant;
 
 /// Judges the recorded files, even after a failure, because a violation that was recorded before the failure is real. A
 /// crash is a violation even before the first operation. If there is no violation, returns the failure. If nodes may
@@ -115,7 +112,8 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
         fetch(run, FileKind::Data).await;
     }
     write_messages(run, &recorded, &verdict).await;
-    write_report(run).await;
+    let folder = run.folder.clone();
+    write(run, "the report", move || report::write(&folder)).await;
     if verdict.verdict == Verdict::Valid
         && let Err(error) = run.folder.remove_data(run.plan.nodes)
     {
@@ -176,15 +174,9 @@ async fn interrupt_deadline(run: &RunContext<'_>) {
 pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
     let Some(fetcher) = run.deployment.launcher().fetcher(kind) else { return };
     let (started, with) = (Instant::now(), "a copy of the nodes' files");
-    let fetching = write(run, with, fetcher);
-    tokio::pin!(fetching);
-    while tokio::time::timeout(PROGRESS_INTERVAL, &mut fetching).await.is_err() {
-        run.emit(Event::Busy {
-            word: "Fetching",
-            with: with.to_owned(),
-            elapsed: started.elapsed(),
-        });
-    }
+    let busy =
+        || Event::Busy { word: "Fetching", with: with.to_owned(), elapsed: started.elapsed() };
+    showing(write(run, with, fetcher), || run.emit(busy())).await;
 }
 
 /// Keeps the messages around the first failure, if the nodes have recorded theirs.
@@ -202,12 +194,6 @@ async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &V
     let focus = Focus::new(verdict, &scene, recorded.receipts.clone());
     let folder = run.folder.clone();
     write(run, "the file of messages", move || write_window(&folder, recording, &focus)).await;
-}
-
-/// Writes the HTML report. The verdict does not depend on it.
-async fn write_report(run: &RunContext<'_>) {
-    let folder = run.folder.clone();
-    write(run, "the report", move || report::write(&folder)).await;
 }
 
 /// Writes a file on a blocking thread, and warns if that fails.

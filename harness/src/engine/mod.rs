@@ -55,7 +55,6 @@ use crate::verdicts::judging::{self, CheckOptions};
 use context::RunContext;
 use faults::PlayedSchedule;
 use promises::{Drivers, Programs};
-use replicas::Comparisons;
 pub use signals::Signals;
 use start::RunSetup;
 use std::sync::Arc;
@@ -285,7 +284,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
         }
         opened = opening::open(run) => opened?,
     };
-    let comparisons = compare_replicas(run);
+    let comparisons = replicas::compare(run);
     let drivers = programs.drive(run);
     let (ending, played) = work::work(run, &drivers).await?;
     debug!(reason = ?ending, "the work has ended");
@@ -323,7 +322,7 @@ async fn conclude(
     run.nemesis_hooks.groups.conclude(run.plan.recovery_limit).await;
     let live = run.deployment.live();
     if live.len() > 1 {
-        let nodes: Arc<dyn Nodes> = Arc::new(start::DirectNodes(run.deployment.clone()));
+        let nodes: Arc<dyn Nodes> = Arc::new(run.deployment.clone());
         // A system file does not promise that followers catch up in the absence of writes.
         let limit = (!run.plan.has_client_program()).then_some(run.plan.recovery_limit);
         debug!(?limit, "asking the nodes for digests");
@@ -331,12 +330,6 @@ async fn conclude(
         observed.into_iter().for_each(|one| run.journal.observe(one));
     }
     run.check_files()
-}
-
-fn compare_replicas(run: &RunContext<'_>) -> Comparisons {
-    let nodes = Arc::new(start::DirectNodes(run.deployment.clone()));
-    let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
-    Comparisons::start(nodes, run.nodes.clone(), view, journal, run.plan.rate_per_second)
 }
 
 fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {

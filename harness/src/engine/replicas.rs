@@ -3,13 +3,14 @@
 //! Clients cannot detect that a follower has diverged, because most systems serve all requests from the leader.
 //! Therefore each node is also asked for digests of its own state. Only states at the same index can be compared:
 //!
-//! * [`Comparisons`] asks while clients work, if a node can be asked in advance for its state at a future index.
+//! * [`compare`] asks while clients work, if a node can be asked in advance for its state at a future index.
 //!   It must ask often, because a wrong value is soon overwritten.
 //! * [`observe`] asks after all clients have stopped. The nodes get some time to apply the last
 //!   entries.
 //!
 //! This module only records the answers; the check `replicas` judges them.
 
+use super::context::RunContext;
 use crate::engine::observer::{ClusterView, Nodes};
 use crate::records::Observed;
 use crate::records::recorder::Journal;
@@ -40,23 +41,13 @@ const KEYS: usize = 10;
 
 type Answer = Result<Option<ReplicaState>, String>;
 
-/// Compares the replicas continuously until dropped.
-pub(super) struct Comparisons(
-    #[expect(dead_code, reason = "stops its task when dropped")] JoinSet<()>,
-);
-
-impl Comparisons {
-    pub(super) fn start(
-        nodes: Arc<dyn Nodes>,
-        ids: Vec<NodeId>,
-        view: Arc<ClusterView>,
-        journal: Arc<Journal>,
-        operations_per_second: u32,
-    ) -> Self {
-        let step = u64::from(operations_per_second) / STEP_PART + 1;
-        let shared = Arc::new(Comparer { nodes, view, journal, step, recent: Mutex::default() });
-        Self(ids.into_iter().map(|id| Arc::clone(&shared).follow(id)).collect())
-    }
+/// Compares the replicas continuously, until the tasks are dropped.
+pub(super) fn compare(run: &RunContext<'_>) -> JoinSet<()> {
+    let step = u64::from(run.plan.rate_per_second) / STEP_PART + 1;
+    let nodes = Arc::new(run.deployment.clone());
+    let (view, journal) = (Arc::clone(&run.view), Arc::clone(&run.journal));
+    let shared = Arc::new(Comparer { nodes, view, journal, step, recent: Mutex::default() });
+    run.nodes.iter().map(|id| Arc::clone(&shared).follow(*id)).collect()
 }
 
 /// Asks each node for its state after every `step` entries. No node waits for another one, so a node that is down

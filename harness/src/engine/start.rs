@@ -12,16 +12,14 @@ use super::signals::Signals;
 use super::{Host, NewClient, Options};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
-use crate::engine::observer::{Nodes, Observer};
+use crate::engine::observer::Observer;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::plans::Plan;
 use crate::records::event::{Event, Phase, Sink};
 use crate::records::logs::Stamper;
 use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog};
-use crate::records::{Observed, RunFolder, write_json};
-use crate::systems::{
-    ClientObservers, ClientSettings, Companion, NodeSettings, Probe, Route, System,
-};
+use crate::records::{Observed, RunFolder, start_file, write_json};
+use crate::systems::{ClientObservers, ClientSettings, Companion, NodeSettings, Route, System};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use faults::Capability;
@@ -29,9 +27,7 @@ use history::{Header, NodeId};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -60,8 +56,13 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     settings.capture = options.capture.then(|| folder.capture());
     let companion = companion(settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
-    let files = Files::create(plan, workload, folder, options, origin)?;
-    let Files { header, recorder, journal, receipts } = files;
+    let header = header(plan, workload);
+    let recorder = Recorder::start_at(origin, start_file(&folder.history(), Ok)?, &header)?;
+    // Only `--fail-fast` needs the events in memory.
+    let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
+    let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(&recorder), file));
+    let (journal, version) = (Arc::new(journal?), json!({"faults": 1}));
+    let receipts = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?;
     let revisions = revisions(host, settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let sampler = Sampler::start(Arc::clone(&journal)).map_err(no_thread)?;
@@ -76,15 +77,13 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
 
-    let direct = Arc::new(DirectNodes(deployment.clone()));
     // If the system has no leaders, no node is asked for its status.
     let asked = if deployment.under_test().profile().nodes.has_leaders { &nodes[..] } else { &[] };
-    let observer = Observer::start(asked, direct, Arc::clone(&journal));
+    let observer = Observer::start(asked, Arc::new(deployment.clone()), Arc::clone(&journal));
     let view = observer.view();
     let clients = plan.clients.total();
     let notes = Arc::new(RunNotes::new(Arc::clone(&journal), clients, folder.clients_log()));
-    let hears = Arc::clone(&notes);
-    let observers = ClientObservers { notes: hears, revisions: revisions.clone() };
+    let observers = ClientObservers { notes: notes.clone(), revisions: revisions.clone() };
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
     let focus = plan.seed.derive("focus");
@@ -167,42 +166,14 @@ pub(super) fn write_deployment(
     Ok(write_json(&folder.deployment_json(), &Document { record, hosts })?)
 }
 
-/// The files that grow during the run, and the header of the history.
-struct Files {
-    header: Header,
-    recorder: Arc<Recorder>,
-    journal: Arc<Journal>,
-    receipts: JsonLines,
-}
-
-impl Files {
-    fn create(
-        plan: &Plan,
-        workload: &dyn Workload,
-        folder: &RunFolder,
-        options: &Options,
-        origin: Instant,
-    ) -> Result<Self, Failure> {
-        let mut header = Header::new(plan.workload.clone());
-        header.initial = workload.initial();
-        header.consistency.clone_from(&plan.consistency);
-        header.seed = Some(plan.seed.to_string());
-        header.start = Some(jiff::Timestamp::now().to_string());
-        header.operations = (!plan.operations.is_empty()).then(|| plan.operations.clone());
-        let recorder = Recorder::start_at(origin, create(&folder.history())?, &header)
-            .map_err(|e| Failure::environment(e.to_string()))?;
-        // Only `--fail-fast` needs the events in memory.
-        let recorder = if options.fail_fast { recorder.keep_events() } else { recorder };
-        let recorder = Arc::new(recorder);
-        let refused = |path: &Path, e: std::io::Error| {
-            Failure::environment(format!("cannot write {}: {e}", path.display()))
-        };
-        let journal = Journal::start(Arc::clone(&recorder), create(&folder.cluster())?)
-            .map_err(|e| refused(&folder.cluster(), e))?;
-        let receipts = JsonLines::start(create(&folder.faults())?, &json!({"faults": 1}))
-            .map_err(|e| refused(&folder.faults(), e))?;
-        Ok(Self { header, recorder, journal: Arc::new(journal), receipts })
-    }
+fn header(plan: &Plan, workload: &dyn Workload) -> Header {
+    let mut header = Header::new(plan.workload.clone());
+    header.initial = workload.initial();
+    header.consistency.clone_from(&plan.consistency);
+    header.seed = Some(plan.seed.to_string());
+    header.start = Some(jiff::Timestamp::now().to_string());
+    header.operations = (!plan.operations.is_empty()).then(|| plan.operations.clone());
+    header
 }
 
 async fn deploy(
@@ -216,10 +187,8 @@ async fn deploy(
         let on_wait = |what| show_wait(&*sink, Duration::from_nanos(recorder.now().0), began, what);
         Deployment::start_reporting(supervisor, settings, Arc::new(move || clock.now()), &on_wait)
     };
-    match tokio::task::spawn_blocking(start).await {
-        Ok(started) => started,
-        Err(e) => Err(Failure::environment(format!("the deployment failed: {e}"))),
-    }
+    let started = tokio::task::spawn_blocking(start).await;
+    started.map_err(|e| Failure::environment(format!("the deployment failed: {e}")))?
 }
 
 /// Opens the file of revisions, if the system has revisions. Only its own clients report them.
@@ -232,11 +201,8 @@ fn revisions(
     if !system.profile().clients.has_revisions || host.client().is_some() {
         return Ok(None);
     }
-    let path = folder.revisions();
-    let started = RevisionLog::start(Arc::clone(recorder), create(&path)?);
-    let started = started
-        .map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
-    Ok(Some(Arc::new(started)))
+    let start = |file| RevisionLog::start(Arc::clone(recorder), file);
+    Ok(Some(Arc::new(start_file(&folder.revisions(), start)?)))
 }
 
 /// Starts the system's auxiliary service, if it has one.
@@ -325,32 +291,6 @@ fn token() -> Result<String, Failure> {
     let drawn = Seed::draw();
     let drawn = drawn.map_err(|e| Failure::environment(format!("nothing can be drawn: {e}")))?;
     Ok(format!("{:x}", drawn.0))
-}
-
-/// Creates a file that is appended to during the run. It must not exist yet.
-pub(super) fn create(path: &Path) -> Result<File, Failure> {
-    File::options()
-        .append(true)
-        .create_new(true)
-        .open(path)
-        .map_err(|e| Failure::environment(format!("cannot create {}: {e}", path.display())))
-}
-
-/// Direct access to the nodes, bypassing the proxies.
-pub(super) struct DirectNodes(pub(super) Deployment);
-
-impl Nodes for DirectNodes {
-    fn address(&self, node: NodeId) -> Option<SocketAddr> {
-        self.0.address(node)
-    }
-
-    fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
-        self.0.probe(address)
-    }
-
-    fn travel_time(&self) -> Duration {
-        self.0.travel_time()
-    }
 }
 
 /// Creates the clients of the workers, which connect through the proxies.

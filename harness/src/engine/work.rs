@@ -1,7 +1,7 @@
 //! The work phase: clients work while the nemesis plays its schedule.
 
 use super::EndReason;
-use super::context::RunContext;
+use super::context::{PROGRESS_INTERVAL, RunContext};
 use super::fail_fast::{self, WatchResult};
 use super::promises::Drivers;
 use crate::deployment::RealEnvironment;
@@ -16,8 +16,6 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
-/// How often to update the live line.
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// How often to check for a stuck cluster, and for files that cannot be written.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long healing may take if the run ends early.

@@ -38,7 +38,7 @@ pub enum ResultsError {
 }
 
 impl ResultsError {
-    fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub(crate) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         move |source| Self::Io { action, path: path.to_owned(), source }
     }
 }
@@ -383,6 +383,15 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> Result<(), ResultsErro
         .map_err(io::Error::from)
         .map_err(ResultsError::io("write", path))?;
     write_text(path, &(text + "\n"))
+}
+
+/// Creates a file that grows during the run and must not exist yet, and lets `start` write its header.
+pub(crate) fn start_file<T>(
+    path: &Path,
+    start: impl FnOnce(fs::File) -> io::Result<T>,
+) -> Result<T, ResultsError> {
+    let file = fs::File::options().append(true).create_new(true).open(path);
+    start(file.map_err(ResultsError::io("create", path))?).map_err(ResultsError::io("write", path))
 }
 
 /// Writes a text file atomically.

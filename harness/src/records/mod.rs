@@ -26,7 +26,9 @@ mod statement;
 
 pub use counts::{CallerStats, Counters};
 pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
-pub(crate) use folder::{node_assertions, node_ring, node_work_folder, point_latest, write_text};
+pub(crate) use folder::{
+    node_assertions, node_ring, node_work_folder, point_latest, start_file, write_text,
+};
 pub use observation::{ExitCause, Observation, ObservationHeader, Observed, read_lines};
 pub use revision::{Revision, RevisionHeader};
 pub(crate) use statement::{

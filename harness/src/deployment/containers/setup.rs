@@ -12,7 +12,7 @@ use crate::deployment::launcher::{DiskSet, OnWait};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::traffic::{self, Helper, Role, Traffic, Uplinks};
 use crate::deployment::{DeployError, Settings};
-use crate::records::{RunFolder, write_text};
+use crate::records::{ResultsError, RunFolder, write_text};
 use crate::systems::Addressing;
 use crate::systems::compose::{Container, Project};
 use crate::values::exit::Failure;
@@ -163,7 +163,7 @@ impl Setup<'_> {
             if service.replicas > 1 {
                 let link = self.folder.replica_link(name);
                 std::os::unix::fs::symlink(&path, &link)
-                    .map_err(|error| cannot_create(&link, &error))?;
+                    .map_err(ResultsError::io("create", &link))?;
                 path = link;
             }
             shared.insert(name.as_str(), path);
@@ -235,12 +235,8 @@ impl Setup<'_> {
     }
 }
 
-fn create_folder(path: &Path, mode: u32) -> Result<(), Failure> {
+fn create_folder(path: &Path, mode: u32) -> Result<(), ResultsError> {
     let created = fs::create_dir_all(path)
         .and_then(|()| fs::set_permissions(path, Permissions::from_mode(mode)));
-    created.map_err(|error| cannot_create(path, &error))
-}
-
-fn cannot_create(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::environment(format!("cannot create {}: {error}", path.display()))
+    created.map_err(ResultsError::io("create", path))
 }

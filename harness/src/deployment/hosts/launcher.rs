@@ -40,6 +40,10 @@ impl HostLauncher {
         Self { fleet, network, has_disks, has_clocks }
     }
 
+    fn ask<T: DeserializeOwned>(&self, node: NodeId, request: NodeRequest) -> Result<T, String> {
+        self.fleet.ask(node, request).map_err(|error| error.to_string())
+    }
+
     /// Sends a request that lets the agent wait for up to `limit`.
     fn ask_slowly<T: DeserializeOwned>(
         &self,
@@ -57,8 +61,7 @@ impl Launcher for HostLauncher {
     }
 
     fn write_files(&self, _: &Lifecycle, spec: &NodeSpec, in_data: bool) -> Result<(), String> {
-        let request = NodeRequest::WriteFiles { spec: spec.into(), in_data };
-        self.fleet.ask(spec.node, request).map_err(|error| error.to_string())
+        self.ask(spec.node, NodeRequest::WriteFiles { spec: spec.into(), in_data })
     }
 
     fn start(&self, _: &dyn System, spec: &NodeSpec, step: Step) -> Result<i32, LaunchError> {
@@ -82,8 +85,7 @@ impl Launcher for HostLauncher {
     }
 
     fn check_ready(&self, process: NodeProcess) -> Result<(), String> {
-        let request = NodeRequest::CheckReady(process.pid);
-        self.fleet.ask(process.node, request).map_err(|error| error.to_string())
+        self.ask(process.node, NodeRequest::CheckReady(process.pid))
     }
 
     fn probe(
@@ -207,7 +209,7 @@ impl NodeDisks for HostLauncher {
     }
 
     fn request(&self, node: NodeId, order: DiskCommand) -> Result<DiskReply, String> {
-        self.fleet.ask(node, NodeRequest::Disk(order)).map_err(|error| error.to_string())
+        self.ask(node, NodeRequest::Disk(order))
     }
 
     fn release(&self) {
@@ -240,15 +242,11 @@ impl NodeDisks for HostLauncher {
 
 impl Clocks for HostLauncher {
     fn set(&self, node: NodeId, skew: Skew) -> Result<(), EnvironmentError> {
-        self.fleet
-            .ask(node, NodeRequest::SetClock(skew))
-            .map_err(|error| EnvironmentError(error.to_string()))
+        self.ask(node, NodeRequest::SetClock(skew)).map_err(EnvironmentError)
     }
 
     fn reading(&self, node: NodeId) -> Result<ClockReading, EnvironmentError> {
-        self.fleet
-            .ask(node, NodeRequest::ReadClock)
-            .map_err(|error| EnvironmentError(error.to_string()))
+        self.ask(node, NodeRequest::ReadClock).map_err(EnvironmentError)
     }
 }
 

@@ -12,7 +12,7 @@
 
 use super::Traffic;
 use super::callers::{CallerFinder, Running};
-use super::forwarders::{ForwardTarget, Forwarders, SocketFactory, inside};
+use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::proxies::Proxies;
 use crate::deployment::error::DeployError;
 use crate::deployment::settings::Settings;
@@ -37,14 +37,8 @@ pub(crate) struct FixedNetwork {
     /// This field is declared first, so that the proxies end before their addresses are given up.
     pub(crate) proxies: Proxies,
     mode: NetworkMode,
-    probes: ProbePorts,
+    forwarders: Forwarders,
     addresses: BTreeMap<NodeId, FixedAddresses>,
-}
-
-/// The ports by which probes reach the nodes.
-struct ProbePorts {
-    addresses: BTreeMap<NodeId, SocketAddr>,
-    _forwarders: Forwarders,
 }
 
 /// The kind of network that the nodes run in.
@@ -70,12 +64,12 @@ impl FixedNetwork {
         let namespaces = Arc::new(namespaces?);
         let hub = faults::Proxies::start_within(&namespaces, peers)
             .map_err(|e| DeployError::Hub(e.to_string()))?;
-        let of = |node| (node, fixed_addresses([netns::address(node); 2], peers, client));
-        let addresses = namespaces.nodes().map(of).collect();
-        let probes = open_probe_ports(&addresses, |node| inside(&namespaces, node))
+        let addresses = numbered(nodes, peers, client);
+        let probe = |node, to| ForwardTarget::on_loopback(to, inside(&namespaces, node));
+        let forwarders = Forwarders::open(Vec::new(), &addresses, probe)
             .map_err(|error| DeployError::Namespaces(error.to_string()))?;
         let proxies = Proxies::new(hub, nodes, settings)?;
-        Ok(Self { proxies, mode: NetworkMode::Isolated(namespaces), probes, addresses })
+        Ok(Self { proxies, mode: NetworkMode::Isolated(namespaces), forwarders, addresses })
     }
 
     /// Like [`isolated`](Self::isolated), but with loopback addresses in this machine's network.
@@ -100,11 +94,11 @@ impl FixedNetwork {
         };
         let addresses: Option<_> = nodes.iter().map(of).collect();
         let addresses = addresses.ok_or_else(|| refused(io::ErrorKind::InvalidInput.into()))?;
-        let probes =
-            open_probe_ports(&addresses, |_| Arc::new(TcpSocket::new_v4)).map_err(refused)?;
+        let probe = |_, to| ForwardTarget::on_loopback(to, Arc::new(TcpSocket::new_v4));
+        let forwarders = Forwarders::open(Vec::new(), &addresses, probe).map_err(refused)?;
         let proxies = Proxies::new(hub, nodes, settings)?;
         let mode = NetworkMode::Shared { _block: block, finder };
-        Ok(Self { proxies, mode, probes, addresses })
+        Ok(Self { proxies, mode, forwarders, addresses })
     }
 }
 
@@ -122,7 +116,7 @@ impl Traffic for FixedNetwork {
     }
 
     fn probe_address(&self, node: NodeId, _own: NodeAddresses) -> Option<SocketAddr> {
-        self.probes.addresses.get(&node).copied()
+        self.forwarders.probes.get(&node).copied()
     }
 
     fn set_upstream(&self, node: NodeId, own: Option<NodeAddresses>) {
@@ -192,17 +186,14 @@ pub(super) fn fixed_addresses(
     FixedAddresses { own, known: at(known, peer) }
 }
 
-fn open_probe_ports(
-    nodes: &BTreeMap<NodeId, FixedAddresses>,
-    new_socket: impl Fn(NodeId) -> SocketFactory,
-) -> io::Result<ProbePorts> {
-    let (mut addresses, mut targets) = (BTreeMap::new(), Vec::new());
-    for (&node, fixed) in nodes {
-        let target = ForwardTarget::on_loopback(fixed.own.client, new_socket(node))?;
-        addresses.insert(node, target.address()?);
-        targets.push(target);
-    }
-    Ok(ProbePorts { addresses, _forwarders: Forwarders::open(targets)? })
+/// Returns the addresses of nodes that each have a namespace.
+pub(super) fn numbered(
+    nodes: &[NodeId],
+    peers: &[u16],
+    client: u16,
+) -> BTreeMap<NodeId, FixedAddresses> {
+    let fixed = |&node| (node, fixed_addresses([netns::address(node); 2], peers, client));
+    nodes.iter().map(fixed).collect()
 }
 
 #[cfg(test)]

@@ -9,8 +9,10 @@
 //! connections; further ones wait to be accepted. Connecting to a node times out after
 //! [`CONNECT_LIMIT`]. Dropping [`Forwarders`] ends all connections.
 
+use crate::systems::FixedAddresses;
 use faults::netns::Namespaces;
 use history::NodeId;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -64,41 +66,42 @@ impl ForwardTarget {
         listener.set_nonblocking(true)?;
         Ok(Self::new(listener, to, new_socket))
     }
-
-    /// Returns the address of the port.
-    pub(super) fn address(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
-    }
 }
 
 /// All forwarded ports of a deployment. See the [module](self).
 #[derive(Debug)]
-pub(super) struct Forwarders {
+pub(in crate::deployment) struct Forwarders {
+    /// The port by which a probe reaches each node.
+    pub(in crate::deployment) probes: BTreeMap<NodeId, SocketAddr>,
     /// Dropping this sender ends the thread.
     end: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Forwarders {
-    /// Begins to forward the connections of each port.
-    ///
-    /// # Errors
-    /// The thread cannot be started.
-    pub(super) fn open(targets: Vec<ForwardTarget>) -> io::Result<Self> {
+    /// Begins to forward the connections of the `targets`, and of a `probe_port` to the client address of each node.
+    pub(super) fn open(
+        mut targets: Vec<ForwardTarget>,
+        nodes: &BTreeMap<NodeId, FixedAddresses>,
+        probe_port: impl Fn(NodeId, SocketAddr) -> io::Result<ForwardTarget>,
+    ) -> io::Result<Self> {
+        let mut probes = BTreeMap::new();
+        for (&node, fixed) in nodes {
+            let target = probe_port(node, fixed.own.client)?;
+            probes.insert(node, target.listener.local_addr()?);
+            targets.push(target);
+        }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (end, ended) = oneshot::channel::<()>();
         let thread =
             std::thread::Builder::new().name("forwarders".to_owned()).spawn(move || {
                 runtime.block_on(async {
-                    let mut forwarders = JoinSet::new();
-                    for target in targets {
-                        forwarders.spawn(serve(target));
-                    }
+                    let _served: JoinSet<()> = targets.into_iter().map(serve).collect();
                     // An error means that the sender was dropped, which also ends the thread.
                     let _ = ended.await;
                 });
             })?;
-        Ok(Self { end: Some(end), thread: Some(thread) })
+        Ok(Self { probes, end: Some(end), thread: Some(thread) })
     }
 }
 
@@ -190,8 +193,9 @@ mod tests {
         let namespaces = Arc::new(Namespaces::start(&[NODE]).unwrap());
         let to = (netns::address(NODE), PORT).into();
         let target = ForwardTarget::on_loopback(to, super::inside(&namespaces, NODE)).unwrap();
-        let at = target.address().unwrap();
-        let forwarders = Forwarders::open(vec![target]).unwrap();
+        let at = target.listener.local_addr().unwrap();
+        let forwarders =
+            Forwarders::open(vec![target], &BTreeMap::new(), |_, _| unreachable!()).unwrap();
         Some((namespaces, forwarders, at))
     }
 

@@ -4,16 +4,16 @@
 //! their proxies and relays, so that they meet the same faults: these run here, on the network's host for probes.
 
 use super::Traffic;
+use super::fixed::numbered;
 use super::forwarders::Forwarders;
-use super::packets::{PacketTraffic, numbered, open_ways};
+use super::packets::{PacketTraffic, open_ways};
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
 use crate::deployment::settings::Settings;
-use crate::systems::{Addressing, NodeAddresses, Profile};
+use crate::systems::{Addressing, Profile};
 use faults::netns::Namespaces;
 use faults::packets::{PROBES, PacketNetwork};
-use faults::proxy::Upstream;
-use faults::{Heal, Link, Messages, Network, NetworkPlan};
+use faults::{Heal, Link, NetworkPlan};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::io;
@@ -52,70 +52,23 @@ pub(in crate::deployment) fn start(
     let failed = |error: faults::proxy::ProxyError| DeployError::Hub(error.to_string());
     let namespaces = network.namespaces();
     let hub = faults::Proxies::start_on(namespaces, PROBES).map_err(failed)?;
-    let proxies = Proxies::on(hub, Some((namespaces, PROBES)), &nodes, settings)?;
-    let probes = faults::Proxies::start_for_clients(namespaces).map_err(failed)?;
-    Ok(Arc::new(ProxiedTraffic { proxies, probes, _network: network }))
+    let mut proxies = Proxies::on(hub, Some((namespaces, PROBES)), &nodes, settings)?;
+    proxies.probes = Some(faults::Proxies::start_for_clients(namespaces).map_err(failed)?);
+    proxies.network = Some(network);
+    Ok(Arc::new(proxies))
 }
 
-/// The proxies of nodes on other hosts.
-struct ProxiedTraffic {
-    proxies: Proxies,
-    /// The ports for probes. They never get a rule.
-    probes: faults::Proxies,
-    _network: Arc<PacketNetwork>,
-}
-
-impl Traffic for ProxiedTraffic {
-    fn peer_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
-        self.proxies.peer_address(from, to)
-    }
-
-    fn joining_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
-        self.proxies.joining_address(from, to)
-    }
-
-    fn client_address(&self, node: NodeId) -> Option<SocketAddr> {
-        self.proxies.client_address(node)
-    }
-
-    fn probe_address(&self, node: NodeId, _own: NodeAddresses) -> Option<SocketAddr> {
-        self.probes.client_address(node)
-    }
-
-    fn set_upstream(&self, node: NodeId, own: Option<NodeAddresses>) {
-        self.proxies.set_upstream(node, own);
-        self.probes
-            .set_upstream(node, own.map(|own| Upstream { peer: own.peer, client: own.client }));
-    }
-
-    fn network(&self) -> &dyn Network {
-        self.proxies.network()
-    }
-
-    fn messages(&self) -> Option<&dyn Messages> {
-        self.proxies.messages()
-    }
-}
-
-/// The ports that an agent opens inside the namespaces of its nodes: for their probe programs, and for `reach`.
-pub(in crate::deployment) struct NodePorts {
-    _forwarders: Forwarders,
-    pub(in crate::deployment) probes: BTreeMap<NodeId, SocketAddr>,
-}
-
-impl NodePorts {
-    pub(in crate::deployment) fn open(
-        namespaces: &Arc<Namespaces>,
-        profile: &Profile,
-    ) -> io::Result<Self> {
-        let nodes: Vec<NodeId> = namespaces.nodes().collect();
-        let probed = match &profile.nodes.addressing {
-            Addressing::OneAddress { peers, client, .. } if profile.nodes.is_probe_a_program => {
-                numbered(&nodes, peers, *client)
-            }
-            _ => BTreeMap::new(),
-        };
-        let (_forwarders, probes) = open_ways(namespaces, &probed, &nodes, profile)?;
-        Ok(Self { _forwarders, probes })
-    }
+/// Opens the ports that an agent needs inside the namespaces of its nodes: for their probe programs, and for `reach`.
+pub(in crate::deployment) fn open_node_ports(
+    namespaces: &Arc<Namespaces>,
+    profile: &Profile,
+) -> io::Result<Forwarders> {
+    let nodes: Vec<NodeId> = namespaces.nodes().collect();
+    let probed = match &profile.nodes.addressing {
+        Addressing::OneAddress { peers, client, .. } if profile.nodes.is_probe_a_program => {
+            numbered(&nodes, peers, *client)
+        }
+        _ => BTreeMap::new(),
+    };
+    open_ways(namespaces, &probed, &nodes, profile)
 }

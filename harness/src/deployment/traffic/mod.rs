@@ -25,6 +25,7 @@ pub(super) use callers::Running;
 pub use callers::check_caller_search;
 pub(crate) use containers::{Container, Helper, Role, Uplinks, add_uplinks};
 pub(crate) use fixed::FixedNetwork;
+pub(super) use forwarders::Forwarders;
 pub(super) use packets::is_listening_in;
 pub(crate) use packets::outside_advice;
 pub(crate) use proxies::Proxies;
@@ -48,7 +49,9 @@ pub(crate) trait Traffic: Any + Send + Sync {
     fn peer_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr>;
 
     /// Returns the address at which `from` dials `to`, for a change of membership that adds `to`.
-    fn joining_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr>;
+    fn joining_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
+        self.peer_address(from, to)
+    }
 
     /// Returns the address at which clients dial a node.
     fn client_address(&self, node: NodeId) -> Option<SocketAddr>;
@@ -64,7 +67,9 @@ pub(crate) trait Traffic: Any + Send + Sync {
     fn network(&self) -> &dyn Network;
 
     /// Returns the relays, if faults can act on individual messages.
-    fn messages(&self) -> Option<&dyn Messages>;
+    fn messages(&self) -> Option<&dyn Messages> {
+        None
+    }
 
     /// Returns where a node must listen. `None` if it may listen anywhere, and reports where.
     fn fixed_addresses(&self, _node: NodeId) -> Option<FixedAddresses> {

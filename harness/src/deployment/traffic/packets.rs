@@ -5,18 +5,16 @@
 //! system may reach.
 
 use super::Traffic;
-use super::fixed::fixed_addresses;
+use super::fixed::numbered;
 use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::hosts::AskListening;
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
 use crate::deployment::settings::Settings;
 use crate::systems::{FixedAddresses, NodeAddresses, Profile};
-use faults::netns::{self, NamespaceHandle, Namespaces};
+use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::{CLIENTS, PacketNetwork, PacketTotals, Packets};
-use faults::{
-    AppliedPlan, BoxFuture, ClientConnection, EnvironmentError, Messages, Network, NetworkPlan,
-};
+use faults::{AppliedPlan, BoxFuture, ClientConnection, EnvironmentError, Network, NetworkPlan};
 use history::NodeId;
 use std::collections::BTreeMap;
 use std::io;
@@ -36,10 +34,9 @@ const REACH_CLOSING_LIMIT: Duration = Duration::from_secs(600);
 pub(super) struct PacketTraffic {
     /// `None` if the clients are programs.
     client_proxies: Option<Proxies>,
-    _forwarders: Forwarders,
+    forwarders: Forwarders,
     network: Arc<PacketNetwork>,
     addresses: BTreeMap<NodeId, FixedAddresses>,
-    probes: BTreeMap<NodeId, SocketAddr>,
     /// Set if the nodes are on other hosts.
     pub(super) ask_listening: Option<AskListening>,
 }
@@ -72,7 +69,7 @@ impl PacketTraffic {
         }
         let (namespaces, profile) = (network.namespaces(), settings.system.profile());
         let hosts = [hosts, &[CLIENTS]].concat();
-        let (forwarders, probes) =
+        let forwarders =
             open_ways(namespaces, &addresses, &hosts, profile).map_err(|error| failed(&error))?;
         let client_proxies = (!profile.clients.is_program).then(|| {
             let hub = faults::Proxies::start_for_clients(namespaces);
@@ -84,25 +81,8 @@ impl PacketTraffic {
             )
         });
         let client_proxies = client_proxies.transpose()?;
-        Ok(Self {
-            client_proxies,
-            _forwarders: forwarders,
-            network,
-            addresses,
-            probes,
-            ask_listening: None,
-        })
+        Ok(Self { client_proxies, forwarders, network, addresses, ask_listening: None })
     }
-}
-
-/// Returns the addresses of nodes that each have a namespace on the packet network.
-pub(super) fn numbered(
-    nodes: &[NodeId],
-    peers: &[u16],
-    client: u16,
-) -> BTreeMap<NodeId, FixedAddresses> {
-    let fixed = |&node| (node, fixed_addresses([netns::address(node); 2], peers, client));
-    nodes.iter().map(fixed).collect()
 }
 
 /// Opens a port for the probe of each of the `probed` nodes, and lets `hosts` reach what the system may reach.
@@ -111,14 +91,9 @@ pub(super) fn open_ways(
     probed: &BTreeMap<NodeId, FixedAddresses>,
     hosts: &[NodeId],
     profile: &Profile,
-) -> io::Result<(Forwarders, BTreeMap<NodeId, SocketAddr>)> {
-    let (mut targets, mut probes) = (ways_out(namespaces, hosts, &profile.reach)?, BTreeMap::new());
-    for (&node, fixed) in probed {
-        let target = probe_port(namespaces, node, fixed.own.client, profile)?;
-        probes.insert(node, target.address()?);
-        targets.push(target);
-    }
-    Ok((Forwarders::open(targets)?, probes))
+) -> io::Result<Forwarders> {
+    let probe = |node, to| probe_port(namespaces, node, to, profile);
+    Forwarders::open(ways_out(namespaces, hosts, &profile.reach)?, probed, probe)
 }
 
 /// Returns whether a node has a TCP or a UDP port at this address, as seen from its namespace.
@@ -172,10 +147,6 @@ impl Traffic for PacketTraffic {
         Some(self.addresses.get(&to)?.known)
     }
 
-    fn joining_address(&self, from: NodeId, to: NodeId) -> Option<SocketAddr> {
-        self.peer_address(from, to)
-    }
-
     fn client_address(&self, node: NodeId) -> Option<SocketAddr> {
         match &self.client_proxies {
             Some(proxies) => proxies.client_address(node),
@@ -184,7 +155,7 @@ impl Traffic for PacketTraffic {
     }
 
     fn probe_address(&self, node: NodeId, _own: NodeAddresses) -> Option<SocketAddr> {
-        self.probes.get(&node).copied()
+        self.forwarders.probes.get(&node).copied()
     }
 
     fn set_upstream(&self, node: NodeId, own: Option<NodeAddresses>) {
@@ -193,10 +164,6 @@ impl Traffic for PacketTraffic {
 
     fn network(&self) -> &dyn Network {
         self
-    }
-
-    fn messages(&self) -> Option<&dyn Messages> {
-        None
     }
 
     fn fixed_addresses(&self, node: NodeId) -> Option<FixedAddresses> {

@@ -8,10 +8,12 @@ use crate::deployment::settings::Settings;
 use crate::systems::NodeAddresses;
 use faults::message::Relays;
 use faults::netns::Namespaces;
+use faults::packets::PacketNetwork;
 use faults::proxy::Upstream;
 use faults::{Link, Messages, Network, NetworkPlan};
 use history::NodeId;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The additional latency of a slow node's connections, in each direction.
@@ -23,6 +25,10 @@ pub(crate) struct Proxies {
     /// Relays between the nodes and the proxies, if the plan has faults that act on individual
     /// messages.
     pub(crate) relays: Option<Relays>,
+    /// The ports for probes, if they cannot dial the nodes. These ports never get a rule.
+    pub(super) probes: Option<faults::Proxies>,
+    /// The packet network in which the proxies run, if any. It must outlive them.
+    pub(super) network: Option<Arc<PacketNetwork>>,
 }
 
 impl Proxies {
@@ -53,7 +59,7 @@ impl Proxies {
             slow_down(&hub, base_plan(nodes, settings))?;
         }
         let relays = settings.relays.then(|| relays(&hub, host, nodes)).transpose()?;
-        Ok(Self { hub, relays })
+        Ok(Self { hub, relays, probes: None, network: None })
     }
 }
 
@@ -73,12 +79,14 @@ impl Traffic for Proxies {
         self.hub.client_address(node)
     }
 
-    fn probe_address(&self, _node: NodeId, own: NodeAddresses) -> Option<SocketAddr> {
-        Some(own.client)
+    fn probe_address(&self, node: NodeId, own: NodeAddresses) -> Option<SocketAddr> {
+        self.probes.as_ref().map_or(Some(own.client), |probes| probes.client_address(node))
     }
 
     fn set_upstream(&self, node: NodeId, own: Option<NodeAddresses>) {
-        self.hub.set_upstream(node, own.map(|own| Upstream { peer: own.peer, client: own.client }));
+        for hub in [&self.hub].into_iter().chain(&self.probes) {
+            hub.set_upstream(node, own.map(|own| Upstream { peer: own.peer, client: own.client }));
+        }
     }
 
     fn network(&self) -> &dyn Network {

@@ -13,6 +13,7 @@ pub(super) mod groups;
 mod safety;
 pub(super) mod shards;
 
+use crate::deployment::Deployment;
 use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::systems::{NodeStatus, Probe, Role};
@@ -55,6 +56,21 @@ pub trait Nodes: Send + Sync {
     /// Returns how much longer an answer may take than on one machine.
     fn travel_time(&self) -> Duration {
         Duration::ZERO
+    }
+}
+
+/// Reaches the nodes past the proxies.
+impl Nodes for Deployment {
+    fn address(&self, node: NodeId) -> Option<SocketAddr> {
+        Deployment::address(self, node)
+    }
+
+    fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
+        Deployment::probe(self, address)
+    }
+
+    fn travel_time(&self) -> Duration {
+        Deployment::travel_time(self)
     }
 }
 

@@ -21,7 +21,7 @@ pub(super) use collector::Collector;
 pub(super) use drivers::Drivers;
 pub(super) use runner::Program;
 
-use super::context::RunContext;
+use super::context::{RunContext, showing};
 use super::opening::{show_wait, wait};
 use crate::deployment::Deployment;
 use crate::deployment::launcher::ClientsHost;
@@ -42,8 +42,6 @@ const CHECK_LIMIT: Duration = Duration::from_secs(120);
 const GRACE: Duration = Duration::from_secs(2);
 /// The same if a `finally_` program needs them to end by themselves.
 const GRACE_FOR_FINALLY: Duration = Duration::from_secs(60);
-/// How often to show a wait.
-const REPORT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Starts to read the assertions of all nodes and containers.
 pub(super) fn collect(
@@ -144,13 +142,7 @@ impl Programs {
 /// Awaits `step`, and shows meanwhile `what` the run is waiting for.
 async fn shown<T>(run: &RunContext<'_>, what: &str, step: impl Future<Output = T>) -> T {
     let began = Instant::now();
-    tokio::pin!(step);
-    loop {
-        match tokio::time::timeout(REPORT_INTERVAL, &mut step).await {
-            Ok(done) => return done,
-            Err(_) => show_wait(&*run.sink, run.elapsed(), began, what.to_owned()),
-        }
-    }
+    showing(step, || show_wait(&*run.sink, run.elapsed(), began, what.to_owned())).await
 }
 
 /// Returns the programs of the workload: from the command line, from the system's file, or from its containers.

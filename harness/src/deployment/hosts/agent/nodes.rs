@@ -10,8 +10,8 @@ use crate::deployment::launcher::{
     FileKind, LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
 };
 use crate::deployment::supervisor::{Mounts, Supervisor};
-use crate::deployment::traffic::hosts::NodePorts;
-use crate::deployment::traffic::is_listening_in;
+use crate::deployment::traffic::hosts::open_node_ports;
+use crate::deployment::traffic::{Forwarders, is_listening_in};
 use crate::deployment::{DeployError, NodePaths, NodeProcess, lock};
 use crate::records::RunFolder;
 use crate::systems::{NodeSpec, System};
@@ -31,7 +31,7 @@ pub(super) struct Nodes {
     paths: BTreeMap<NodeId, NodePaths>,
     launcher: LocalLauncher,
     pub(super) network: PacketNetwork,
-    ports: NodePorts,
+    ports: Forwarders,
     outbox: Arc<Outbox>,
     tails: Arc<Tails>,
     /// The last process of each node.
@@ -78,7 +78,7 @@ impl Nodes {
             folder: folder.clone(),
             paths,
             launcher,
-            ports: NodePorts::open(network.namespaces(), system.profile())?,
+            ports: open_node_ports(network.namespaces(), system.profile())?,
             network,
             outbox: Arc::clone(outbox),
             tails,

@@ -71,15 +71,6 @@ struct LookupStats {
     times: Vec<u32>,
 }
 
-/// Why no node was found.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NotFound {
-    /// No process holds the socket any more.
-    Gone,
-    /// Two nodes hold the socket, or no node was found.
-    Unknown,
-}
-
 impl CallerFinder {
     /// Starts the lookup thread, which exits when this value is dropped.
     ///
@@ -170,24 +161,20 @@ fn search_due(
                 one.due = Instant::now() + PAUSE * (1 << (one.searches - 1));
                 again.push(one);
             }
-            SearchResult::Node(node) => reply(one.request, Ok(node), stats),
-            SearchResult::Gone => reply(one.request, Err(NotFound::Gone), stats),
-            SearchResult::NotFound | SearchResult::SeveralNodes | SearchResult::KernelError => {
-                reply(one.request, Err(NotFound::Unknown), stats);
-            }
+            _ => reply(one.request, seen, stats),
         }
     }
     again
 }
 
-fn reply(request: Request, who: Result<NodeId, NotFound>, stats: &Mutex<LookupStats>) {
+fn reply(request: Request, seen: SearchResult, stats: &Mutex<LookupStats>) {
     let took = u32::try_from(request.since.elapsed().as_micros()).unwrap_or(u32::MAX);
     let mut stats = lock(stats);
     let found = &mut stats.found;
-    let counter = match who {
-        Ok(_) => &mut found.found,
-        Err(NotFound::Gone) => &mut found.gone,
-        Err(NotFound::Unknown) => &mut found.unknown,
+    let (counter, who) = match seen {
+        SearchResult::Node(node) => (&mut found.found, Some(node)),
+        SearchResult::Gone => (&mut found.gone, None),
+        _ => (&mut found.unknown, None),
     };
     *counter += 1;
     let place = (found.found + found.gone + found.unknown - 1) as usize % MAX_TIMES;
@@ -197,7 +184,7 @@ fn reply(request: Request, who: Result<NodeId, NotFound>, stats: &Mutex<LookupSt
     }
     drop(stats);
     // The requester may have stopped waiting.
-    let _ = request.reply.send(who.ok());
+    let _ = request.reply.send(who);
 }
 
 /// The result of one caller lookup.

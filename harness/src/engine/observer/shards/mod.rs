@@ -10,9 +10,9 @@ mod view;
 use super::ClusterView;
 use super::groups::Groups;
 use crate::deployment::Deployment;
-use crate::records::RunFolder;
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::shards::{ShardEvent, ShardRecord, ShardsHeader};
+use crate::records::{RunFolder, start_file};
 use crate::systems::{ShardCalls, ShardReader};
 use crate::values::exit::Failure;
 use crate::verdicts::ShardComparison;
@@ -58,9 +58,8 @@ impl ShardObserver {
         recorder: &Arc<Recorder>,
         seed: u64,
     ) -> Result<Arc<Self>, Failure> {
-        let path = folder.shards();
-        let lines = JsonLines::start(crate::engine::start::create(&path)?, &ShardsHeader::CURRENT)
-            .map_err(|e| Failure::environment(format!("cannot write {}: {e}", path.display())))?;
+        let start = |file| JsonLines::start(file, &ShardsHeader::CURRENT);
+        let lines = start_file(&folder.shards(), start)?;
         let observer = Arc::new(Self {
             deployment: deployment.clone(),
             calls,
