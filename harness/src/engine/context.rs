@@ -51,7 +51,7 @@ pub(super) struct RunContext<'a> {
     pub(super) audits: Audits,
     pub(super) signals: Signals,
     pub(super) sampler: Arc<Sampler>,
-    pub(super) stamper: Stamper,
+    pub(super) stamper: Option<Stamper>,
     /// An auxiliary service that the system needs. It is kept alive as long as the nodes.
     pub(super) companion: Option<Companion>,
 }

@@ -117,7 +117,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         audits,
         signals,
         sampler,
-        stamper,
+        stamper: Some(stamper),
         companion,
     };
     let links = run.nodes.len() * run.nodes.len().saturating_sub(1);

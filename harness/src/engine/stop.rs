@@ -30,7 +30,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
     let stopped = run.deployment.stop(grace).await;
     super::judge::fetch(run, FileKind::Other).await;
     run.collector.finish();
-    run.stamper.finish();
+    drop(run.stamper.take());
     let stopped =
         stopped.map_err(Failure::from).and_then(|stopped| write_hosts(run).map(|()| stopped))?;
     drop(run.companion.take());

@@ -23,6 +23,7 @@ mod revision;
 pub(crate) mod shards;
 pub mod stall;
 mod statement;
+mod thread;
 
 pub use counts::{CallerStats, Counters};
 pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
@@ -34,6 +35,7 @@ pub use revision::{Revision, RevisionHeader};
 pub(crate) use statement::{
     Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement,
 };
+pub(crate) use thread::OwnedThread;
 
 /// The variable that tells the Antithesis SDKs where to write assertions.
 pub(crate) const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";

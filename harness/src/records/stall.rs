@@ -8,12 +8,12 @@
 //! Delays never change a safety verdict, because late timestamps are still correct. They are reported, and a missed
 //! recovery is unknown instead of invalid if the machine was [starved](Stalls::starved) for long enough to explain it.
 
+use super::OwnedThread;
 use crate::values::histogram::Histogram;
 use serde::{Deserialize, Serialize};
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// How long the measuring thread and the measuring task sleep at a time.
@@ -85,11 +85,12 @@ impl Stalls {
 /// Measures delays until it is dropped.
 pub struct StallMonitor {
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
     last: Option<CpuTicks>,
     sampled: Instant,
+    _thread: OwnedThread,
 }
 
+#[derive(Default)]
 struct Shared {
     stop: AtomicBool,
     lateness: Mutex<Histogram>,
@@ -111,19 +112,16 @@ impl StallMonitor {
     /// # Errors
     /// When the operating system cannot create a thread.
     pub fn start() -> std::io::Result<Self> {
-        let shared = Arc::new(Shared {
-            stop: AtomicBool::new(false),
-            lateness: Mutex::new(Histogram::default()),
-        });
+        let shared = Arc::<Shared>::default();
         let probe = Arc::clone(&shared);
-        let thread = std::thread::Builder::new().name("stall".to_owned()).spawn(move || {
+        let _thread = OwnedThread::spawn("stall", move || {
             while !probe.stopped() {
                 let due = Instant::now() + PERIOD;
                 std::thread::sleep(PERIOD);
                 probe.record(due.elapsed());
             }
         })?;
-        Ok(Self { shared, thread: Some(thread), last: CpuTicks::read(), sampled: Instant::now() })
+        Ok(Self { shared, last: CpuTicks::read(), sampled: Instant::now(), _thread })
     }
 
     /// Returns the task that measures the runtime. It must be spawned on the runtime that the clients use, and ends
@@ -184,10 +182,6 @@ impl StallMonitor {
 impl Drop for StallMonitor {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::Relaxed);
-        if let Some(thread) = self.thread.take() {
-            // The thread wakes up within one period. A panic in it is ignored.
-            let _ = thread.join();
-        }
     }
 }
 
@@ -256,7 +250,8 @@ mod tests {
         // Without the thread, whose punctual wake-ups would count too.
         let shared = Arc::new(Shared { stop: AtomicBool::new(true), lateness: Mutex::default() });
         let sampled = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
-        let mut monitor = StallMonitor { shared, thread: None, last: None, sampled };
+        let _thread = OwnedThread::spawn("idle", || ()).unwrap();
+        let mut monitor = StallMonitor { shared, last: None, sampled, _thread };
         delays_ms.iter().for_each(|delay| monitor.shared.record(Duration::from_millis(*delay)));
         monitor.sample()
     }

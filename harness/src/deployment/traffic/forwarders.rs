@@ -9,6 +9,7 @@
 //! connections; further ones wait to be accepted. Connecting to a node times out after
 //! [`CONNECT_LIMIT`]. Dropping [`Forwarders`] ends all connections.
 
+use crate::records::OwnedThread;
 use crate::systems::FixedAddresses;
 use faults::netns::Namespaces;
 use history::NodeId;
@@ -16,7 +17,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
@@ -74,8 +74,8 @@ pub(in crate::deployment) struct Forwarders {
     /// The port by which a probe reaches each node.
     pub(in crate::deployment) probes: BTreeMap<NodeId, SocketAddr>,
     /// Dropping this sender ends the thread.
-    end: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _end: oneshot::Sender<()>,
+    _thread: OwnedThread,
 }
 
 impl Forwarders {
@@ -92,27 +92,14 @@ impl Forwarders {
             targets.push(target);
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let (end, ended) = oneshot::channel::<()>();
-        let thread =
-            std::thread::Builder::new().name("forwarders".to_owned()).spawn(move || {
-                runtime.block_on(async {
-                    let _served: JoinSet<()> = targets.into_iter().map(serve).collect();
-                    // An error means that the sender was dropped, which also ends the thread.
-                    let _ = ended.await;
-                });
-            })?;
-        Ok(Self { probes, end: Some(end), thread: Some(thread) })
-    }
-}
-
-impl Drop for Forwarders {
-    fn drop(&mut self) {
-        self.end = None;
-        if let Some(thread) = self.thread.take() {
-            // The thread ends at once, because the sender was dropped above. A panic has already
-            // been printed.
-            let _ = thread.join();
-        }
+        let (_end, ended) = oneshot::channel::<()>();
+        let forward = async move {
+            let _served: JoinSet<()> = targets.into_iter().map(serve).collect();
+            // An error means that the sender was dropped, which also ends the thread.
+            let _ = ended.await;
+        };
+        let _thread = OwnedThread::spawn("forwarders", move || runtime.block_on(forward))?;
+        Ok(Self { probes, _end, _thread })
     }
 }
 
@@ -195,7 +182,7 @@ mod tests {
         let target = ForwardTarget::on_loopback(to, super::inside(&namespaces, NODE)).unwrap();
         let at = target.listener.local_addr().unwrap();
         let forwarders =
-            Forwarders::open(vec![target], &BTreeMap::new(), |_, _| unreachable!()).unwrap();
+            Forwarders::open(vec![target], &Default::default(), |_, _| unreachable!()).unwrap();
         Some((namespaces, forwarders, at))
     }
 

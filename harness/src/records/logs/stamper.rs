@@ -1,14 +1,13 @@
 //! The thread that notes when the logs of a run grow.
 
 use super::LogFile;
-use crate::records::RunFolder;
+use crate::records::{OwnedThread, RunFolder};
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 /// How often the length of each log is read.
@@ -20,10 +19,10 @@ pub(super) const INITIAL_STAMPS: u64 = 10_000;
 /// A log may have one more stamp after each such time. This bounds the index of a log that never stops growing.
 pub(super) const NANOS_PER_STAMP: u64 = 10_000_000;
 
-/// Stamps all logs of a run until it is dropped.
+/// Stamps all logs of a run until it is dropped, and then everything that was written so far.
 pub(crate) struct Stamper {
-    stop: Option<Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _stop: Sender<()>,
+    _thread: OwnedThread,
 }
 
 impl Stamper {
@@ -51,22 +50,7 @@ impl Stamper {
                 is_last = stopped.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
             }
         };
-        let thread = std::thread::Builder::new().name("log-stamps".to_owned()).spawn(watch)?;
-        Ok(Self { stop: Some(stop), thread: Some(thread) })
-    }
-
-    /// Stamps everything that was written so far, and ends the thread.
-    pub(crate) fn finish(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
-    }
-}
-
-impl Drop for Stamper {
-    fn drop(&mut self) {
-        self.finish();
+        Ok(Self { _stop: stop, _thread: OwnedThread::spawn("log-stamps", watch)? })
     }
 }
 

@@ -71,14 +71,14 @@ fn a_flood_gets_fewer_stamps() {
 fn every_log_of_a_run_is_found_and_stamped() {
     let results = tempfile::tempdir().unwrap();
     let folder = RunFolder::create(results.path(), "now", "kv", Seed(1)).unwrap();
-    let mut stamper = Stamper::start(folder.clone(), Vec::new(), || Nanos(7)).unwrap();
+    let stamper = Stamper::start(folder.clone(), Vec::new(), || Nanos(7)).unwrap();
     [10, 2].into_iter().for_each(|node| folder.create_node(NodeId(node)).unwrap());
     fs::create_dir(folder.containers()).unwrap();
     fs::write(folder.container_log("proxy-1"), "").unwrap();
     fs::write(folder.compose_override(), "").unwrap();
     let logs = folder.logs();
     logs.iter().for_each(|log| append(log, "up\n"));
-    stamper.finish();
+    drop(stamper);
     assert_eq!(folder.logs(), logs);
     let names: Vec<&str> = logs.iter().map(|log| log.name.as_str()).collect();
     assert_eq!(names, ["n2", "n10", "proxy-1", "setup", "clients"]);
