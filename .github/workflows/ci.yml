@@ -11,7 +11,7 @@ concurrency:
   cancel-in-progress: true
 jobs:
   ci:
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
@@ -26,11 +26,11 @@ jobs:
             target
           # A cache is never written again, so what a new compiler builds needs a new key.
           key: ci-${{ runner.os }}-rust-${{ steps.rust.outputs.version }}-${{ hashFiles('Cargo.lock') }}
-      # Ubuntu denies them to ordinary programs. Without them, nodes share a network, and tests of disk faults are skipped.
+      # Ubuntu denies them to ordinary programs, and the tests of networks and disks need them.
       - name: Allow user namespaces
         run: sudo -n sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-        continue-on-error: true
-      # .ci/scripts installs ESLint and TypeScript with it.
+      # .ci/run installs actionlint, ESLint, TypeScript and Go with it.
       - uses: mamba-org/setup-micromamba@v2
+      # The runner is an ordinary user with sudo, so the checks that need root are listed as skipped. The night runs them.
       - name: Whole of CI
         run: .ci/run
