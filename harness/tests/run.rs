@@ -4,6 +4,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper of a test fails like the test itself")]
 
+#[path = "it/valid.rs"]
+mod valid;
+
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,6 +43,12 @@ impl Place {
 
     fn run(&self, words: &str) -> i32 {
         wait(&mut self.start(words), Duration::from_secs(120))
+    }
+
+    /// Runs a correct cluster, which must be valid.
+    #[track_caller]
+    fn valid(&self, words: &str) {
+        valid::expect_valid(self.results.path(), || (self.run(words), words));
     }
 
     fn folder(&self) -> PathBuf {
@@ -122,7 +131,7 @@ fn signal(child: &Child, signal: nix::sys::signal::Signal) {
 #[test]
 fn without_faults_a_small_cluster_is_valid_and_says_so() {
     let place = Place::new();
-    assert_eq!(place.run("--faults none --nodes 3 --clients 4 --time 2s"), 0);
+    place.valid("--faults none --nodes 3 --clients 4 --time 2s");
     let verdict = place.verdict();
     assert_eq!(verdict["verdict"], "valid");
     let coverage = &verdict["checks"][3];
@@ -137,16 +146,14 @@ fn without_faults_a_small_cluster_is_valid_and_says_so() {
 #[test]
 fn one_client_does_everything() {
     let place = Place::new();
-    assert_eq!(place.run("--faults none --nodes 1 --clients 1 --time 2s"), 0);
+    place.valid("--faults none --nodes 1 --clients 1 --time 2s");
     assert_eq!(place.ruling("power"), "valid");
 }
 
-/// Faults on a busy machine may make the verdict unknown, but a correct cluster is never invalid.
 #[test]
 fn a_correct_cluster_survives_every_fault() {
     let place = Place::new();
-    let code = place.run("--faults partition,kill,pause --time 10s --seed 11");
-    assert!(code == 0 || code == 2, "exit code {code}: {:#}", place.verdict());
+    place.valid("--faults partition,kill,pause --time 10s --seed 11");
     assert_eq!(place.ruling("linearizable"), "valid");
     assert_eq!(place.ruling("crashes"), "valid");
     let receipts = fs::read_to_string(place.folder().join("faults.jsonl")).unwrap();
@@ -162,8 +169,7 @@ fn a_correct_cluster_survives_bad_links() {
     let place = Place::new();
     let classes = ["slow", "flap", "unreachable", "client-cut"];
     let words = format!("--faults {} --nodes 3 --time 8s --seed 5", classes.join(","));
-    let code = place.run(&words);
-    assert!(code == 0 || code == 2, "exit code {code}: {:#}", place.verdict());
+    place.valid(&words);
     assert_eq!(place.ruling("linearizable"), "valid");
     assert_eq!(place.ruling("crashes"), "valid");
     let receipts = fs::read_to_string(place.folder().join("faults.jsonl")).unwrap();
@@ -302,8 +308,7 @@ fn clock_files(place: &Place) -> Vec<String> {
 fn clocks_and_crashes_bite_and_a_correct_cluster_survives_them() {
     let place = Place::new();
     let words = "--faults clock,crash --nodes 3 --clients 6 --time 8s --seed 5 --lease-drift 50000";
-    let code = place.run(words);
-    assert!(code == 0 || code == 2, "exit code {code}: {:#}", place.verdict());
+    place.valid(words);
     assert_eq!(place.ruling("linearizable"), "valid");
     assert_eq!(place.ruling("crashes"), "valid");
     for class in ["clock", "crash"] {
@@ -335,12 +340,15 @@ fn a_killed_harness_leaves_no_clocks_and_no_starved_node() {
 #[test]
 fn workloads_for_stores_run_and_find_their_bugs() {
     let place = Place::new();
-    let run =
-        |words: &str| place.run(&format!("--nodes 3 --faults none --seed 1 --workload {words}"));
-    for (workload, check) in
-        [("set", "linearizable"), ("lock", "linearizable"), ("watch", "watches")]
-    {
-        assert_ne!(run(&format!("{workload} --time 2s")), 1, "{}", place.verdict());
+    let calm = "--nodes 3 --faults none --seed 1 --workload";
+    let run = |words: &str| place.run(&format!("{calm} {words}"));
+    // A lock must change hands, which takes longer.
+    for (words, check) in [
+        ("set --time 2s", "linearizable"),
+        ("lock --time 4s", "linearizable"),
+        ("watch --time 2s", "watches"),
+    ] {
+        place.valid(&format!("{calm} {words}"));
         assert_eq!(place.ruling(check), "valid", "{}", place.verdict());
     }
     assert_eq!(run("append --bug transaction-at-leader --fail-fast"), 1);

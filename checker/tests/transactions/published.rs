@@ -1,12 +1,13 @@
 //! Compares the checker with the published verdicts on histories of other projects.
 //!
-//! The histories are stored next to the repository, in `shared/histories/transactions`. In that
+//! The histories are read from `$HISTORIES/transactions`, which CONTRIBUTING.md describes. In that
 //! folder, `expected.csv` has one row for each file.
 
 use crate::files;
 use crate::recorded::Recorded;
 use checker::transactions::{DataType, Level, Report, check};
 use checker::{Limits, Verdict};
+use std::io::Write;
 use std::path::PathBuf;
 
 /// Anomalies for which this checker reports a more severe class. Each entry holds the file, the
@@ -25,12 +26,12 @@ const NO_ANOMALIES: [&str; 3] =
 
 #[test]
 fn published_histories_get_their_verdicts() {
-    let folder =
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories/transactions");
-    let Ok(rows) = std::fs::read_to_string(folder.join("expected.csv")) else {
-        println!("skipped: {} is not there", folder.display());
-        return;
+    let Some(folder) = std::env::var_os("HISTORIES").filter(|folder| !folder.is_empty()) else {
+        // `println` does not work here, because its output is hidden if the test passes.
+        return writeln!(std::io::stderr(), "skipped [histories]: HISTORIES is not set").unwrap();
     };
+    let folder = PathBuf::from(folder).join("transactions");
+    let rows = std::fs::read_to_string(folder.join("expected.csv")).expect("the list of files");
     let mut count = 0;
     for row in rows.lines().skip(1).map(fields) {
         let text = std::fs::read_to_string(folder.join(&row[0])).expect("the file of the row");

@@ -56,11 +56,12 @@ impl Drop for Mounted {
 /// Runs a test on a thread in its own mount namespace, or prints why it is skipped.
 fn with_mounts(test: impl FnOnce() + Send + 'static) {
     let mut output = std::io::stderr().lock();
+    if !nix::unistd::geteuid().is_root() {
+        return writeln!(output, "skipped [root]: only root mounts from one thread of several")
+            .unwrap();
+    }
     if let Err(why) = probe() {
         return writeln!(output, "skipped: {why}").unwrap();
-    }
-    if !nix::unistd::geteuid().is_root() {
-        return writeln!(output, "skipped: only root mounts from one thread of several").unwrap();
     }
     drop(output);
     let thread = std::thread::spawn(|| {

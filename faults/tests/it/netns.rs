@@ -296,7 +296,7 @@ fn a_proxy_without_a_port_to_call_at_is_refused() {
 fn somebody_who_is_not_root_has_namespaces_too() {
     let mut output = std::io::stderr().lock();
     if !nix::unistd::geteuid().is_root() {
-        return writeln!(output, "skipped: who is not root sees it in the other tests").unwrap();
+        return writeln!(output, "skipped [root]: the test changes to another user").unwrap();
     }
     let folder = tempfile::tempdir().unwrap();
     let open = std::fs::Permissions::from_mode(0o755);

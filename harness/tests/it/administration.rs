@@ -40,8 +40,7 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     for words in
         ["--schedule my.toml --nodes 3 --time 6s --clients 6 --rate 200", "--replay results/latest"]
     {
-        let left = place.harness(&format!("run --quiet --json {words}"));
-        assert!([0, 2].contains(&left.code), "{left:?}");
+        let left = place.valid(&format!("run --quiet --json {words}"));
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
         let receipts = receipts(&place);
         assert_eq!(receipts.len(), 3, "{receipts:?}");
@@ -77,8 +76,7 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
     };
     place.file("my.toml", [("300ms", "copy"), ("1800ms", "at-revision")].map(entry).concat());
     let restores = |words: &str| {
-        let left = place.harness(words);
-        assert!([0, 2].contains(&left.code), "{left:?}");
+        let left = place.valid(words);
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
         let mut checks = document["checks"].as_array().unwrap().iter();
         checks.find(|check| check["name"] == "restores").unwrap().clone()
@@ -86,9 +84,7 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
     let check = restores(
         "run --quiet --json --workload append --schedule my.toml --nodes 3 --time 4s --clients 6 --rate 200",
     );
-    // On a starved machine, every backup may run out of time.
-    let expected = if check["compared"] == 0 { "unknown" } else { "valid" };
-    assert_eq!(check["verdict"], expected, "{check}");
+    assert_eq!(check["verdict"], "valid", "{check}");
     assert_eq!(restores("check --json results/latest"), check);
     let files = std::fs::read_dir(place.directory.path().join("results/latest")).unwrap().flatten();
     assert!(

@@ -171,13 +171,11 @@ fn the_cluster_runs_from_a_system_file_and_its_failover_is_measured() {
         .replace("[\"harness\"", "[\"{bin}\"")
         .replace(" \"harness\", ", " \"{bin}\", ");
     place.file("reference.toml", text);
-    let left = place.harness(&format!(
+    let left = place.valid(&format!(
         "run --system reference.toml --bin {} --nodes 3 --clients 6 --rate 100 --faults partition \
          --time 6s --seed 1",
         env!("CARGO_BIN_EXE_harness")
     ));
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{left:?}");
     assert!(left.stdout.contains("linearizable  valid"), "{left:?}");
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(left.stderr.contains("starved") || receipts.contains("\"failover_ms\":"), "{receipts}");

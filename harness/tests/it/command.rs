@@ -1,5 +1,6 @@
 //! Runs the binary in a new temporary directory.
 
+use crate::valid::expect_valid;
 use nix::fcntl::{OFlag, open};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{Signal, kill};
@@ -45,6 +46,21 @@ impl Place {
     /// Runs `harness` with `words` as its arguments.
     pub(crate) fn harness(&self, words: &str) -> Left {
         Left::of(self.command(words).output().unwrap())
+    }
+
+    /// Runs `harness` with `words` as its arguments on a correct system. See [`expect_valid`].
+    #[track_caller]
+    pub(crate) fn valid(&self, words: &str) -> Left {
+        self.valid_by("results", || self.harness(words))
+    }
+
+    /// Like [`Self::valid`], for a function that starts the run. `results` is the name of the results folder.
+    #[track_caller]
+    pub(crate) fn valid_by(&self, results: &str, mut run: impl FnMut() -> Left) -> Left {
+        expect_valid(&self.directory.path().join(results), || {
+            let left = run();
+            (left.code, left)
+        })
     }
 
     /// Runs `harness` with `words` as its arguments, while the kernel forbids network namespaces.

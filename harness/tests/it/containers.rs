@@ -1,7 +1,7 @@
 //! Runs the example `tiny` in containers. The image holds only links and one file; the machine's `/usr` is mounted in.
 
 use crate::command::Place;
-use std::io::Write;
+use crate::skip::{has_root, say, skip_without};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -51,21 +51,21 @@ fn docker(words: &str) -> Option<String> {
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-fn skip<T>(why: &str) -> Option<T> {
-    writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
-    None
-}
-
 impl Fixture {
     fn new(others: &str, nodes: &str) -> Option<Self> {
-        if docker("version").is_none() {
-            return skip("no Docker engine");
+        if !has_root("the test looks into the volumes of containers") {
+            return None;
+        } else if docker("version").is_none() {
+            skip_without("docker", "no Docker engine answers");
+            return None;
         } else if docker("compose version").is_none()
             && Command::new("docker-compose").arg("version").output().is_err()
         {
-            return skip("no Compose");
-        } else if !nix::unistd::geteuid().is_root() || !Path::new("/usr/bin/python3").exists() {
-            return skip("needs root and /usr/bin/python3");
+            skip_without("docker", "there is no Compose");
+            return None;
+        } else if !Path::new("/usr/bin/python3").exists() {
+            say("skipped: there is no /usr/bin/python3");
+            return None;
         }
         let place = Place::new();
         let unique = place.directory.path().file_name().unwrap().to_string_lossy().to_lowercase();
@@ -140,9 +140,7 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
         "kill.toml",
         "[[entry]]\nat = '100ms'\nfault = 'kill'\ntarget = 'n3'\nfor = '100ms'\n",
     );
-    let left = place
-        .harness("run --system compose.yaml --schedule kill.toml --clients 2 --rate 40 --time 3s");
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    place.valid("run --system compose.yaml --schedule kill.toml --clients 2 --rate 200 --time 3s");
     let read = |file: &str| place.read(&format!("results/latest/{file}"));
     assert!(read("faults.jsonl").contains("\"effective\":true"), "{}", read("faults.jsonl"));
     assert_eq!(
@@ -183,7 +181,7 @@ fn nothing_is_left_after_sigkill_with_a_paused_container_on_a_simulated_disk() {
     run.kill().unwrap();
     let said = String::from_utf8(run.wait_with_output().unwrap().stderr).unwrap();
     if said.contains("does not see the mounts") {
-        return skip("the engine is in another mount namespace").unwrap_or_default();
+        return skip_without("docker", "the engine is in another mount namespace");
     }
     assert_eq!(before.expect(&said).contains("fuse"), has_disks);
     assert!(eventually(|| fixture.left_behind().is_empty()), "{}", fixture.left_behind());

@@ -75,8 +75,7 @@ fn nodes_share_a_network_if_their_file_says_that_they_can() {
     }
     let place = with_examples();
     let words = "run --system tiny.toml --nodes 3 --faults partition --time 4s --rate 100 --seed 3";
-    let left = place.harness_without_namespaces(words);
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    let left = place.valid_by("results", || place.harness_without_namespaces(words));
     assert!(left.stderr.contains("Sharing"), "{}", left.stderr);
     assert!(left_behind(&place).is_empty(), "{:?}", left_behind(&place));
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
@@ -131,9 +130,7 @@ fn the_page_shows_the_example_as_it_is() {
 #[test]
 fn a_file_alone_runs_transactions_on_a_single_server() {
     let Some(place) = place_to_run() else { return };
-    let left = place.harness("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --time 4s --seed 1");
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --time 4s --seed 1");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
     assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
@@ -143,11 +140,9 @@ fn a_file_alone_runs_transactions_on_a_single_server() {
 #[test]
 fn a_system_of_a_file_is_run_broken_and_judged() {
     let Some(place) = place_to_run() else { return };
-    let left = place.harness(
+    place.valid(
         "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --time 5s --seed 1 --faults partition,kill",
     );
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     for name in ["linearizable", "crashes", "clients"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict}");
@@ -214,11 +209,9 @@ fn invoked(place: &Place) -> BTreeMap<String, usize> {
 #[test]
 fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     let Some(place) = place_to_run() else { return };
-    let left = place.harness(
+    let left = place.valid(
         "run --system get-set.toml --nodes 3 --clients 4 --rate 60 --time 5s --seed 1 --faults kill,pause",
     );
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
     let omitted = "Omitting cas: system `get-set` has no such operation";
     assert!(left.stderr.contains(omitted), "{}", left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
@@ -258,10 +251,9 @@ fn a_client_may_refuse_what_its_system_does_not_support() {
     );
     assert_ne!(client, refusing);
     place.file("get_set_client.py", refusing);
-    let left = place.harness(
+    place.valid(
         "run --system silent.toml --nodes 3 --clients 4 --rate 100 --time 4s --seed 1 --faults none",
     );
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     let power = check(&verdict, "power");
     assert_eq!(power["verdict"], "valid", "{verdict:#}");

@@ -1,22 +1,13 @@
 //! Tests short runs with disk faults on real processes, and checks that nothing is left afterwards.
 
-use crate::command::Place;
-use faults::disk::namespace::{IdMaps, probe};
+use crate::command::{Left, Place};
+use crate::skip::{has_disks, has_root, say};
+use faults::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
 use serde_json::{Value, json};
-use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
-
-/// Returns whether disks can be mounted here. If not, prints why the test is skipped.
-fn there_are_disks() -> bool {
-    let probed = probe();
-    if let Err(why) = &probed {
-        writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
-    }
-    probed.is_ok()
-}
 
 fn entry(id: u64, class: &str, at: u64, target: &str, how: Value) -> Value {
     json!({ "id": id, "fault": class, "trigger": { "at": { "ms": at } }, "duration_ms": 500,
@@ -29,7 +20,7 @@ fn schedule(entries: &[Value]) -> String {
 
 #[test]
 fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
-    if !there_are_disks() {
+    if !has_disks() {
         return;
     }
     let place = Place::new();
@@ -40,13 +31,11 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
         entry(3, "bit-flip", 6500, "one", Value::Null),
     ];
     place.file("schedule.json", schedule(&entries));
-    let left = place.harness(
+    place.valid(
         // At this rate, the nodes have full log segments by the time of the bit flip, and snapshot rarely enough to
         // keep them.
         "run --nodes 3 --rate 900 --time 10s --seed 5 --schedule schedule.json",
     );
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
     let receipts = place.read("results/latest/faults.jsonl");
     let receipts: Vec<Value> =
         receipts.lines().skip(1).map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -69,7 +58,7 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
 /// The files of the old node are on a disk that only the supervisor and the nodes can see, and must be removed there.
 #[test]
 fn a_node_is_replaced_on_a_disk_of_ours_and_finds_nothing_of_its_predecessor() {
-    if !there_are_disks() {
+    if !has_disks() {
         return;
     }
     let place = Place::new();
@@ -78,9 +67,7 @@ fn a_node_is_replaced_on_a_disk_of_ours_and_finds_nothing_of_its_predecessor() {
         entry(2, "membership", 1500, "follower", Value::Null),
     ];
     place.file("schedule.json", schedule(&entries));
-    let left =
-        place.harness("run --nodes 3 --rate 200 --time 6s --seed 5 --schedule schedule.json");
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    place.valid("run --nodes 3 --rate 200 --time 6s --seed 5 --schedule schedule.json");
     let receipts = place.read("results/latest/faults.jsonl");
     let last: Value = serde_json::from_str(receipts.lines().last().unwrap()).unwrap();
     assert_eq!(
@@ -92,7 +79,7 @@ fn a_node_is_replaced_on_a_disk_of_ours_and_finds_nothing_of_its_predecessor() {
 
 #[test]
 fn a_harness_that_is_killed_leaves_no_disk() {
-    if !there_are_disks() {
+    if !has_disks() {
         return;
     }
     let place = Place::new();
@@ -140,7 +127,7 @@ fn await_that(mut happens: impl FnMut() -> bool) {
 
 #[test]
 fn without_fuse_the_run_is_refused_with_a_hint() {
-    if !there_are_disks() || !nix::unistd::geteuid().is_root() {
+    if !has_root("the test hides /dev/fuse") || !has_disks() {
         return;
     }
     let refused = std::thread::spawn(|| {
@@ -160,11 +147,11 @@ fn without_fuse_the_run_is_refused_with_a_hint() {
 fn an_ordinary_user_gets_disk_faults() {
     use nix::sys::stat::{Mode, SFlag, makedev, mknod};
     use std::os::unix::{fs::PermissionsExt, process::CommandExt};
-    // The root of a user namespace cannot create devices.
-    let has_all_users =
-        std::fs::read_to_string("/proc/self/uid_map").unwrap().contains("4294967295");
-    if !there_are_disks() || !nix::unistd::geteuid().is_root() || !has_all_users {
+    if !has_root("the test creates a device") || !has_disks() {
         return;
+    }
+    if !std::fs::read_to_string("/proc/self/uid_map").unwrap().contains("4294967295") {
+        return say("skipped: the root of a user namespace cannot create devices");
     }
     let run = std::thread::spawn(|| {
         IdMaps::new().enter().unwrap();
@@ -181,23 +168,24 @@ fn an_ordinary_user_gets_disk_faults() {
             schedule(&[entry(1, "disk-slow", 200, "one", json!({"ms": 5}))]),
         );
         let mut command = Command::new(here.join("harness"));
-        command.args("run --nodes 3 --rate 50 --time 2s --schedule schedule.json".split(' '));
-        let left = command.current_dir(here).uid(65_534).gid(65_534).output().unwrap();
+        command.args("run --nodes 3 --rate 200 --time 2s --schedule schedule.json".split(' '));
+        command.current_dir(here).uid(65_534).gid(65_534);
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--map-root-user", "--mount", "true"]).uid(65_534).gid(65_534);
+        if unshare.current_dir(here).output().unwrap().status.success() {
+            place.valid_by("results", || Left::of(command.output().unwrap()));
+        } else {
+            say("skipped: an ordinary user has no user namespaces here");
+        }
         nix::mount::umount2(here, nix::mount::MntFlags::MNT_DETACH).unwrap();
-        crate::command::Left::of(left)
     });
-    let left = run.join().unwrap();
-    if left.code == 254 && left.stderr.contains("FUSE cannot be mounted here") {
-        return writeln!(std::io::stderr().lock(), "skipped: only root has user namespaces here")
-            .unwrap();
-    }
-    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    run.join().unwrap();
 }
 
 /// The two stores differ only in one call, and both get a power loss of all nodes.
 #[test]
 fn a_durable_store_is_accused_only_if_it_does_not_sync() {
-    if !there_are_disks() || !nix::unistd::geteuid().is_root() {
+    if !has_root("the disks of a system file need root") || !has_disks() {
         return;
     }
     let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
@@ -209,8 +197,8 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
         place.file("tiny_node.py", example("tiny_node.py").replace("os.fsync(log.fileno())", sync));
         let loss = json!({ "slow_ms": 100, "torn": "nothing" });
         place.file("schedule.json", schedule(&[entry(1, "power-loss", 1000, "all", loss)]));
-        let left = place
-            .harness("run --system tiny.toml --nodes 3 --rate 100 --time 3s --seed 5 --schedule schedule.json");
+        let words = "run --system tiny.toml --nodes 3 --rate 200 --time 5s --seed 5 --schedule schedule.json";
+        let left = if is_lossy { place.harness(words) } else { place.valid(words) };
         assert_eq!(left.code == 1, is_lossy, "{} {}", left.stdout, left.stderr);
         let verdict = place.read("results/latest/verdict.json");
         assert!(verdict.contains(r#""durability": "power-loss""#), "{verdict}");

@@ -9,6 +9,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+const WITH_FAULTS: &str =
+    "run --system etcd --nodes 3 --faults kill,pause,partition --time 6s --rate 200 --seed 5";
+
 /// Returns whether etcd is installed. If not, prints that the test is skipped.
 fn there_is_etcd() -> bool {
     let Err(error) = Command::new("etcd").arg("--version").stdout(Stdio::null()).status() else {
@@ -47,11 +50,7 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
         return;
     }
     let place = Place::new();
-    let left = place.harness(
-        "run --system etcd --nodes 3 --faults kill,pause,partition --time 6s --rate 200 --seed 5",
-    );
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    place.valid(WITH_FAULTS);
     let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");
@@ -77,14 +76,13 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
     if !there_is_etcd() {
         return;
     }
-    for workload in ["append", "set", "lock", "watch"] {
+    // A lock must change hands, which takes longer.
+    for (workload, seconds) in [("append", 1), ("set", 1), ("lock", 4), ("watch", 1)] {
         let place = Place::new();
-        let left = place.harness(&format!(
+        place.valid(&format!(
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
-             --faults none --time 1s --clients 4 --keys 2 --attempt 20s --seed 1"
+             --faults none --time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
         ));
-        // On a busy machine, this short run may end before any lock changes hands.
-        assert!(left.code == 0 || (workload, left.code) == ("lock", 2), "{left:?}");
         assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
     }
 }
@@ -95,11 +93,10 @@ fn watches_are_decided_although_etcd_compacts_its_history() {
         return;
     }
     let place = Place::new();
-    let left = place.harness(
+    place.valid(
         "run --system etcd --workload watch --nodes 1 --heartbeat 20ms --election 100ms --faults none \
          --time 3s --clients 4 --attempt 20s --seed 1 -- --auto-compaction-retention=1s",
     );
-    assert_eq!(left.code, 0, "{left:?}");
     let history = place.read("results/latest/history.jsonl");
     let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
     assert!(last["value"]["from"].as_u64() > Some(1), "nothing was compacted: {last}");
@@ -112,10 +109,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
         return;
     }
     let place = Place::new();
-    let left = place.harness_without_namespaces(
-        "run --system etcd --nodes 3 --faults kill,pause,partition --time 6s --rate 200 --seed 5",
-    );
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    let left = place.valid_by("results", || place.harness_without_namespaces(WITH_FAULTS));
     let (verdict, plan) = (value(&place, "verdict.json"), value(&place, "plan.json"));
     for name in ["linearizable", "crashes", "revisions", "replicas"] {
         assert_eq!(check(&verdict, name)["verdict"], "valid", "{verdict:#}");

@@ -47,6 +47,11 @@ fn run(place: &Place, words: &str) -> Left {
     Left::of(command(place, words).output().unwrap())
 }
 
+#[track_caller]
+fn valid(place: &Place, words: &str) -> Left {
+    place.valid_by("results", || run(place, words))
+}
+
 fn json(place: &Place, file: &str) -> Value {
     serde_json::from_str(&place.read(&format!("results/latest/{file}"))).unwrap()
 }
@@ -94,7 +99,7 @@ files.conf = "{node} in {folder}"
         "[[entry]]\nat = '100ms'\nfault = 'partition'\ntarget = 'leader'\nfor = '1s'\n",
     );
     let words =
-        "run --system udp.toml --schedule cut.toml --clients 6 --rate 100 --time 2s --seed 1";
+        "run --system udp.toml --schedule cut.toml --clients 6 --rate 200 --time 2s --seed 1";
     // These depend on the verdict, and on whether an answer was late.
     let is_optional = |path: &Path| path.iter().any(|part| part == "data" || part == "clients.log");
     let usual =
@@ -108,11 +113,10 @@ files.conf = "{node} in {folder}"
                 .map(|one| one["name"].clone()),
         )
     };
-    assert!(matches!(run(&place, words).code, 0 | 2));
+    valid(&place, words);
     let here = (usual(run_files(&place)), checks());
 
-    let left = run(&place, &format!("{words} --hosts a,b"));
-    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    let left = valid(&place, &format!("{words} --hosts a,b"));
     assert_eq!((usual(run_files(&place)), checks()), here);
     assert!(here.0.contains(&"nodes/n2/work/stopped".into()));
     assert!(
@@ -124,8 +128,8 @@ files.conf = "{node} in {folder}"
     assert!(json(&place, "network.json")["packets"]["held"].as_u64() > Some(0));
 
     assert_eq!(json(&place, "deployment.json")["version"], "1.0-a");
-    let left = run(&place, "run --replay results/latest --hosts c");
-    assert!(matches!(left.code, 0 | 2) && !left.stderr.contains("1.0-a"), "{left:?}");
+    let left = valid(&place, "run --replay results/latest --hosts c");
+    assert!(!left.stderr.contains("1.0-a"), "{left:?}");
     assert_eq!(json(&place, "deployment.json")["version"], "1.0-c");
     await_clean_hosts(&place);
 }
@@ -173,14 +177,13 @@ fn timeouts_grow_with_the_distance_of_a_host() {
     place.file(".hosts/far", FAR);
     let words = "run --nodes 1 --faults none --time 1s --seed 1";
     // This run also fills the cache that the hosts share.
-    let left = run(&place, &format!("{words} --hosts a --election 200ms --results near"));
-    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    let near = format!("{words} --hosts a --election 200ms --results near");
+    place.valid_by("near", || run(&place, &near));
     let left = run(&place, "run --replay near/latest --hosts far");
     let refusal = "`--election 200ms` is too short for the host far";
     assert!(left.code == 254 && left.stderr.contains(refusal), "{left:?}");
 
-    let left = run(&place, &format!("{words} --hosts far"));
-    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    valid(&place, &format!("{words} --hosts far"));
     let plan = json(&place, "plan.json");
     let time = |name: &str| harness::values::duration::parse(plan[name].as_str().unwrap()).unwrap();
     assert!(time("election") >= Duration::from_millis(600), "{plan}");

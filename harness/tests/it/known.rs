@@ -1,28 +1,20 @@
 //! Checks real histories from other projects against their known verdicts. The histories are not part of this
-//! project. They are read from the folder in `HISTORIES`, or from `../shared/histories` beside the workspace.
+//! project. They are read from the folder in `HISTORIES`, which CONTRIBUTING.md describes.
 
 use crate::command::Place;
+use crate::skip::{say, skip_without};
 use harness::verdicts::judging::{self, CheckOptions};
 use harness::verdicts::{Verdict, VerdictDocument};
 use serde_json::json;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Returns the folder with the histories. If it does not exist, prints that the test is skipped.
-fn histories() -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    let folder = std::env::var_os("HISTORIES").map_or(beside, PathBuf::from);
-    if !folder.is_dir() {
-        say(&format!("skipped: no real histories at {} (set HISTORIES)", folder.display()));
-        return None;
+/// Returns the folder with the histories. If none is named, prints that the test is skipped.
+pub(crate) fn histories() -> Option<PathBuf> {
+    let folder = std::env::var_os("HISTORIES").filter(|folder| !folder.is_empty());
+    if folder.is_none() {
+        skip_without("histories", "HISTORIES is not set");
     }
-    Some(folder)
-}
-
-/// Prints to stderr, bypassing the test runner's output capture.
-pub(crate) fn say(text: &str) {
-    let mut output = std::io::stderr().lock();
-    writeln!(output, "{text}").unwrap();
+    folder.map(PathBuf::from)
 }
 
 fn judged(path: &Path, search: &CheckOptions) -> VerdictDocument {

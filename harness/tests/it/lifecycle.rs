@@ -1,6 +1,7 @@
 //! Tests the life of nodes that a file describes, with the example `tiny` behind the habits of real servers.
 
 use crate::command::{Left, Place};
+use crate::skip::{has_disks, has_root};
 use serde_json::Value;
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
@@ -12,9 +13,11 @@ const SERVE: &str =
 /// A schedule that kills one node.
 const KILL: &str = "[[entry]]\nat = '300ms'\nfault = 'kill'\ntarget = 'n2'\nfor = '100ms'\n";
 
-/// Runs a system of three nodes whose file has these further `keys`. Only its owner may enter the folder of the run.
+const RUN: &str = "run --system system/my.toml --clients 2";
+
+/// Writes a system of three nodes whose file has these further `keys`. Only its owner may enter the folder of the run.
 /// If the system cannot run here, prints why and returns `None`.
-fn run(keys: &str, words: &str) -> Option<(Place, Left)> {
+fn place_with(keys: &str) -> Option<Place> {
     let python = std::process::Command::new("python3").arg("--version").output();
     if let Err(why) = python.map_err(|why| why.to_string()).and(faults::netns::probe()) {
         writeln!(std::io::stderr().lock(), "skipped: {why}").unwrap();
@@ -38,7 +41,12 @@ fn run(keys: &str, words: &str) -> Option<(Place, Left)> {
         "power-loss.toml",
         KILL.replace("kill", "power-loss") + "how = { slow_ms = 0, torn = \"nothing\" }",
     );
-    let left = place.harness(&format!("run --system system/my.toml --clients 2 --rate 40 {words}"));
+    Some(place)
+}
+
+fn run(keys: &str, words: &str) -> Option<(Place, Left)> {
+    let place = place_with(keys)?;
+    let left = place.harness(&format!("{RUN} --rate 40 {words}"));
     Some((place, left))
 }
 
@@ -75,12 +83,12 @@ SERVE
 
 #[test]
 fn a_server_is_configured_prepared_set_up_and_restarted_without_its_daemon() {
-    let Some((place, left)) = run(SERVER, "--time 1s --schedule kill.toml -- sync=always -v")
-    else {
-        return;
-    };
-    // A busy machine may make the verdict unknown, but nothing worse.
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    let Some(place) = place_with(SERVER) else { return };
+    let left = place.valid_by("results", || {
+        // `setup` must fail once in each run.
+        let _ = std::fs::remove_file(place.directory.path().join("system/tried"));
+        place.harness(&format!("{RUN} --rate 200 --time 2s --schedule kill.toml -- sync=always -v"))
+    });
     let log = place.read("results/latest/nodes/n2/log");
     let starts: Vec<&str> = log.lines().filter(|line| line.contains(" | ")).collect();
     let me = nix::unistd::User::from_uid(nix::unistd::geteuid()).unwrap().unwrap();
@@ -94,11 +102,15 @@ fn a_server_is_configured_prepared_set_up_and_restarted_without_its_daemon() {
 
 #[test]
 fn preparation_and_files_reach_a_simulated_disk() {
-    if faults::disk::namespace::probe().is_err() || !nix::unistd::geteuid().is_root() {
-        return writeln!(std::io::stderr().lock(), "skipped: needs root and FUSE").unwrap();
+    if !has_root("the disks of a system file need root") || !has_disks() {
+        return;
     }
     let Some((place, left)) = run(SERVER, "--time 1s --schedule power-loss.toml") else { return };
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    // The harness has synced its files and n2 writes none, so the power loss finds nothing to lose.
+    assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
+    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
+    let losses = &verdict["coverage"]["faults"]["power-loss"];
+    assert!(losses["injected"] == 1 && losses["effective"] == 0, "{verdict:#}");
     let logs =
         ["n1", "n2", "n3"].map(|node| place.read(&format!("results/latest/nodes/{node}/log")));
     let logs = logs.concat();

@@ -143,9 +143,8 @@ fn a_correct_node_survives_partitions_and_pauses() {
     node(&place, "lin_kv");
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
                  --faults partition,pause --time 6s --seed 3";
-    let left = place.harness(words);
+    let left = place.valid(words);
     let verdict = verdict(&place);
-    assert!(matches!(left.code, 0 | 2), "{}: {verdict:#}", left.stderr);
     for (name, said) in
         [("linearizable", "valid"), ("crashes", "valid"), ("protocol", "valid"), ("power", "valid")]
     {

@@ -4,6 +4,7 @@
 #![allow(deprecated, reason = "these tests also hold the released interface")]
 
 use crate::deployment::{Cluster, eventually, paths, read, start, write};
+use crate::skip::{has_root, say};
 use faults::netns::probe;
 use faults::{Capability, Heal, Link, NetworkPlan};
 use harness::deploy::Settings;
@@ -238,9 +239,8 @@ async fn is_cut_and_asked_past_the_cut(cluster: &Cluster) {
 
 #[test]
 fn somebody_who_is_not_root_has_a_cluster_in_namespaces() {
-    let mut output = std::io::stderr().lock();
-    if !nix::unistd::geteuid().is_root() {
-        return writeln!(output, "skipped: who is not root sees it in the other tests").unwrap();
+    if !has_root("the test changes to another user") {
+        return;
     }
     let folder = tempfile::tempdir().unwrap();
     let open = std::fs::Permissions::from_mode(0o755);
@@ -259,7 +259,7 @@ fn somebody_who_is_not_root_has_a_cluster_in_namespaces() {
     let run = command.uid(NOBODY).gid(NOBODY).stdin(Stdio::null()).output().unwrap();
     let [said, why] = [run.stdout, run.stderr].map(|text| String::from_utf8(text).unwrap());
     if let Some((_, why)) = why.split_once("skipped: ") {
-        return writeln!(output, "skipped: {why}").unwrap();
+        return say(&format!("skipped: {why}"));
     }
     assert!(run.status.success() && said.contains("1 passed"), "{said}\n{why}");
 }

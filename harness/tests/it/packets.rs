@@ -25,10 +25,9 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
         entry(2500, "partition", ""),
     ];
     place.file("faults.toml", entries.concat());
-    let left = place.harness(
+    place.valid(
         "run --system udp.toml --schedule faults.toml --clients 6 --rate 200 --time 4s --seed 1 --capture",
     );
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
     let receipts = place.read("results/latest/faults.jsonl");
     assert_eq!(receipts.matches("\"effective\":true").count(), 4, "{receipts}");
     let packets = &json(&place, "network.json")["packets"];
@@ -82,8 +81,7 @@ fn a_client_reaches_only_what_the_file_allows() {
     std::thread::spawn(move || {
         service.incoming().flatten().for_each(|mut one| drop(one.write(b"hi")))
     });
-    let left = place.harness("run --system udp.toml --faults none --clients 2 --rate 20 --time 1s");
-    assert!(matches!(left.code, 0 | 2), "{} {}", left.stdout, left.stderr);
+    place.valid("run --system udp.toml --faults none --clients 2 --rate 200 --time 2s");
     let log = place.read("results/latest/clients.log");
     assert!(
         log.contains(&format!("{allowed} b'hi'")) && log.contains(&format!("{other} 111")),

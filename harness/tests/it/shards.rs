@@ -58,9 +58,7 @@ fn a_run_with_shards_is_recorded_judged_again_and_reported() {
     place.file("split.toml", "[[entry]]\nat = '200ms'\nfault = 'split'\nfor = '100ms'\n");
     let words =
         "--workload append --shards 2 --nodes 3 --clients 4 --time 2s --schedule split.toml";
-    let left = place.harness(&format!("run {words} --election 1s"));
-    // A starved machine may leave the verdict unknown.
-    assert!(matches!(left.code, 0 | 2), "{left:?}");
+    let left = place.valid(&format!("run {words} --election 1s"));
     assert!(left.stderr.contains("append on reference · 2 shards · 3 nodes"), "{left:?}");
     assert!(place.read("results/latest/report.html").contains("keys na..</td>"));
     let file = "results/latest/shards.jsonl";

@@ -2,9 +2,9 @@
 //! histories.
 
 use crate::command::{Left, Place};
+use crate::known::histories;
 use crate::recorded::{RUN, killed};
 use serde_json::{Value, json};
-use std::path::Path;
 
 /// A write skew: two transactions that each read the key that the other then writes, and a third that reads both keys.
 /// Only levels below serializable allow it.
@@ -333,11 +333,8 @@ fn fields(row: &str) -> Vec<String> {
 /// Histories of Elle, elle-cli, AWDIT and IsoVista, with the verdicts that those projects publish.
 #[test]
 fn published_histories_get_their_verdicts() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories/transactions");
-    let Ok(rows) = std::fs::read_to_string(folder.join("expected.csv")) else {
-        crate::known::say(&format!("skipped: no published histories at {}", folder.display()));
-        return;
-    };
+    let Some(folder) = histories().map(|folder| folder.join("transactions")) else { return };
+    let rows = std::fs::read_to_string(folder.join("expected.csv")).unwrap();
     let place = Place::new();
     for row in rows.lines().skip(1).map(fields) {
         let file = folder.join(&row[0]);

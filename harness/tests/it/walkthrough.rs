@@ -1,6 +1,7 @@
 //! Follows `docs/walkthrough.md`: the page shows the example's files, and its commands end as it says.
 
 use crate::command::{Left, Place, code_blocks};
+use crate::valid::expect_valid;
 use std::io::Write;
 use std::process::Command;
 
@@ -60,15 +61,12 @@ impl Step {
         }
     }
 
-    fn assert_passes(&self, left: Left) {
-        self.assert_shows(&left, &["Planning kv on chain · 3 nodes", "linearizable  valid"]);
-        // On a busy machine, too few operations may succeed, or Python may start too slowly.
-        let is_busy =
-            left.stderr.contains("starved") || left.stdout.contains("before the deadline");
-        if left.code != 2 || !is_busy {
-            assert_eq!(left.code, 0, "{left:?}");
-            self.assert_shows(&left, &["coverage      valid", " VALID kv"]);
-        }
+    fn assert_passes(&self, left: &Left) {
+        let planning = "Planning kv on chain · 3 nodes";
+        self.assert_shows(
+            left,
+            &[planning, "linearizable  valid", "coverage      valid", " VALID kv"],
+        );
     }
 }
 
@@ -85,12 +83,16 @@ fn the_page_shows_the_files_of_the_example() {
 fn the_bug_is_found_and_shrunk() {
     let Some(place) = place_with(STORE) else { return };
     let [calm, failing, shrink, _] = Step::all();
-    let left = place.harness(calm.words);
     // On a busy machine, a node can miss the store's timeout without any fault, and so show the bug.
     let gave_up =
         |node| place.read(&format!("results/latest/nodes/{node}/log")).contains("no answer from");
-    if left.code != 1 || !["n1", "n2", "n3"].into_iter().any(gave_up) {
-        calm.assert_passes(left);
+    let left = expect_valid(&place.directory.path().join("results"), || {
+        let left = place.harness(calm.words);
+        let shows_bug = left.code == 1 && ["n1", "n2", "n3"].into_iter().any(gave_up);
+        (if shows_bug { 0 } else { left.code }, left)
+    });
+    if left.code == 0 {
+        calm.assert_passes(&left);
     }
     let left = place.harness(failing.words);
     assert_eq!(left.code, 1, "{left:?}");
@@ -113,5 +115,5 @@ fn the_bug_is_found_and_shrunk() {
 fn the_fixed_store_passes() {
     let Some(place) = place_with(&fixed_store()) else { return };
     let [.., fixed] = Step::all();
-    fixed.assert_passes(place.harness(fixed.words));
+    fixed.assert_passes(&place.valid(fixed.words));
 }

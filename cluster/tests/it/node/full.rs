@@ -72,7 +72,7 @@ async fn a_node_whose_files_may_not_grow_refuses_writes_and_recovers() {
     let process = nodes.process_id(1);
     if !limit_files(process, &FILE_SIZE_LIMIT.to_string()) {
         crate::print_uncaptured(
-            "SKIPPED: there is no prlimit here to limit the files of a process",
+            "skipped: there is no prlimit here to limit the files of a process",
         );
         return;
     }

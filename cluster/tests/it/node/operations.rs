@@ -200,7 +200,7 @@ async fn a_watch_that_would_have_a_gap_ends_with_the_oldest_revision() {
     assert_eq!(next(&mut watching).await.changes[0].revision, response.oldest);
 }
 
-/// These files were written by the version at commit 19e8043: a log in format 2, and a snapshot in
+/// These files were written by version 0.1.0: a log in format 2, and a snapshot in
 /// format 1 that covers the first five operations of session 2.
 #[tokio::test]
 async fn the_data_of_an_earlier_version_is_kept_and_goes_on() {

@@ -1,25 +1,19 @@
 //! Tests with real histories. They have their own licences, so they are not part of the project.
-//! The tests read them from the folder in HISTORIES, or from `../shared/histories` next to the
-//! workspace.
+//! The tests read them from the folder in HISTORIES, which CONTRIBUTING.md describes.
 
 use super::{named, options};
 use history::{Format, History, Outcome, read_foreign};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Returns the folder with the histories. If it does not exist, prints a message and returns
-/// `None`.
+/// Returns the folder with the histories. If none is named, prints that the test is skipped.
 fn folder() -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/histories");
-    let folder = std::env::var_os("HISTORIES").map_or(beside, PathBuf::from);
-    let there = folder.is_dir();
-    if !there {
+    let folder = std::env::var_os("HISTORIES").filter(|folder| !folder.is_empty());
+    if folder.is_none() {
         // `println` does not work here, because its output is hidden if the test passes.
-        let mut output = std::io::stderr().lock();
-        writeln!(output, "skipped: no real histories at {} (set HISTORIES)", folder.display())
-            .unwrap();
+        writeln!(std::io::stderr(), "skipped [histories]: HISTORIES is not set").unwrap();
     }
-    there.then_some(folder)
+    folder.map(PathBuf::from)
 }
 
 /// Returns the histories in this folder with this file extension, sorted by name.

@@ -1,0 +1,28 @@
+//! Reports tests that cannot run here. CONTRIBUTING.md says which of them CI accepts.
+
+use std::io::Write;
+
+/// Prints a line even if the test runner captures the output.
+pub(crate) fn say(text: &str) {
+    std::io::stderr().write_all(format!("{text}\n").as_bytes()).unwrap();
+}
+
+/// Reports that a test cannot run without something that CI cannot install: `root`, `docker` or `histories`.
+pub(crate) fn skip_without(need: &str, why: &str) {
+    say(&format!("skipped [{need}]: {why}"));
+}
+
+/// Returns whether the tests run as root. If not, reports that the test is skipped.
+pub(crate) fn has_root(why: &str) -> bool {
+    let is_root = nix::unistd::geteuid().is_root();
+    if !is_root {
+        skip_without("root", why);
+    }
+    is_root
+}
+
+/// Returns whether disks can be mounted here. If not, reports that the test is skipped.
+pub(crate) fn has_disks() -> bool {
+    // Some distributions let only root open `/dev/fuse`.
+    faults::disk::namespace::probe().inspect_err(|why| skip_without("root", why)).is_ok()
+}

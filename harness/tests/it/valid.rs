@@ -1,0 +1,23 @@
+//! What the tests expect of a run on a correct system. `tests/run.rs` includes this file too.
+
+use serde_json::Value;
+use std::fmt::Debug;
+use std::path::Path;
+
+/// Calls `run`, which tests a correct system and returns its exit code and output. The verdict must be valid.
+///
+/// If the verdict is unknown and says that the machine was starved, `run` is called once more. `results` is the folder
+/// in which the runs are kept.
+#[track_caller]
+pub(crate) fn expect_valid<T: Debug>(results: &Path, mut run: impl FnMut() -> (i32, T)) -> T {
+    let verdict = || -> Value {
+        let file = std::fs::read(results.join("latest/verdict.json")).unwrap_or_default();
+        serde_json::from_slice(&file).unwrap_or_default()
+    };
+    let (mut code, mut output) = run();
+    if code == 2 && verdict()["harness"]["starved"] == true {
+        (code, output) = run();
+    }
+    assert_eq!(code, 0, "a correct system is not valid: {output:?}\n{:#}", verdict());
+    output
+}
