@@ -1,7 +1,7 @@
 //! Which operations the clients of a system support, and the settings of one client.
 
-use super::Isolation;
 use history::NodeId;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,6 +10,32 @@ use workloads::{BoxFuture, Workload};
 
 /// The name of the workload in which only the user's own programs work, and no client.
 pub(crate) const PROGRAMS: &str = "programs";
+
+/// An isolation level of SQL, weakest first. What it promises depends on the system.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum,
+)]
+#[serde(rename_all = "kebab-case")]
+pub enum Isolation {
+    /// A statement sees only committed data
+    ReadCommitted,
+    /// What a transaction has read stays the same
+    RepeatableRead,
+    /// Transactions behave as if they ran one at a time
+    Serializable,
+}
+
+impl Isolation {
+    /// Returns the level as it is written in a statement.
+    #[must_use]
+    pub fn sql(self) -> &'static str {
+        match self {
+            Self::ReadCommitted => "read committed",
+            Self::RepeatableRead => "repeatable read",
+            Self::Serializable => "serializable",
+        }
+    }
+}
 
 /// Returns the promise of the primary for a plan's isolation level, number of nodes and consistency model.
 type FindPrimary = Box<dyn Fn(Isolation, u16, &str) -> Option<Primary> + Send + Sync>;

@@ -25,6 +25,7 @@
 mod administrator;
 mod backups;
 mod bugs;
+pub(crate) mod call;
 mod claims;
 mod client_notes;
 mod clients;
@@ -32,7 +33,6 @@ mod companion;
 pub(crate) mod compose;
 pub(crate) mod described;
 pub(crate) mod etcd;
-mod isolation;
 pub(crate) mod maelstrom;
 mod nodes;
 pub(crate) mod postgres;
@@ -52,11 +52,10 @@ pub use bugs::{BugCount, SeededBug};
 pub use claims::{FaultProfile, Recovery};
 pub use client_notes::{ClientNotes, ClientObservers, Finding, NoNotes};
 pub(crate) use clients::PROGRAMS;
-pub use clients::{ClientProfile, ClientSettings, Route};
+pub use clients::{ClientProfile, ClientSettings, Isolation, Route};
 pub(crate) use clients::{Primary, SetUp, SetUpError};
 pub use companion::Companion;
 pub(crate) use described::{CommandOutput, Lifecycle, NodeFile, RetriedCommand, is_file};
-pub use isolation::Isolation;
 pub use nodes::{
     Addressing, FixedAddresses, INCARNATIONS, NodeAddresses, NodeCommand, NodeProfile,
     NodeSettings, NodeSpec, ProtocolMarks, READY_FD, Timing,

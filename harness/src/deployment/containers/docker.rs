@@ -1,18 +1,16 @@
 //! Calls the `docker` program, with a time limit, and reads what it says about containers.
 
+use crate::systems::call::{self, Printed};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
-use std::sync::mpsc;
+use std::process::Command;
 use std::time::Duration;
 
 /// The time limit of one call.
 const CALL_LIMIT: Duration = Duration::from_secs(30);
-/// How much of a call's output is read, in bytes.
-const OUTPUT_LIMIT_BYTES: u64 = 64 << 20;
 
 /// The `docker` program.
 #[derive(Clone, Debug)]
@@ -53,19 +51,10 @@ impl Docker {
     fn run(&self, args: &[&str]) -> io::Result<(String, Option<String>)> {
         let mut command = Command::new(&self.program);
         // In a process group of its own, the call survives Ctrl-C, after which the run still has to stop its nodes.
-        command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.process_group(0).spawn()?;
-        let (out, err) = (read(child.stdout.take()), read(child.stderr.take()));
-        let (Ok(out), Ok(err)) =
-            (out.recv_timeout(CALL_LIMIT), err.recv_timeout(Duration::from_secs(5)))
-        else {
-            let _ = child.kill();
-            let _ = child.wait();
-            return Err(io::Error::other(format!("no answer in {} s", CALL_LIMIT.as_secs())));
-        };
-        let status = child.wait()?;
-        let said = err.lines().rfind(|line| !line.trim().is_empty());
-        Ok((out, (!status.success()).then(|| said.map_or(status.to_string(), str::to_owned))))
+        let Printed { status, stdout, stderr } =
+            call::capture(command.args(args).process_group(0), CALL_LIMIT)?;
+        let said = stderr.lines().rfind(|line| !line.trim().is_empty());
+        Ok((stdout, (!status.success()).then(|| said.map_or(status.to_string(), str::to_owned))))
     }
 
     /// Returns the state of these containers, in the same order.
@@ -87,18 +76,6 @@ impl Docker {
     pub(super) fn state(&self, id: &str) -> Result<ContainerState, String> {
         Ok(self.inspect(&[id])?.swap_remove(0).state)
     }
-}
-
-/// Reads a pipe to its end on a thread of its own.
-fn read(pipe: Option<impl Read + Send + 'static>) -> mpsc::Receiver<String> {
-    let (sender, receiver) = mpsc::channel();
-    // Without a thread, the receiver reports an error at once.
-    let _ = std::thread::Builder::new().name("docker".to_owned()).spawn(move || {
-        let mut bytes = Vec::new();
-        let _ = pipe.map(|pipe| pipe.take(OUTPUT_LIMIT_BYTES).read_to_end(&mut bytes));
-        let _ = sender.send(String::from_utf8_lossy(&bytes).into_owned());
-    });
-    receiver
 }
 
 /// The parts of `docker inspect` that the harness reads. Variables and commands are not among them.

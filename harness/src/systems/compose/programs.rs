@@ -1,21 +1,18 @@
 //! Finds and runs the programs `docker` and Compose.
 
 use super::Compose;
+use crate::systems::call::{self, Printed};
 use crate::values::exit::Failure;
 use nix::sys::signal::Signal;
-use std::io::{self, Read};
+use std::io;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
 /// The timeout of a call that only reads.
 const READ_LIMIT: Duration = Duration::from_secs(60);
 /// The timeout for pulling or building images.
 const FETCH_LIMIT: Duration = Duration::from_secs(3600);
-const POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// How much of each output is read, in bytes.
-const OUTPUT_LIMIT_BYTES: u64 = 16 << 20;
 /// How many of the last lines on standard error an error quotes.
 const QUOTED_LINES: usize = 8;
 
@@ -103,54 +100,26 @@ pub(super) const WITHOUT_CONTAINERS: &str =
 
 /// Runs a command whose progress the user sees on standard error.
 pub(super) fn run_visibly(command: &mut Command) -> Result<(), CallError> {
-    let mut child = spawn(command.stdout(io::stderr()))?;
-    wait(&mut child, FETCH_LIMIT).map_err(|why| CallError::Failed(vec![why]))
+    success(call::run(tied(command).stdout(io::stderr()), FETCH_LIMIT)?).map(drop)
 }
 
 fn output(command: &mut Command) -> Result<String, CallError> {
-    let mut child = spawn(command.stdout(Stdio::piped()).stderr(Stdio::piped()))?;
-    let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
-    let ended = wait(&mut child, READ_LIMIT);
-    let Err(why) = ended else {
-        let text = stdout.recv_timeout(READ_LIMIT);
-        return text.map_err(|_| CallError::Failed(vec!["its output does not end".to_owned()]));
-    };
-    let printed = stderr.recv_timeout(Duration::from_secs(5)).unwrap_or_default();
-    let lines = printed.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned);
+    success(call::capture(tied(command), READ_LIMIT)?)
+}
+
+/// Returns the standard output of a call that has succeeded.
+fn success(Printed { status, stdout, stderr }: Printed) -> Result<String, CallError> {
+    let lines = stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned);
     let mut lines: Vec<String> = lines.collect();
     lines.drain(..lines.len().saturating_sub(QUOTED_LINES));
-    Err(CallError::Failed(if lines.is_empty() { vec![why] } else { lines }))
-}
-
-/// Starts a command that ends with the calling thread.
-fn spawn(command: &mut Command) -> io::Result<Child> {
-    // SAFETY: the closure runs between fork and exec, and makes one system call.
-    unsafe { command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)) };
-    command.stdin(Stdio::null()).spawn()
-}
-
-/// Reads a pipe to its end in a thread of its own.
-fn read(pipe: Option<impl Read + Send + 'static>) -> mpsc::Receiver<String> {
-    let (sender, text) = mpsc::channel();
-    std::thread::spawn(move || {
-        let mut bytes = Vec::new();
-        pipe?.take(OUTPUT_LIMIT_BYTES).read_to_end(&mut bytes).ok()?;
-        sender.send(String::from_utf8_lossy(&bytes).into_owned()).ok()
-    });
-    text
-}
-
-fn wait(child: &mut Child, limit: Duration) -> Result<(), String> {
-    let end = Instant::now() + limit;
-    while Instant::now() < end {
-        match child.try_wait().map_err(|error| error.to_string())? {
-            Some(status) if status.success() => return Ok(()),
-            Some(status) => return Err(format!("it failed ({status})")),
-            None => std::thread::sleep(POLL_INTERVAL),
-        }
+    if lines.is_empty() {
+        lines.push(format!("it failed ({status})"));
     }
-    // Errors are ignored, because the process may have ended by itself just now.
-    let _ = child.kill();
-    let _ = child.wait();
-    Err(format!("it did not end within {} s", limit.as_secs()))
+    if status.success() { Ok(stdout) } else { Err(CallError::Failed(lines)) }
+}
+
+/// Lets a command end with the calling thread.
+fn tied(command: &mut Command) -> &mut Command {
+    // SAFETY: the closure runs between fork and exec, and makes one system call.
+    unsafe { command.pre_exec(|| Ok(nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)?)) }
 }

@@ -4,18 +4,15 @@
 //! answer is not etcd. The answer is deliberately trusted. A program that reports a wrong version
 //! is used anyway, and the plan records the reported version.
 
+use crate::systems::call;
 use crate::values::exit::Failure;
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
 /// The timeout of `etcd --version`.
 const LIMIT: Duration = Duration::from_secs(5);
-/// How often to check whether `etcd --version` has exited.
-const PAUSE: Duration = Duration::from_millis(5);
-/// How many bytes of the output are read. The version is in the first line.
-const MAX_OUTPUT_BYTES: u64 = 4096;
 /// The prefix of the line that contains the version.
 const VERSION_PREFIX: &str = "etcd Version: ";
 /// The release series whose errors were classified from their source code (see `answer`).
@@ -37,25 +34,15 @@ const WRONG_REVOCATIONS: [(&str, u32, u32); 2] = [("3.4.", 0, 31), ("3.5.", 0, 1
 /// The program is missing, cannot be run, does not answer, or does not report an etcd version.
 pub(super) fn read_version(program: &Path) -> Result<String, Failure> {
     let name = program.display();
-    let mut command = Command::new(program);
-    command.arg("--version").stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut child = command.spawn().map_err(|error| match error.kind() {
-        ErrorKind::NotFound => missing(program),
-        _ => Failure::usage(format!("`{name}` cannot be run: {error}")),
-    })?;
-    let ended = wait(&mut child);
-    let mut text = String::new();
-    if let (true, Some(output)) = (ended, child.stdout.take()) {
-        // Output that is not valid text contains no version.
-        let _ = output.take(MAX_OUTPUT_BYTES).read_to_string(&mut text);
-    }
-    if let Some(version) = parse(&text) {
-        return Ok(version.to_owned());
-    }
-    let said = match text.lines().next() {
-        _ if !ended => format!("gave no answer in {} s", LIMIT.as_secs()),
-        Some(line) => format!("said `{}`", line.chars().take(100).collect::<String>()),
-        None => "said nothing".to_owned(),
+    let said = match call::capture(Command::new(program).arg("--version"), LIMIT) {
+        Ok(printed) => match (parse(&printed.stdout), printed.stdout.lines().next()) {
+            (Some(version), _) => return Ok(version.to_owned()),
+            (None, Some(line)) => format!("said `{}`", line.chars().take(100).collect::<String>()),
+            (None, None) => "said nothing".to_owned(),
+        },
+        Err(error) if error.kind() == ErrorKind::TimedOut => format!("gave {error}"),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Err(missing(program)),
+        Err(error) => return Err(Failure::usage(format!("`{name}` cannot be run: {error}"))),
     };
     Err(Failure::usage(format!("`{name}` is not etcd: asked for its version, it {said}"))
         .hint("`--bin PATH` names the program of the members"))
@@ -71,22 +58,6 @@ fn missing(program: &Path) -> Failure {
     Failure::usage(message)
         .hint("on Debian and Ubuntu: `apt-get install etcd-server`")
         .hint("or get a release of etcd from its project, and name the program with `--bin PATH`")
-}
-
-/// Waits until the process ends, and kills it after [`LIMIT`]. Returns whether it ended by itself.
-fn wait(child: &mut Child) -> bool {
-    let end = Instant::now() + LIMIT;
-    while Instant::now() < end {
-        match child.try_wait() {
-            Ok(Some(_)) => return true,
-            Ok(None) => std::thread::sleep(PAUSE),
-            Err(_) => break,
-        }
-    }
-    // Errors are ignored, because the process may have ended by itself just now.
-    let _ = child.kill();
-    let _ = child.wait();
-    false
 }
 
 /// Extracts `3.4.23` from `etcd Version: 3.4.23`.

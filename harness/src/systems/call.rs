@@ -1,0 +1,58 @@
+//! Calls a program of this machine, such as `docker`, and waits for it with a time limit.
+//!
+//! The commands of a system's file run under a subreaper instead (`described`), because they may leave processes behind.
+
+use std::io::{self, Read};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How long the output may stay open after the program has ended.
+const OUTPUT_LIMIT: Duration = Duration::from_secs(5);
+/// How much of each output is read, in bytes.
+const OUTPUT_LIMIT_BYTES: u64 = 64 << 20;
+
+/// How a program ended, and what it printed.
+pub(crate) struct Printed {
+    pub(crate) status: ExitStatus,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+}
+
+/// Runs a command without input, and collects its output. After `limit`, the error is [`io::ErrorKind::TimedOut`].
+pub(crate) fn capture(command: &mut Command, limit: Duration) -> io::Result<Printed> {
+    run(command.stdout(Stdio::piped()).stderr(Stdio::piped()), limit)
+}
+
+/// Like [`capture`], but collects only the streams that the caller has set to pipes.
+pub(crate) fn run(command: &mut Command, limit: Duration) -> io::Result<Printed> {
+    let end = Instant::now() + limit;
+    let mut child = command.stdin(Stdio::null()).spawn()?;
+    let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
+    while Instant::now() < end {
+        if let Some(status) = child.try_wait()? {
+            let stdout = stdout.recv_timeout(OUTPUT_LIMIT);
+            let stdout = stdout.map_err(|_| io::Error::other("its output does not end"))?;
+            let stderr = stderr.recv_timeout(OUTPUT_LIMIT).unwrap_or_default();
+            return Ok(Printed { status, stdout, stderr });
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    // Errors are ignored, because the process may have ended by itself just now.
+    let _ = child.kill();
+    let _ = child.wait();
+    Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer in {} s", limit.as_secs())))
+}
+
+/// Reads a pipe to its end on a thread of its own.
+fn read(pipe: Option<impl Read + Send + 'static>) -> mpsc::Receiver<String> {
+    let (sender, text) = mpsc::channel();
+    // Without a thread, the receiver reports an error at once.
+    let _ = std::thread::Builder::new().name("output".to_owned()).spawn(move || {
+        let mut bytes = Vec::new();
+        let _ = pipe.map(|pipe| pipe.take(OUTPUT_LIMIT_BYTES).read_to_end(&mut bytes));
+        let _ = sender.send(String::from_utf8_lossy(&bytes).into_owned());
+    });
+    text
+}
