@@ -54,6 +54,12 @@
 //! | [`commands`] | what does each command of the program do |
 //! | [`testing`] | how does a Rust test start a run |
 
+// Shared code has seams that only an optional system uses.
+#![cfg_attr(
+    not(all(feature = "postgres", feature = "reference")),
+    allow(dead_code, unused_imports)
+)]
+
 pub mod commands;
 pub mod deployment;
 pub mod engine;

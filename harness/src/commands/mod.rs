@@ -8,6 +8,7 @@ mod batch;
 pub(crate) mod check;
 mod clean;
 pub(crate) mod cli;
+#[cfg(feature = "reference")]
 pub mod client;
 pub mod generate;
 pub mod help;
@@ -17,16 +18,18 @@ pub mod list;
 mod logs;
 pub(crate) mod merge;
 pub(crate) mod nightly;
+#[cfg(feature = "reference")]
 pub mod node;
 pub mod report;
 pub(crate) mod run;
 pub mod serve;
 pub mod shrink;
+#[cfg(feature = "reference")]
 pub mod simulate;
 
 use crate::deployment::{disk_server, hosts, supervisor, traffic};
 use crate::output::terminal;
-use crate::systems::{maelstrom, postgres};
+use crate::systems::maelstrom;
 use crate::values::exit::{Exit, Failure};
 use cli::{Cli, Command};
 
@@ -43,8 +46,11 @@ pub fn main() -> Exit {
         Ok(Ok(exit)) => exit,
         Ok(Err(failure)) => {
             terminal::failure(&failure);
-            let json = client::failure_line(std::env::args_os(), &failure);
-            json.map_or(failure.exit, |line| terminal::print(&line, failure.exit))
+            #[cfg(feature = "reference")]
+            if let Some(line) = client::failure_line(std::env::args_os(), &failure) {
+                return terminal::print(&line, failure.exit);
+            }
+            failure.exit
         }
         Err(_) => Exit::Error,
     }
@@ -64,6 +70,7 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Nightly(args) => nightly::execute(&args),
         Command::Merge(args) => merge::execute(&args),
         Command::Hunt(args) => hunt::execute(&args),
+        #[cfg(feature = "reference")]
         Command::Simulate(args) => simulate::execute_layered(&args),
         Command::Report(args) => report::execute(&args),
         Command::Logs(args) => logs::execute(&args),
@@ -71,11 +78,15 @@ fn execute(cli: Cli) -> Result<Exit, Failure> {
         Command::Clean(args) => clean::execute(&args),
         Command::Help(args) => help::execute(&args),
         Command::Generate(args) => generate::execute(&args),
+        #[cfg(feature = "reference")]
         Command::Node(args) => node::execute(args),
+        #[cfg(feature = "reference")]
         Command::Client(args) => client::execute(args),
+        #[cfg(feature = "reference")]
         Command::Backup(args) => client::backup::files::execute(args),
         Command::Maelstrom(args) => maelstrom::bridge::execute(&args),
-        Command::Postgres(args) => postgres::node::execute(&args),
+        #[cfg(feature = "postgres")]
+        Command::Postgres(args) => crate::systems::postgres::node::execute(&args),
         Command::Supervisor(args) => supervisor::execute(args),
         Command::Disk(args) => disk_server::execute(args),
         Command::Agent { folder } => hosts::agent::execute(&folder),

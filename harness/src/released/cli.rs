@@ -1,15 +1,14 @@
 //! The released command line. Its types parse with their successors.
 
-use super::node;
+use crate::commands::cli;
 pub use crate::commands::cli::{
     CheckArgs, FormatArg, GenerateArgs, GeneratedFile, HelpArgs, HuntArgs, ListArgs, ListTopic,
     MergeArgs, NightArgs, NightlyArgs, OutputArgs, ReportArgs, ReportKind, ServeArgs, Shard,
     ShrinkArgs, SimulateArgs,
 };
-use crate::commands::{cli, client};
 use crate::deployment::{disk_server, supervisor};
 use crate::plans::Request;
-use crate::systems::{Isolation, maelstrom, postgres};
+use crate::systems::{Isolation, maelstrom};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use clap::{ArgMatches, Command, CommandFactory, Error, FromArgMatches, Subcommand};
@@ -80,11 +79,11 @@ run_args! {
 
 /// Declares `Verb` with the variants that are the same in its successor, and two that are not.
 macro_rules! verb {
-    ($($name:ident($args:ty),)* ; $($last:ident($last_args:ty),)*) => {
+    ($($(#[$feature:meta])? $name:ident($args:ty),)* ; $($last:ident($last_args:ty),)*) => {
         #[derive(Debug)]
         pub enum Verb {
             Run(Box<RunArgs>),
-            $($name($args),)*
+            $($(#[$feature])? $name($args),)*
             Guardian(supervisor::Args),
             $($last($last_args),)*
         }
@@ -97,10 +96,11 @@ macro_rules! verb {
                     cli::Command::Init(_) => Self::Help(HelpArgs { topic: Some("init".to_owned()) }),
                     cli::Command::Clean(_) => Self::Help(HelpArgs { topic: Some("clean".to_owned()) }),
                     cli::Command::Logs(_) => Self::Help(HelpArgs { topic: Some("logs".to_owned()) }),
+                    #[cfg(feature = "reference")]
                     cli::Command::Backup(_) => Self::Help(HelpArgs { topic: Some("backup".to_owned()) }),
                     cli::Command::Agent { .. } | cli::Command::Uplinks { .. } => Self::Help(HelpArgs { topic: None }),
                     cli::Command::Supervisor(args) => Self::Guardian(args),
-                    $(cli::Command::$name(args) => Self::$name(args.into()),)*
+                    $($(#[$feature])? cli::Command::$name(args) => Self::$name(args.into()),)*
                     $(cli::Command::$last(args) => Self::$last(args),)*
                 }
             }
@@ -127,15 +127,19 @@ verb! {
     Nightly(NightlyArgs),
     Merge(MergeArgs),
     Hunt(HuntArgs),
+    #[cfg(feature = "reference")]
     Simulate(SimulateArgs),
     Report(ReportArgs),
     Serve(ServeArgs),
     Help(HelpArgs),
     Generate(GenerateArgs),
-    Node(node::Args),
-    Client(client::ClientArgs),
+    #[cfg(feature = "reference")]
+    Node(super::node::Args),
+    #[cfg(feature = "reference")]
+    Client(crate::commands::client::ClientArgs),
     Maelstrom(maelstrom::bridge::Args),
-    Postgres(postgres::node::Args),
+    #[cfg(feature = "postgres")]
+    Postgres(crate::systems::postgres::node::Args),
     ;
     Disk(disk_server::Args),
 }
@@ -180,8 +184,9 @@ macro_rules! parsed_as {
 }
 
 parsed_as!(RunArgs, cli::RunArgs, clap::Args { augment_args, augment_args_for_update });
+#[cfg(feature = "reference")]
 parsed_as!(
-    node::Args,
+    super::node::Args,
     crate::commands::node::Args,
     clap::Args { augment_args, augment_args_for_update }
 );

@@ -45,6 +45,7 @@ pub mod cli;
 pub mod deploy;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::commands::node`")]
+#[cfg(feature = "reference")]
 pub mod node;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::plans`")]
@@ -57,7 +58,7 @@ mod verdicts;
 #[doc(hidden)]
 #[deprecated(note = "use the parts that the crate's documentation lists")]
 pub use crate::{
-    commands::{client, generate, hunt, list, serve, shrink, simulate},
+    commands::{generate, hunt, list, serve, shrink},
     commands::{help as manual, report as export},
     deployment::disk_server as disk,
     engine::{observer, worker},
@@ -65,6 +66,11 @@ pub use crate::{
     records::{self as results, event, fatal_error, recorder, stall},
     values::{duration, exit, seed},
 };
+
+#[cfg(feature = "reference")]
+#[doc(hidden)]
+#[deprecated(note = "use `harness::commands`")]
+pub use crate::commands::{client, simulate};
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::deployment::supervisor`")]
@@ -96,6 +102,7 @@ pub mod series {
 #[doc(hidden)]
 #[deprecated(note = "use `harness::output::terminal`")]
 pub mod terminal {
+    #[cfg(feature = "reference")]
     pub use crate::commands::simulate::episode as simulated;
     pub use crate::output::terminal::*;
 }

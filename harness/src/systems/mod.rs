@@ -35,8 +35,10 @@ pub(crate) mod described;
 pub(crate) mod etcd;
 pub(crate) mod maelstrom;
 mod nodes;
+#[cfg(feature = "postgres")]
 pub(crate) mod postgres;
 mod profile;
+#[cfg(feature = "reference")]
 pub mod reference;
 mod registry;
 mod status;

@@ -3,8 +3,6 @@
 use super::described::ClientKind;
 use super::etcd::Etcd;
 use super::maelstrom::Maelstrom;
-use super::postgres::Postgres;
-use super::reference::Reference;
 use super::{Isolation, System, compose, is_file};
 use crate::values::exit::Failure;
 use std::collections::BTreeMap;
@@ -15,11 +13,14 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 type Create = fn(&Selection) -> Result<Box<dyn System>, Failure>;
 
 /// The built-in systems.
-const BUILT_IN: [Create; 5] = [
-    Reference::create,
+const BUILT_IN: &[Create] = &[
+    #[cfg(feature = "reference")]
+    super::reference::Reference::create,
     Etcd::create,
-    |selection| Ok(Box::new(Postgres::new(selection, false))),
-    |selection| Ok(Box::new(Postgres::new(selection, true))),
+    #[cfg(feature = "postgres")]
+    |selection| Ok(Box::new(super::postgres::Postgres::new(selection, false))),
+    #[cfg(feature = "postgres")]
+    |selection| Ok(Box::new(super::postgres::Postgres::new(selection, true))),
     |selection| Ok(Box::new(Maelstrom::new(selection))),
 ];
 
@@ -66,8 +67,9 @@ impl Selection {
 #[must_use]
 pub fn all() -> &'static [&'static dyn System] {
     static ALL: LazyLock<[&dyn System; BUILT_IN.len()]> = LazyLock::new(|| {
-        BUILT_IN
-            .map(|create| &*Box::leak(create(&Selection::default()).expect("defaults are valid")))
+        std::array::from_fn(|index| {
+            &*Box::leak(BUILT_IN[index](&Selection::default()).expect("defaults are valid"))
+        })
     });
     &*ALL
 }

@@ -66,6 +66,7 @@ pub(crate) enum Command {
     /// Measure how often and how fast the seeded bugs are found
     Hunt(HuntArgs),
     /// Simulate the reference cluster with faults, reproducibly from a seed
+    #[cfg(feature = "reference")]
     Simulate(LayeredSimulateArgs),
     /// Write the page of a run or history, or export it
     Report(ReportArgs),
@@ -80,16 +81,20 @@ pub(crate) enum Command {
     /// Print shell completions or the man page
     Generate(GenerateArgs),
     /// Run one node of the reference cluster
+    #[cfg(feature = "reference")]
     Node(crate::commands::node::Args),
     /// Read, write, watch, lock and measure a running cluster
+    #[cfg(feature = "reference")]
     Client(crate::commands::client::ClientArgs),
     /// Verify, restore or salvage a backup of the reference cluster
+    #[cfg(feature = "reference")]
     Backup(crate::commands::client::backup::files::Args),
     /// Run one Maelstrom node, and carry its messages; started by a deployment
     #[command(hide = true)]
     Maelstrom(crate::systems::maelstrom::bridge::Args),
     /// Run one PostgreSQL server; started by a deployment
     #[command(hide = true)]
+    #[cfg(feature = "postgres")]
     Postgres(crate::systems::postgres::node::Args),
     /// Own the processes of one run; started by `run` itself
     #[command(hide = true, name = "guardian")]

@@ -4,11 +4,13 @@ mod adapter;
 mod traits;
 
 pub use crate::records::Counters;
+#[cfg(feature = "reference")]
+pub use crate::systems::reference;
 pub use crate::systems::{
     Addressing, Administrator, AdministratorView, BugCount as MarkCount, Change, ClientNotes,
     ClientObservers, ClientSettings, Companion, Finding, FixedAddresses as Home,
     INCARNATIONS as LIVES, Isolation, NoNotes, NodeAddresses, NodeCommand, NodeStatus, Probe,
-    ProtocolMarks, RaftState, ReplicaState, Role, Route, SeededBug, Selection, Timing, reference,
+    ProtocolMarks, RaftState, ReplicaState, Role, Route, SeededBug, Selection, Timing,
 };
 pub(super) use adapter::{adapt, released};
 pub use traits::{ClientFactory, FaultTolerance, NodeProgram, System};
@@ -130,6 +132,7 @@ pub mod maelstrom {
     }
 }
 
+#[cfg(feature = "postgres")]
 pub mod postgres {
     pub use crate::systems::postgres::node;
 }
