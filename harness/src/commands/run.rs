@@ -48,7 +48,7 @@ fn check_capture(plan: &Plan) -> Result<(), Failure> {
         let hint = "`harness help networks` says what the packet network needs";
         return Err(refuse(&format!("the nodes share this machine's network: {why}")).hint(hint));
     }
-    if plan.system()?.profile().nodes.addressing == crate::systems::Addressing::Pairs {
+    if plan.system().profile().nodes.addressing == crate::systems::Addressing::Pairs {
         let why = format!(
             "the nodes of `{}` talk through proxies, which carry no single packets",
             plan.system
@@ -178,7 +178,7 @@ fn execute_numbered(
     } else if args.request.schedule.is_some() {
         first.with_seed(seed)
     } else {
-        Plan::resolve(&args.request, seed)?
+        Plan::resolve_for(&args.request, seed, first.subject.clone())?
     };
     let (finished, folder) = execute_one(args, &plan, signals)?;
     let shown = number + 1;
@@ -271,7 +271,7 @@ fn announce(plan: &Plan, screen: &dyn Sink) {
         .filter_map(|(number, noun)| Some(format!(" · {}", status::count(number?.into(), noun))));
     let planned = Event::Planned {
         workload: plan.workload.clone(),
-        system: plan.system_name() + &layers.collect::<String>(),
+        system: plan.system().name().to_owned() + &layers.collect::<String>(),
         nodes: plan.nodes,
         clients: plan.clients.total(),
         seed: plan.seed.to_string(),
@@ -292,7 +292,7 @@ fn announce(plan: &Plan, screen: &dyn Sink) {
     if let Some(workload) = plan.workload() {
         let asked = plan.functions(workload);
         for f in workload.functions().iter().filter(|f| !asked.contains(f)) {
-            let reason = format!("system `{}` has no such operation", plan.system_name());
+            let reason = format!("system `{}` has no such operation", plan.system().name());
             screen.emit(Duration::ZERO, Event::Omitted { fault: (*f).to_owned(), reason });
         }
     }

@@ -112,7 +112,7 @@ impl Deployment {
     }
 
     fn is_damage_lasting(&self) -> bool {
-        self.under_test().profile().faults.survives_damage_anywhere
+        self.tested_system().profile().faults.survives_damage_anywhere
     }
 
     /// Undoes the last damage to the files of a dead node. Returns `false` if nothing had to be restored.

@@ -63,7 +63,7 @@ impl Deployment {
     #[must_use]
     pub fn protocol_reports(&self) -> Vec<(NodeId, ProtocolReport)> {
         let token = &self.inner.settings.node.token;
-        let Some(marks) = (self.under_test().profile().nodes.protocol_marks)(token) else {
+        let Some(marks) = (self.tested_system().profile().nodes.protocol_marks)(token) else {
             return Vec::new();
         };
         self.logs().map(|(node, log)| (node, protocol_report(log, &marks))).collect()
@@ -77,14 +77,14 @@ impl Deployment {
     /// does not count.
     pub(super) fn judged_length(&self, node: NodeId) -> u64 {
         let stopped_at = lock(&self.inner.process_log).stopped_at(node);
-        stopped_at.filter(|_| self.under_test().lifecycle().is_some()).unwrap_or(u64::MAX)
+        stopped_at.filter(|_| self.tested_system().lifecycle().is_some()).unwrap_or(u64::MAX)
     }
 
     /// Returns whether any node has exited unexpectedly, or has panicked since the last call with
     /// the same `search`.
     #[must_use]
     pub fn has_crashed(&self, search: &mut PanicSearch) -> bool {
-        let marks = &self.under_test().profile().nodes.crash_marks;
+        let marks = &self.tested_system().profile().nodes.crash_marks;
         let panicked = self.logs().filter(|(node, log)| {
             let searched = search.0.entry(*node).or_default();
             // A log that cannot be read is searched again later.

@@ -58,6 +58,7 @@ pub use logs::{Panic, PanicSearch, ProtocolReport};
 pub use process_log::{EventListener, NodeEvent, NodeExit};
 pub(crate) use record::HostRecord;
 pub use record::{DeploymentRecord, NodeRecord};
+pub(crate) use settings::StartSettings;
 pub use settings::{Clock, NodePaths, Settings};
 pub use starting::READY_LIMIT;
 pub(crate) use starting::mounts;
@@ -65,7 +66,7 @@ pub use stopping::Stopped;
 pub use traffic::check_caller_search;
 
 use crate::records::CallerStats;
-use crate::systems::{BugCount, NodeSpec, Probe, System};
+use crate::systems::{BugCount, NodeSpec, Probe, SharedSystem, System};
 use crate::values::exit::Failure;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
@@ -94,7 +95,7 @@ pub struct Deployment {
 }
 
 struct Inner {
-    settings: Settings,
+    settings: StartSettings,
     /// How many times each node has been replaced. Nodes that were never replaced have no entry.
     incarnations: Mutex<BTreeMap<NodeId, u32>>,
     snapshot_intervals: Mutex<starting::SnapshotIntervals>,
@@ -117,7 +118,11 @@ impl Deployment {
     /// Returns the system under test.
     #[must_use]
     pub fn under_test(&self) -> &'static dyn System {
-        self.inner.settings.system
+        self.tested_system().leak()
+    }
+
+    pub(crate) fn tested_system(&self) -> &SharedSystem {
+        &self.inner.settings.system
     }
 
     pub(crate) fn launcher(&self) -> &dyn Launcher {
@@ -184,7 +189,7 @@ impl Deployment {
     pub fn probe(&self, address: SocketAddr) -> Box<dyn Probe> {
         let node = self.nodes().into_iter().find(|node| self.address(*node) == Some(address));
         let spec = node.and_then(|node| self.inner.spec(node).ok());
-        self.launcher().probe(self.under_test(), spec.as_ref(), address)
+        self.launcher().probe(&**self.tested_system(), spec.as_ref(), address)
     }
 
     /// Returns the nodes that are ready and not paused.
@@ -215,7 +220,7 @@ impl Deployment {
     /// Returns the panics in the nodes' logs. A task can panic without ending its process.
     #[must_use]
     pub fn panics(&self) -> Vec<Panic> {
-        let marks = &self.under_test().profile().nodes.crash_marks;
+        let marks = &self.tested_system().profile().nodes.crash_marks;
         let panics = |(node, log)| logs::panics(node, log, self.judged_length(node), marks);
         self.logs().flat_map(panics).collect()
     }
@@ -259,7 +264,7 @@ impl Deployment {
         let nodes = &self.inner.settings.nodes;
         let files: Vec<PathBuf> = nodes.values().map(|paths| paths.marks.clone()).collect();
         let ids = self.nodes();
-        let counts = (self.under_test().profile().read_bug_counters)(&files).into_iter();
+        let counts = (self.tested_system().profile().read_bug_counters)(&files).into_iter();
         counts.filter_map(|count| Some((*ids.get(count.file)?, count))).collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use super::hosts::HostSetup;
 use crate::records::RunFolder;
-use crate::systems::{NodeSettings, System};
+use crate::systems::{NodeSettings, SharedSystem, System};
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,7 +32,19 @@ pub struct Settings {
     /// Whether the nodes share this machine's network because namespaces are unavailable. Applies
     /// only to nodes with one address for all peers.
     pub shared_network: bool,
-    /// Whether nodes in namespaces are connected by proxies instead of packets. Only the released settings ask for
+}
+
+/// [`Settings`] with the system of a plan, and with what only a run provides.
+#[derive(Clone)]
+pub(crate) struct StartSettings {
+    pub(crate) system: SharedSystem,
+    pub(crate) nodes: BTreeMap<NodeId, NodePaths>,
+    pub(crate) node: NodeSettings,
+    pub(crate) slow_node: Option<NodeId>,
+    pub(crate) clock_shim: Option<PathBuf>,
+    pub(crate) relays: bool,
+    pub(crate) shared_network: bool,
+    /// Whether nodes in namespaces are connected by proxies instead of packets. Only the public settings ask for
     /// that, because their callers cut links through the proxies.
     pub(crate) has_proxies_in_namespaces: bool,
     /// The folder of the run. Only containers, hosts and backups need it.
@@ -45,6 +57,26 @@ pub struct Settings {
     pub(crate) has_disks: bool,
     /// The plan's time for a recovery. With distant hosts, it is longer than the one that a system file claims.
     pub(crate) recovery_limit: Duration,
+}
+
+impl From<Settings> for StartSettings {
+    fn from(settings: Settings) -> Self {
+        Self {
+            system: SharedSystem::Static(settings.system),
+            nodes: settings.nodes,
+            node: settings.node,
+            slow_node: settings.slow_node,
+            clock_shim: settings.clock_shim,
+            relays: settings.relays,
+            shared_network: settings.shared_network,
+            has_proxies_in_namespaces: true,
+            folder: None,
+            capture: None,
+            hosts: None,
+            has_disks: false,
+            recovery_limit: Duration::ZERO,
+        }
+    }
 }
 
 /// The paths of a node's files.

@@ -42,7 +42,7 @@ impl Deployment {
     /// Lets the system prepare all running nodes for shutdown, in parallel and for at most `limit`
     /// each. A node that exits in the meantime counts as stopped.
     fn prepare_stop(&self, limit: Duration) {
-        let system = self.under_test();
+        let system = &**self.tested_system();
         let running = lock(&self.inner.process_log).running();
         std::thread::scope(|scope| {
             for (node, pid) in running {

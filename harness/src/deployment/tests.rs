@@ -1,11 +1,12 @@
 //! Tests the deployment with a launcher that starts no processes and has no optional ability.
 
 use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
-use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, Settings};
+use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, StartSettings};
 use super::{RealEnvironment, RunObserver, lock, traffic};
 use crate::records::ExitCause;
 use crate::systems::{
-    ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, System,
+    ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
+    System,
 };
 use faults::disk::DiskCommand;
 use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
@@ -160,8 +161,8 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         marks: PathBuf::new(),
         clock: PathBuf::new(),
     };
-    let settings = Settings {
-        system: Box::leak(Box::new(FakeSystem(Profile::new("fake", "")))),
+    let settings = StartSettings {
+        system: SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", "")))),
         nodes: logs.iter().map(|(node, log)| (*node, paths(log))).collect(),
         node: NodeSettings::default(),
         slow_node: None,

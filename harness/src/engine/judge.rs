@@ -137,7 +137,7 @@ async fn run_check(
         cancelled: Arc::clone(&cancelled),
         ..CheckOptions::default()
     };
-    let (folder, subject) = (run.folder.clone(), run.plan.subject);
+    let (folder, subject) = (run.folder.clone(), run.plan.subject.clone());
     let mut checking =
         tokio::task::spawn_blocking(move || judging::judge_folder_of(&folder, subject, &options));
     let started = Instant::now();
@@ -181,7 +181,7 @@ pub(super) async fn fetch(run: &RunContext<'_>, kind: FileKind) {
 
 /// Keeps the messages around the first failure, if the nodes have recorded theirs.
 async fn write_messages(run: &RunContext<'_>, recorded: &CheckInput, verdict: &VerdictDocument) {
-    let nodes = &run.deployment.under_test().profile().nodes;
+    let nodes = &run.deployment.tested_system().profile().nodes;
     let injections = injections(&recorded.receipts, &recorded.history.nemesis);
     let scene = scene(verdict, &injections, &recorded.observations);
     let (Some(format), Some(scene)) = (nodes.messages, scene) else { return };

@@ -178,8 +178,9 @@ fn execute_in(
     let origin = Instant::now();
     write_json(&folder.plan_json(), plan)?;
     write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
-    let with_disks = plan.system().ok().filter(|_| plan.has_disk_faults());
-    let mounts = with_disks.and_then(|system| mounts(system, plan.host_setup().as_ref()));
+    let plan = &mut plan.clone();
+    let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
+    let mounts = mounts(&*system, plan.host_setup().as_ref()).filter(|_| plan.has_disk_faults());
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;

@@ -43,7 +43,7 @@ const SETUP_LOG_LIMIT_BYTES: u64 = 1 << 20;
 /// Waits until the cluster can take work, and audits its sockets. Returns the user's programs.
 pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> {
     run.enter(Phase::Elect);
-    let (run, system) = (&*run, run.deployment.under_test());
+    let (run, system) = (&*run, run.deployment.tested_system());
     let limit = system.lifecycle().map_or(ELECTION_LIMIT, |lifecycle| lifecycle.start_limit());
     if let Some(lifecycle) = system.lifecycle() {
         let (addresses, host) = (run.deployment.own_addresses(), run.deployment.clients_host());
@@ -229,7 +229,7 @@ impl Refusals {
 
 /// Sets up the clients if they need that, and repeats their first operations until these succeed.
 pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> Result<(), Failure> {
-    if let Some(step) = &run.deployment.under_test().profile().clients.set_up {
+    if let Some(step) = &run.deployment.tested_system().profile().clients.set_up {
         set_up_clients(run, step, limit).await?;
     }
     let refusals = Mutex::new(Refusals::default());

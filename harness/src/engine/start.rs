@@ -11,7 +11,7 @@ use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
 use crate::deployment::supervisor::Supervisor;
-use crate::deployment::{Deployment, DeploymentRecord, HostRecord, NodePaths, Settings};
+use crate::deployment::{Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings};
 use crate::engine::observer::Observer;
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::plans::Plan;
@@ -54,7 +54,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
     let mut settings = settings(plan, folder, &nodes)?;
     settings.capture = options.capture.then(|| folder.capture());
-    let companion = companion(settings.system, plan)?;
+    let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let header = header(plan, workload);
     let recorder = Recorder::start_at(origin, start_file(&folder.history(), Ok)?, &header)?;
@@ -63,7 +63,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(&recorder), file));
     let (journal, version) = (Arc::new(journal?), json!({"faults": 1}));
     let receipts = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?;
-    let revisions = revisions(host, settings.system, folder, &recorder)?;
+    let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let sampler = Sampler::start(Arc::clone(&journal)).map_err(no_thread)?;
     let stamper = stamper(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
@@ -78,7 +78,8 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let record = record_deployment(plan, folder, &deployment)?;
 
     // If the system has no leaders, no node is asked for its status.
-    let asked = if deployment.under_test().profile().nodes.has_leaders { &nodes[..] } else { &[] };
+    let asked =
+        if deployment.tested_system().profile().nodes.has_leaders { &nodes[..] } else { &[] };
     let observer = Observer::start(asked, Arc::new(deployment.clone()), Arc::clone(&journal));
     let view = observer.view();
     let clients = plan.clients.total();
@@ -87,7 +88,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
     let focus = plan.seed.derive("focus");
-    let groups: Arc<dyn Groups> = match deployment.under_test().profile().shards {
+    let groups: Arc<dyn Groups> = match deployment.tested_system().profile().shards {
         Some(calls) => ShardObserver::start(calls, &deployment, folder, &view, &recorder, focus)?,
         None => Arc::new(OneGroup),
     };
@@ -127,7 +128,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
 
 /// Starts to stamp the logs, except those that the launcher stamps.
 fn stamper(
-    settings: &Settings,
+    settings: &StartSettings,
     folder: &RunFolder,
     clock: Arc<Recorder>,
 ) -> std::io::Result<Stamper> {
@@ -178,7 +179,7 @@ fn header(plan: &Plan, workload: &dyn Workload) -> Header {
 
 async fn deploy(
     supervisor: Supervisor,
-    settings: Settings,
+    settings: StartSettings,
     recorder: Arc<Recorder>,
     sink: Arc<dyn Sink>,
 ) -> Result<Deployment, Failure> {
@@ -222,7 +223,7 @@ fn worker_context(
     recorder: Arc<Recorder>,
     observers: ClientObservers,
 ) -> WorkerContext {
-    let (system, addresses) = (deployment.under_test(), deployment.client_addresses());
+    let (system, addresses) = (deployment.tested_system().clone(), deployment.client_addresses());
     let stays = affinity::judges_sessions(
         workload,
         plan.consistency.as_deref(),
@@ -246,8 +247,8 @@ fn worker_context(
     WorkerContext { workload, recorder, clients, deadline: plan.deadline }
 }
 
-fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Settings, Failure> {
-    let system = plan.system()?;
+fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<StartSettings, Failure> {
+    let system = plan.system().clone();
     let lost = |e| Failure::environment(format!("the working directory is gone: {e}"));
     let shim = std::path::absolute(folder.clock_shim()).map_err(lost)?;
     let mut paths = BTreeMap::new();
@@ -256,7 +257,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<Setting
         let of = NodePaths::of(folder, *node).map_err(lost)?;
         paths.insert(*node, of);
     }
-    Ok(Settings {
+    Ok(StartSettings {
         system,
         nodes: paths,
         node: NodeSettings {

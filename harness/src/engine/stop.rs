@@ -77,7 +77,7 @@ async fn warn_of_unused_links(run: &RunContext<'_>) {
 
 /// Warns if the probe command gives no role for a running node. Faults that aim at the leader may then have missed it.
 fn warn_of_failing_probe(run: &RunContext<'_>) {
-    let nodes = &run.deployment.under_test().profile().nodes;
+    let nodes = &run.deployment.tested_system().profile().nodes;
     let is_failing = run.deployment.live().into_iter().any(|node| run.view.status(node).is_none());
     if nodes.has_leaders
         && nodes.is_probe_a_program
@@ -91,7 +91,7 @@ fn warn_of_failing_probe(run: &RunContext<'_>) {
 /// Writes `network.json`, if the run has a packet network or counts its messages. Warns of packets that no fault was
 /// meant to stop.
 fn write_network(run: &RunContext<'_>) -> Result<(), Failure> {
-    let format = run.deployment.under_test().profile().nodes.messages;
+    let format = run.deployment.tested_system().profile().nodes.messages;
     let document = if let Some(network) = run.deployment.traffic().packet_network() {
         let totals = network.totals();
         outside_advice(&totals).into_iter().for_each(|advice| run.warn(advice));

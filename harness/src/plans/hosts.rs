@@ -196,7 +196,7 @@ impl Plan {
     /// Returns the machines of the nodes, and connects to them if this process has not done so yet.
     pub(super) fn machines(&self) -> Result<Machines, Failure> {
         self.host_setup()
-            .map_or(Ok(Machines::default()), |setup| Machines::survey(&setup, self.system()?))
+            .map_or(Ok(Machines::default()), |setup| Machines::survey(&setup, &**self.system()))
     }
 
     /// Returns each host with its nodes, as in `a: n1 n4`.

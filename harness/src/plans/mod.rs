@@ -36,9 +36,8 @@ pub(crate) use schedule_text::schedule_text;
 pub(crate) use subject::Subject;
 
 use crate::systems::compose::{self, ProjectRecord};
-use crate::systems::{Isolation, Selection, System};
+use crate::systems::{Isolation, Selection};
 use crate::values::duration::as_text;
-use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use faults::Capability;
 use history::NodeId;
@@ -185,7 +184,7 @@ pub struct Plan {
     /// The base directory for the plan's relative paths, if it is not the working directory. Not part of `plan.json`.
     #[serde(skip)]
     pub base_directory: Option<PathBuf>,
-    /// The system and the workload, if a test brings its own. Not part of `plan.json`.
+    /// The system and the workload as values. Not part of `plan.json`.
     #[serde(skip)]
     pub(crate) subject: Subject,
 }
@@ -216,12 +215,6 @@ impl Plan {
         }
     }
 
-    /// Returns the system under test.
-    pub(crate) fn system(&self) -> Result<&'static dyn System, Failure> {
-        let system = subject::find_system(self.subject, &self.selection(), Some(&self.workload))?;
-        scaling::with_layers(system, self.layers())
-    }
-
     /// Returns the workload, or `None` if this version of the harness does not know it.
     pub(crate) fn workload(&self) -> Option<&'static dyn Workload> {
         self.subject.workload.or_else(|| workload::by_name(&self.workload))
@@ -230,14 +223,16 @@ impl Plan {
     /// Returns the system's own name, or its name in the plan if the system is unavailable.
     #[must_use]
     pub fn system_name(&self) -> String {
-        self.system().map_or_else(|_| self.system.clone(), |system| system.name().to_owned())
+        self.clone()
+            .load_system()
+            .map_or_else(|_| self.system.clone(), |system| system.name().to_owned())
     }
 
     /// Returns how the nodes are named in the system's own messages and logs, if the names differ from those in the
     /// report.
     #[must_use]
     pub fn node_names(&self) -> Option<&'static str> {
-        self.system().ok()?.profile().nodes.names
+        self.known_profile()?.nodes.names
     }
 
     /// Returns the base directory for relative paths on the command line, or `None` if the working directory no longer

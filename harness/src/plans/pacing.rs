@@ -68,7 +68,7 @@ impl Plan {
     /// Returns whether the clients must keep up with rounds that last only a few election timeouts.
     pub(crate) fn has_fast_rounds(&self) -> bool {
         !self.rounds.is_empty()
-            && self.system().is_ok_and(|system| system.profile().nodes.takes_settings)
+            && self.known_profile().is_some_and(|profile| profile.nodes.takes_settings)
     }
 }
 

@@ -67,7 +67,7 @@ impl Plan {
         if !self.has_only_programs() {
             return Ok(());
         }
-        let profile = self.system()?.profile();
+        let profile = self.system().profile();
         if let Some(folder) = profile.programs.template.as_ref().filter(|one| !one.is_dir()) {
             return Err(Failure::usage(format!(
                 "`programs.template`: {} is not a folder",

@@ -122,7 +122,7 @@ impl Default for Request {
 
 impl Request {
     /// Returns the system with its program and arguments.
-    pub(super) fn selection(&self) -> Selection {
+    pub(crate) fn selection(&self) -> Selection {
         let (name, program) = (self.system.clone(), self.bin.clone());
         Selection { name, program, arguments: self.arguments.clone(), isolation: self.isolation }
     }

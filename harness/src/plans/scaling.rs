@@ -1,7 +1,7 @@
 //! The settings of a run with shards or relays, and what cannot be combined with them.
 
 use super::{Plan, Request, check_range};
-use crate::systems::{self, Layers, Profile, System};
+use crate::systems::{self, Layers, Profile, SharedSystem, System};
 use crate::values::exit::Failure;
 use clap::builder::ArgPredicate;
 use faults::{Capability, Entry, Fault, Round, ScheduleError, Settings, registry};
@@ -101,14 +101,11 @@ fn most_relays(nodes: u16) -> u32 {
 }
 
 /// Returns the system as it behaves with these layers.
-pub(super) fn with_layers(
-    system: &'static dyn System,
-    layers: Layers,
-) -> Result<&'static dyn System, Failure> {
+pub(super) fn with_layers(system: SharedSystem, layers: Layers) -> Result<SharedSystem, Failure> {
     match (system.profile().scaling, layers.shards) {
         (Some(scaling), Some(shards)) => {
             check_range("--shards", shards.into(), &(1..=scaling.max_shards.into()))?;
-            Ok(scaling.sharded)
+            Ok(SharedSystem::Static(scaling.sharded))
         }
         (None, _) if layers != Layers::default() => {
             let flag = if layers.shards.is_some() { "--shards" } else { "--relays" };
@@ -149,7 +146,7 @@ impl Plan {
             }
             check_range("--relays", relays.into(), &(1..=most_relays(self.nodes).into()))?;
         }
-        let scaling = self.system()?.profile().scaling.filter(|_| self.shards.is_some());
+        let scaling = self.system().profile().scaling.filter(|_| self.shards.is_some());
         let mut refused = scaling.iter().flat_map(|scaling| scaling.unsharded_workloads);
         if let Some((name, why)) = refused.find(|(name, _)| *name == self.workload) {
             return Err(Failure::usage(format!(

@@ -1,18 +1,26 @@
-//! A system and a workload that are given as values, because no list knows their names.
+//! The system and the workload of a plan as values. `plan.json` has only their names.
 
-use crate::systems::{self, PROGRAMS, Selection, System};
+use super::{Plan, scaling};
+use crate::systems::described::ClientKind;
+use crate::systems::{self, PROGRAMS, Profile, Selection, SharedSystem, System};
 use crate::values::exit::Failure;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use workloads::Workload;
 
-/// What a test brings along. `None` means that the plan's name is looked up.
-#[derive(Clone, Copy, Default)]
+/// The values behind the names of a plan.
+#[derive(Clone, Default)]
 pub(crate) struct Subject {
-    pub(crate) system: Option<&'static dyn System>,
+    /// The system that a test brings along.
+    pub(crate) system: Option<SharedSystem>,
+    /// The workload that a test brings along.
     pub(crate) workload: Option<&'static dyn Workload>,
     /// Whether the caller's type of plan cannot hold paced rounds, so that it gets a schedule with fixed times.
     pub(crate) needs_fixed_times: bool,
+    /// The system that was loaded for the plan's names. A later plan with the same names takes it over.
+    pub(crate) loaded: Option<(Selection, ClientKind, SharedSystem)>,
+    /// The system as it behaves with the plan's shards. Set once the plan is resolved or checked.
+    pub(crate) under_test: Option<SharedSystem>,
 }
 
 impl Subject {
@@ -22,20 +30,53 @@ impl Subject {
     }
 
     fn names(&self) -> (Option<&str>, Option<&str>) {
-        (self.system.map(|system| system.name()), self.workload.map(Workload::name))
+        (self.system.as_ref().map(|system| system.name()), self.workload.map(Workload::name))
     }
 }
 
-/// Returns the system of the subject, or else the selected one. It needs no client if the `workload` is the user's programs.
-pub(super) fn find_system(
-    subject: Subject,
-    selection: &Selection,
-    workload: Option<&str>,
-) -> Result<&'static dyn System, Failure> {
-    match subject.system {
-        Some(system) => Ok(system),
-        None if subject.is_programs(workload) => systems::select_for_programs(selection),
-        None => systems::select(selection),
+impl Subject {
+    /// Returns the system that a test has brought, or else the selected one. Programs as the workload need no client.
+    pub(super) fn load(
+        &mut self,
+        selection: Selection,
+        workload: Option<&str>,
+    ) -> Result<SharedSystem, Failure> {
+        let client =
+            if self.is_programs(workload) { ClientKind::Unused } else { ClientKind::Program };
+        let known = self.loaded.as_ref().filter(|(asked, kind, system)| {
+            // A plan names the default isolation level too.
+            let isolation = system.profile().clients.isolation;
+            *kind == client
+                && (*asked == selection || Selection { isolation, ..asked.clone() } == selection)
+        });
+        if let Some(system) = self.system.as_ref().or(known.map(|(.., system)| system)) {
+            return Ok(system.clone());
+        }
+        let system = SharedSystem::load(&selection, client)?;
+        self.loaded = Some((selection, client, system.clone()));
+        Ok(system)
+    }
+}
+
+impl Plan {
+    /// Returns the system under test.
+    ///
+    /// # Panics
+    /// The plan was read from a file, and neither checked nor loaded.
+    pub(crate) fn system(&self) -> &SharedSystem {
+        self.subject.under_test.as_ref().expect("the plan has been resolved or checked")
+    }
+
+    /// Returns the profile of the system, if that is known without reading a file.
+    pub(super) fn known_profile(&self) -> Option<&Profile> {
+        self.subject.under_test.as_deref().or(systems::built_in(&self.system)).map(System::profile)
+    }
+
+    /// Loads the system that the plan names, unless the plan has it already.
+    pub(crate) fn load_system(&mut self) -> Result<SharedSystem, Failure> {
+        let system = self.subject.load(self.selection(), Some(&self.workload))?;
+        let system = scaling::with_layers(system, self.layers())?;
+        Ok(self.subject.under_test.insert(system).clone())
     }
 }
 

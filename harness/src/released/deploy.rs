@@ -27,22 +27,7 @@ impl From<Settings> for crate::deployment::Settings {
     fn from(old: Settings) -> Self {
         let Settings { system, nodes, node, slow_node, clock_shim, relays, shared_network } = old;
         let (system, node) = (system::adapt(system), node.into());
-        let has_proxies_in_namespaces = true;
-        Self {
-            system,
-            nodes,
-            node,
-            slow_node,
-            clock_shim,
-            relays,
-            shared_network,
-            has_proxies_in_namespaces,
-            folder: None,
-            capture: None,
-            hosts: None,
-            has_disks: false,
-            recovery_limit: std::time::Duration::ZERO,
-        }
+        Self { system, nodes, node, slow_node, clock_shim, relays, shared_network }
     }
 }
 

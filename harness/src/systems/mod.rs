@@ -66,7 +66,7 @@ pub(crate) use nodes::{Layers, OWN_PROGRAM};
 pub use profile::{Installation, Profile, Setting, Side};
 pub(crate) use profile::{OwnCommand, OwnPrograms, Scaling};
 pub use registry::{Selection, all, select};
-pub(crate) use registry::{built_in, select_for_programs};
+pub(crate) use registry::{SharedSystem, built_in};
 pub(crate) use status::NoProbe;
 pub use status::{NodeStatus, Probe, RaftState, ReplicaState, Role};
 pub(crate) use workplace::{Account, Workplace};

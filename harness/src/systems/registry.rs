@@ -1,16 +1,17 @@
 //! The list of built-in systems, and the choice of one by name or file.
 
-use super::described::ClientKind;
+use super::described::{self, ClientKind};
 use super::etcd::Etcd;
 use super::maelstrom::Maelstrom;
 use super::{Isolation, System, compose, is_file};
 use crate::values::exit::Failure;
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 /// Creates a system with the program, the arguments and the isolation level of a selection.
-type Create = fn(&Selection) -> Result<Box<dyn System>, Failure>;
+type Create = fn(&Selection) -> Result<Box<dyn System + Send>, Failure>;
 
 /// The built-in systems.
 const BUILT_IN: &[Create] = &[
@@ -68,7 +69,10 @@ impl Selection {
 pub fn all() -> &'static [&'static dyn System] {
     static ALL: LazyLock<[&dyn System; BUILT_IN.len()]> = LazyLock::new(|| {
         std::array::from_fn(|index| {
-            &*Box::leak(BUILT_IN[index](&Selection::default()).expect("defaults are valid"))
+            SharedSystem::Owned(
+                BUILT_IN[index](&Selection::default()).expect("defaults are valid").into(),
+            )
+            .leak()
         })
     });
     &*ALL
@@ -79,53 +83,69 @@ pub(crate) fn built_in(name: &str) -> Option<&'static dyn System> {
     all().iter().copied().find(|system| system.name() == name)
 }
 
-/// The systems that were read or created so far.
-type Systems = Mutex<BTreeMap<Selection, &'static dyn System>>;
-static SELECTED: Systems = Mutex::new(BTreeMap::new());
-
-/// Like [`select`], for a run in which only the user's programs work. A file then needs no client.
-pub(crate) fn select_for_programs(selection: &Selection) -> Result<&'static dyn System, Failure> {
-    static WITHOUT_CLIENT: Systems = Mutex::new(BTreeMap::new());
-    let is_known = SELECTED.lock().unwrap_or_else(PoisonError::into_inner).contains_key(selection);
-    let mut selected = WITHOUT_CLIENT.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(system) = selected.get(selection) {
-        return Ok(*system);
-    }
-    if is_known || !is_file(&selection.name) {
-        return select(selection);
-    }
-    let system = Box::leak(compose::create_for(selection, ClientKind::Unused)?);
-    Ok(*selected.entry(selection.clone()).or_insert(system))
+/// A system that the plan, the deployment and the clients of a run share.
+#[derive(Clone)]
+pub(crate) enum SharedSystem {
+    /// A constant, or a system that the caller of the library has brought.
+    Static(&'static dyn System),
+    Owned(Arc<dyn System + Send>),
 }
 
-/// Returns the selected system. Equal selections return the same value until this process ends, so a system file is
-/// read only once, and a program is asked for its version only once.
+impl Deref for SharedSystem {
+    type Target = dyn System;
+
+    fn deref(&self) -> &Self::Target {
+        match self {
+            Self::Static(system) => *system,
+            Self::Owned(system) => &**system,
+        }
+    }
+}
+
+impl SharedSystem {
+    /// Creates the selected system. This reads its file, and calls Docker for a compose file.
+    pub(crate) fn load(selection: &Selection, client: ClientKind) -> Result<Self, Failure> {
+        let name = selection.name.as_str();
+        let system = if compose::starts_containers(name) {
+            compose::create_for(selection, client)?
+        } else if is_file(name) {
+            described::create_for(selection, client)?
+        } else {
+            find(name)?(selection)?
+        };
+        if selection.isolation.is_some() && system.profile().clients.isolation.is_none() {
+            let message = format!("`--isolation`: system `{name}` does not support this option");
+            return Err(Failure::usage(message)
+                .hint("`--consistency LEVEL` names the level by which a run is judged"));
+        }
+        Ok(Self::Owned(system.into()))
+    }
+
+    /// Keeps the system until the process ends. Only public functions that return such a reference need this.
+    pub(crate) fn leak(&self) -> &'static dyn System {
+        match self {
+            Self::Static(system) => *system,
+            Self::Owned(system) => &**Box::leak(Box::new(Arc::clone(system))),
+        }
+    }
+}
+
+/// Returns the selected system. Equal selections return the same value until this process ends. A run does not use
+/// this function: its plan owns its system.
 ///
 /// # Errors
 /// The name is unknown, or the system accepts no program, arguments or isolation level.
 pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
-    let mut selected = SELECTED.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(system) = selected.get(selection) {
-        return Ok(*system);
-    }
-    let name = selection.name.as_str();
-    let system = find(name)?(selection)?;
-    let isolation = system.profile().clients.isolation;
-    if selection.isolation.is_some() && isolation.is_none() {
-        let message = format!("`--isolation`: system `{name}` does not support this option");
-        return Err(Failure::usage(message)
-            .hint("`--consistency LEVEL` names the level by which a run is judged"));
-    }
-    let system: &'static dyn System = Box::leak(system);
-    // A plan names the default level too.
-    selected.entry(Selection { isolation, ..selection.clone() }).or_insert(system);
-    Ok(*selected.entry(selection.clone()).or_insert(system))
+    static SELECTED: Mutex<BTreeMap<Selection, &dyn System>> = Mutex::new(BTreeMap::new());
+    Ok(match SELECTED.lock().unwrap_or_else(PoisonError::into_inner).entry(selection.clone()) {
+        Entry::Occupied(known) => *known.get(),
+        Entry::Vacant(new) => {
+            *new.insert(SharedSystem::load(selection, ClientKind::Program)?.leak())
+        }
+    })
 }
 
 fn find(name: &str) -> Result<Create, Failure> {
-    if is_file(name) {
-        return Ok(|selection| compose::create_for(selection, ClientKind::Program));
-    }
     let known: Vec<&str> = all().iter().map(|system| system.name()).collect();
     known.iter().position(|one| *one == name).map(|index| BUILT_IN[index]).ok_or_else(|| {
         Failure::unknown_name("system", name, "--system", &known)

@@ -25,7 +25,7 @@ use crate::engine;
 use crate::plans::{self, Plan, Request, Subject};
 use crate::records::RunFolder;
 use crate::systems::described::ClientKind;
-use crate::systems::{self, Selection, System};
+use crate::systems::{self, SharedSystem, System};
 use crate::values::exit::Failure;
 use client::Serve;
 use connection::Connections;
@@ -70,7 +70,7 @@ impl Test {
     pub fn new(system: impl System) -> Self {
         let system: &'static dyn System = Box::leak(Box::new(system));
         let mut test = Self::built_in(&users_name(system));
-        test.subject.system = Some(system);
+        test.subject.system = Some(SharedSystem::Static(system));
         test
     }
 
@@ -203,7 +203,7 @@ impl Test {
         if self.client.is_some() {
             self.prepare_for_client()?;
         }
-        Plan::resolve_for(&self.request, seed, self.subject)
+        Plan::resolve_for(&self.request, seed, self.subject.clone())
     }
 
     /// Applies the rules of the command line's parser to the settings from [`Self::configure`].
@@ -240,26 +240,18 @@ impl Test {
         if subject.system.is_some() {
             return Ok(());
         }
-        let selection = Selection {
-            name: request.system.clone(),
-            program: request.bin.clone(),
-            arguments: request.arguments.clone(),
-            isolation: request.isolation,
-        };
-        if systems::is_file(&selection.name) {
-            subject.system =
-                Some(Box::leak(systems::compose::create_for(&selection, ClientKind::Rust)?));
-        } else {
-            let system = systems::select(&selection)?;
-            (subject.system, request.system) = (Some(system), users_name(system));
+        let system = SharedSystem::load(&request.selection(), ClientKind::Rust)?;
+        if !systems::is_file(&request.system) {
+            request.system = users_name(&*system);
         }
+        subject.system = Some(system);
         Ok(())
     }
 }
 
 /// Returns the name in the plan for a system whose nodes or clients a user wrote.
 ///
-/// The name has the form of a path, so the checks are as cautious as with a system file, also when `harness check`
+/// No built-in system has such a name, so the checks are as cautious as with a system file, also when `harness check`
 /// judges the folder again. For example, they do not blame the system for an answer that the client may have garbled.
 fn users_name(system: &dyn System) -> String {
     format!("test/{}", system.name())

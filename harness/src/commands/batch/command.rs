@@ -1,7 +1,7 @@
 //! The command line of one `harness run`. Runs are described in this form, so that a user can repeat each by hand.
 
 use crate::commands::cli::{self, Cli, Command, RunArgs};
-use crate::plans::Plan;
+use crate::plans::{Plan, Subject};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use history::shell_word;
@@ -59,10 +59,11 @@ impl RunCommand {
         }
     }
 
-    /// Resolves the flags to a plan. Fails if this machine cannot execute the run.
-    pub(crate) fn resolve(&self) -> Result<Plan, Failure> {
+    /// Resolves the flags to a plan. Fails if this machine cannot execute the run. `known` keeps the system for the next call.
+    pub(crate) fn resolve(&self, known: &mut Subject) -> Result<Plan, Failure> {
         let args = self.parse()?;
-        Plan::resolve(&args.request, args.request.seed.unwrap_or(Seed(1)))
+        Plan::resolve_for(&args.request, args.request.seed.unwrap_or(Seed(1)), known.clone())
+            .inspect(|plan| *known = plan.subject.clone())
     }
 }
 

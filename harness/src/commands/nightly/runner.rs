@@ -7,6 +7,7 @@ use crate::commands::batch::RunPool;
 use crate::commands::cli::{NightArgs, Shard};
 use crate::engine::Signals;
 use crate::output::terminal::{announce, status::count};
+use crate::plans::Subject;
 use crate::values::duration;
 use crate::values::exit::Failure;
 use crate::verdicts::Verdict;
@@ -68,9 +69,9 @@ pub(crate) fn run(
 /// Returns the reason for each combination that cannot run on this machine, keyed by index. Fails if a name is
 /// misspelled or nothing can run.
 fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
-    let mut reasons = BTreeMap::new();
+    let (mut reasons, mut known) = (BTreeMap::new(), Subject::default());
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
-        let failure = match command.clone().with("seed", args.seed).resolve() {
+        let failure = match command.clone().with("seed", args.seed).resolve(&mut known) {
             Err(failure) => failure,
             Ok(_) if plan.budget.is_some_and(|budget| budget <= *time) => {
                 Failure::usage("it takes longer than the `budget`")

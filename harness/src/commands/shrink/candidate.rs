@@ -49,13 +49,10 @@ impl Candidate {
     /// Returns the settings of a plan, without its faults.
     pub(super) fn from_plan(plan: &Plan) -> Self {
         let selection = plan.selection();
-        let is_tuned = plan.system().is_ok_and(|system| {
-            let nodes = &system.profile().nodes;
-            // With hosts, the default depends on a round trip that each run measures again.
-            (nodes.takes_settings && !plan.hosts.is_empty())
-                || (nodes.timing.heartbeat, nodes.timing.election)
-                    != (plan.heartbeat, plan.election)
-        });
+        let nodes = &plan.system().profile().nodes;
+        // With hosts, the default depends on a round trip that each run measures again.
+        let is_tuned = (nodes.takes_settings && !plan.hosts.is_empty())
+            || (nodes.timing.heartbeat, nodes.timing.election) != (plan.heartbeat, plan.election);
         let (programs, shown) =
             (plan.anchored_programs(), |path: PathBuf| path.display().to_string());
         let flags = [

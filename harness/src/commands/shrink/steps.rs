@@ -56,7 +56,7 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
         plan.relays.map(|relays| count(relays.into(), "relay")),
         flag("bug", "the seeded bug {}"),
         flag("isolation", "isolation level {}"),
-        plan.system().is_ok_and(|system| system.profile().nodes.takes_settings).then(
+        plan.system().profile().nodes.takes_settings.then(
             || {
                 format!(
                     "a heartbeat of {}, an election timeout of {}",
@@ -78,7 +78,7 @@ fn cluster(candidate: &Candidate, plan: &Plan) -> String {
     format!(
         "Start {} of {}{with}{}.",
         count(candidate.nodes.into(), "node"),
-        plan.system_name(),
+        plan.system().name(),
         settings.join(", ")
     )
 }

@@ -21,7 +21,8 @@ fn start(classes: &[&str]) -> Candidate {
         how: serde_json::Value::Null,
         seed: 0,
     };
-    let plan = RunCommand::default().with("faults", "none").resolve().unwrap();
+    let plan =
+        RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
     Candidate::from_plan(&plan).with_faults((1..).zip(classes).map(entry).collect())
 }
 
@@ -95,7 +96,11 @@ fn steps_refer_to_each_other_after_a_fault_is_removed() {
 
 #[test]
 fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
-    let plan = RunCommand::default().with("faults", "none").with("shards", 4).resolve().unwrap();
+    let plan = RunCommand::default()
+        .with("faults", "none")
+        .with("shards", 4)
+        .resolve(&mut Default::default())
+        .unwrap();
     let mut faults = start(&["partition"]).faults;
     faults[0].how = serde_json::json!({"from": "map"});
     let example = crate::verdicts::VerdictDocument::provisional("run");
@@ -106,7 +111,8 @@ fn steps_name_the_shards_and_the_peers_of_a_partial_partition() {
 
 #[test]
 fn trials_on_hosts_keep_the_timeouts_of_the_failed_run() {
-    let mut plan = RunCommand::default().with("faults", "none").resolve().unwrap();
+    let mut plan =
+        RunCommand::default().with("faults", "none").resolve(&mut Default::default()).unwrap();
     assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), None);
     plan.hosts = vec!["a".to_owned()];
     assert_eq!(Candidate::from_plan(&plan).fixed.value("election"), Some("300ms"));

@@ -6,6 +6,7 @@ use crate::commands::batch::{RunPool, Symptom, symptoms};
 use crate::commands::cli::ShrinkArgs;
 use crate::engine::Signals;
 use crate::output::terminal::announce;
+use crate::plans::Subject;
 use crate::plans::schedule_text;
 use crate::records::{RunFolder, list_runs, point_latest, write_text};
 use crate::values::duration;
@@ -28,6 +29,7 @@ pub(super) struct RealTrials<'a> {
     start: Instant,
     last_seed: u64,
     errors: usize,
+    known: Subject,
 }
 
 impl<'a> RealTrials<'a> {
@@ -49,6 +51,7 @@ impl<'a> RealTrials<'a> {
             start: Instant::now(),
             last_seed: 0,
             errors: 0,
+            known: Subject::default(),
         })
     }
 
@@ -123,7 +126,7 @@ impl Trials for RealTrials<'_> {
     ) -> Result<usize, Failure> {
         write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
         // A variant may be invalid. For example, its faults may exceed the budget of a smaller cluster.
-        if let Err(failure) = candidate.command(&self.schedule()).resolve() {
+        if let Err(failure) = candidate.command(&self.schedule()).resolve(&mut self.known) {
             let why = failure
                 .message
                 .split_once(".toml: ")

@@ -12,7 +12,7 @@ use crate::deployment::launcher::{
     Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
-use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, Settings, lock};
+use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, StartSettings, lock};
 use crate::systems::{NodeSpec, System};
 use faults::netns::Namespaces;
 use faults::{CpuShare, ProcessState, ProcessUsage};
@@ -383,7 +383,7 @@ impl Launcher for Arc<ContainerLauncher> {
         all.for_each(|folder| drop(std::fs::remove_dir(folder)));
     }
 
-    fn assertion_files(&self, _: &Settings) -> Vec<(String, Option<NodeId>, PathBuf)> {
+    fn assertion_files(&self, _: &StartSettings) -> Vec<(String, Option<NodeId>, PathBuf)> {
         let of =
             |one: &Container| (one.name.clone(), one.node, one.folder.join(Container::ASSERTIONS));
         self.containers().iter().map(of).collect()

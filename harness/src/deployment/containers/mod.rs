@@ -37,7 +37,7 @@ pub(crate) use volumes::disk_obstacle;
 
 use super::launcher::OnWait;
 use super::supervisor::Supervisor;
-use super::{Clock, Deployment, Inner, Settings, side_by_side};
+use super::{Clock, Deployment, Inner, StartSettings, side_by_side};
 use crate::systems::compose::Project;
 use crate::values::exit::Failure;
 use history::NodeId;
@@ -54,7 +54,7 @@ const STEP_LIMIT: Duration = Duration::from_secs(300);
 pub(super) fn start(
     project: &Project,
     supervisor: Supervisor,
-    settings: Settings,
+    settings: StartSettings,
     clock: Clock,
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {

@@ -11,7 +11,7 @@ use super::{creation, disk_obstacle, subnets, volumes};
 use crate::deployment::launcher::{DiskSet, OnWait};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::traffic::{self, Helper, Role, Traffic, Uplinks};
-use crate::deployment::{DeployError, Settings};
+use crate::deployment::{DeployError, StartSettings};
 use crate::records::{ResultsError, RunFolder, write_text};
 use crate::systems::Addressing;
 use crate::systems::compose::{Container, Project};
@@ -36,7 +36,7 @@ pub(super) struct Created {
 /// What all steps work from.
 struct Setup<'a> {
     project: &'a Project,
-    settings: &'a Settings,
+    settings: &'a StartSettings,
     folder: RunFolder,
     owner: Owner,
     layout: Layout,
@@ -46,7 +46,7 @@ struct Setup<'a> {
 pub(super) fn create(
     project: &Project,
     supervisor: Supervisor,
-    settings: &Settings,
+    settings: &StartSettings,
     on_wait: OnWait<'_>,
 ) -> Result<Created, Failure> {
     let docker = Docker::default();
@@ -73,7 +73,7 @@ pub(super) fn create(
 impl Setup<'_> {
     fn create(&self, mut guardian: Guardian, on_wait: OnWait<'_>) -> Result<Created, Failure> {
         let Self { project, settings, folder, owner, layout } = self;
-        let disks = DiskSet::new(&guardian.supervisor, settings.system, &settings.nodes)
+        let disks = DiskSet::new(&guardian.supervisor, &*settings.system, &settings.nodes)
             .map_err(DeployError::Disk)?;
         let uplinks = self.uplinks(&guardian.docker)?;
         let (shared, volumes) = (self.shared_folders()?, self.volume_folders(&guardian)?);

@@ -61,7 +61,7 @@ impl<W: RunObserver> RealEnvironment<W> {
     /// Creates the environment of a running deployment.
     #[must_use]
     pub fn new(deployment: Deployment, observer: W) -> Self {
-        let administrator = (deployment.under_test().profile().administrator)().map(Arc::from);
+        let administrator = (deployment.tested_system().profile().administrator)().map(Arc::from);
         let (latest_members, restores) = Default::default();
         Self { deployment, observer, administrator, latest_members, restores }
     }
@@ -100,7 +100,7 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
 
     fn budget(&self) -> Option<Budget> {
         let nodes = u16::try_from(self.nodes().len()).ok()?;
-        Some(self.deployment.under_test().fault_budget(nodes))
+        Some(self.deployment.tested_system().fault_budget(nodes))
     }
 
     fn restart_limit(&self) -> std::time::Duration {
@@ -128,7 +128,7 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
     }
 
     fn backups(&self) -> Option<&dyn Backups> {
-        self.deployment.under_test().profile().faults.try_backup.map(|_| self as &dyn Backups)
+        self.deployment.tested_system().profile().faults.try_backup.map(|_| self as &dyn Backups)
     }
 
     fn shards(&self) -> Option<&dyn Shards> {

@@ -7,7 +7,7 @@ use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
 use crate::deployment::launcher::{
     ExitHook, ExitStatus, FileKind, LaunchError, ProcessExit, assertion_file,
 };
-use crate::deployment::{Clock, HostRecord, NodeProcess, Settings, lock};
+use crate::deployment::{Clock, HostRecord, NodeProcess, StartSettings, lock};
 use crate::records::RunFolder;
 use crate::records::logs::StampedLog;
 use crate::records::recorder::ring::{self, machine_time};
@@ -80,7 +80,7 @@ impl Host {
 impl Fleet {
     pub(super) fn new(
         connections: Vec<Arc<Connection>>,
-        settings: &Settings,
+        settings: &StartSettings,
         clock: &Clock,
     ) -> Result<Arc<Self>, Failure> {
         let folder =
@@ -99,7 +99,7 @@ impl Fleet {
             let log = Mutex::new(StampedLog::create(&folder, *node).map_err(unwritable)?);
             files.insert(
                 *node,
-                NodeFiles { log, assertions: assertion_file(settings.system, &paths.data) },
+                NodeFiles { log, assertions: assertion_file(&*settings.system, &paths.data) },
             );
         }
         let fleet = Arc::new(Self {

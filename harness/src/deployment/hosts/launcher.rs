@@ -8,7 +8,7 @@ use crate::deployment::launcher::{
     ExitHook, ExitStatus, Fetcher, FileKind, LaunchError, Launcher, NodeDisks, NodeSignal,
     ReadyCheck, Step,
 };
-use crate::deployment::{DeployError, HostRecord, NodeProcess, Settings, lock};
+use crate::deployment::{DeployError, HostRecord, NodeProcess, StartSettings, lock};
 use crate::records::stall::Stalls;
 use crate::systems::{Lifecycle, NodeSpec, NodeStatus, Probe, ReplicaState, System};
 use crate::values::exit::Failure;
@@ -35,7 +35,11 @@ pub(super) struct HostLauncher {
 }
 
 impl HostLauncher {
-    pub(super) fn new(fleet: Arc<Fleet>, network: Arc<PacketNetwork>, settings: &Settings) -> Self {
+    pub(super) fn new(
+        fleet: Arc<Fleet>,
+        network: Arc<PacketNetwork>,
+        settings: &StartSettings,
+    ) -> Self {
         let (has_disks, has_clocks) = (settings.has_disks, settings.clock_shim.is_some());
         Self { fleet, network, has_disks, has_clocks }
     }

@@ -46,7 +46,7 @@ pub(crate) use survey::{HostSetup, survey};
 
 use super::launcher::{FileKind, OnWait};
 use super::traffic;
-use super::{Clock, DeployError, Deployment, Settings};
+use super::{Clock, DeployError, Deployment, StartSettings};
 use crate::systems::Addressing;
 use crate::values::exit::Failure;
 use faults::packets::{Layout, PacketNetwork};
@@ -59,7 +59,7 @@ use std::sync::Arc;
 /// Starts the nodes on the hosts, and waits until they are ready.
 pub(super) fn start(
     setup: &HostSetup,
-    settings: Settings,
+    settings: StartSettings,
     clock: Clock,
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {
@@ -95,7 +95,7 @@ pub(super) fn start(
 }
 
 /// Joins all machines by one packet network, and lets the agents prepare for their nodes.
-fn join(fleet: &Arc<Fleet>, settings: &Settings) -> Result<Arc<PacketNetwork>, Failure> {
+fn join(fleet: &Arc<Fleet>, settings: &StartSettings) -> Result<Arc<PacketNetwork>, Failure> {
     let failed = |error: &dyn std::fmt::Display| {
         Failure::environment(format!("the network between the hosts cannot start: {error}"))
     };

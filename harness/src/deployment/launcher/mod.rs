@@ -27,7 +27,7 @@ pub(crate) use steps::{ReadyCheck, Step, assertion_file};
 use super::error::DeployError;
 use super::leak::NodeProcess;
 use super::record::HostRecord;
-use super::settings::{NodePaths, Settings};
+use super::settings::{NodePaths, StartSettings};
 use crate::records::stall::Stalls;
 use crate::systems::{Lifecycle, NodeSpec, Probe, System};
 use crate::values::exit::Failure;
@@ -178,9 +178,9 @@ pub(crate) trait Launcher: Send + Sync {
     }
 
     /// Returns the files to which assertions are written, each with the name and the node of its writer.
-    fn assertion_files(&self, settings: &Settings) -> Vec<(String, Option<NodeId>, PathBuf)> {
+    fn assertion_files(&self, settings: &StartSettings) -> Vec<(String, Option<NodeId>, PathBuf)> {
         let of = |(node, paths): (&NodeId, &NodePaths)| {
-            (node.to_string(), Some(*node), assertion_file(settings.system, &paths.data))
+            (node.to_string(), Some(*node), assertion_file(&*settings.system, &paths.data))
         };
         settings.nodes.iter().map(of).collect()
     }

@@ -4,7 +4,9 @@ use super::OnWait;
 use crate::deployment::hosts::HostSetup;
 use crate::deployment::launcher::LocalLauncher;
 use crate::deployment::supervisor::{Mounts, Supervisor};
-use crate::deployment::{Clock, DeployError, Deployment, Settings, containers, hosts, traffic};
+use crate::deployment::{
+    Clock, DeployError, Deployment, Settings, StartSettings, containers, hosts, traffic,
+};
 use crate::systems::System;
 use crate::values::exit::Failure;
 
@@ -14,7 +16,7 @@ pub(crate) fn mounts(system: &dyn System, hosts: Option<&HostSetup>) -> Option<M
     hosts.is_none().then_some(if has_containers { Mounts::Shared } else { Mounts::Private })
 }
 
-impl Settings {
+impl StartSettings {
     /// Returns whether the launcher notes when each part of a node's log was written.
     pub(crate) fn has_stamped_logs(&self) -> bool {
         self.hosts.is_some()
@@ -32,20 +34,20 @@ impl Deployment {
         settings: impl Into<Settings>,
         clock: Clock,
     ) -> Result<Self, DeployError> {
-        Self::start_processes(supervisor, settings.into(), clock, &drop)
+        Self::start_processes(supervisor, settings.into().into(), clock, &drop)
     }
 
     /// Like [`start`](Self::start), also for containers and hosts, and reports what it is waiting for.
     pub(crate) fn start_reporting(
         supervisor: Supervisor,
-        settings: Settings,
+        settings: StartSettings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, Failure> {
         if let Some(setup) = settings.hosts.clone() {
             return hosts::start(&setup, settings, clock, on_wait);
         }
-        match &settings.system.profile().nodes.containers {
+        match &settings.system.clone().profile().nodes.containers {
             Some(project) => containers::start(project, supervisor, settings, clock, on_wait),
             None => Ok(Self::start_processes(supervisor, settings, clock, on_wait)?),
         }
@@ -53,14 +55,14 @@ impl Deployment {
 
     fn start_processes(
         supervisor: Supervisor,
-        settings: Settings,
+        settings: StartSettings,
         clock: Clock,
         on_wait: OnWait<'_>,
     ) -> Result<Self, DeployError> {
         Self::launch(settings, clock, on_wait, |settings, running| {
             let traffic = traffic::start(settings, running)?;
-            let Settings { system, nodes, clock_shim, .. } = settings;
-            let launcher = LocalLauncher::new(supervisor, *system, nodes, clock_shim.as_deref())?;
+            let StartSettings { system, nodes, clock_shim, .. } = settings;
+            let launcher = LocalLauncher::new(supervisor, &**system, nodes, clock_shim.as_deref())?;
             Ok((Box::new(launcher), traffic))
         })
     }

@@ -20,7 +20,7 @@ pub(super) use snapshot_interval::SnapshotIntervals;
 use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
-use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, Settings, lock};
+use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings, lock};
 use crate::systems::{NodeAddresses, NodeSpec};
 use history::NodeId;
 use std::path::Path;
@@ -37,10 +37,10 @@ impl Deployment {
     /// Starts all nodes with the launcher and the traffic that `create` returns, and waits until
     /// every node is ready.
     pub(super) fn launch(
-        settings: Settings,
+        settings: StartSettings,
         clock: Clock,
         on_wait: OnWait<'_>,
-        create: impl FnOnce(&Settings, Running) -> Result<Parts, DeployError>,
+        create: impl FnOnce(&StartSettings, Running) -> Result<Parts, DeployError>,
     ) -> Result<Self, DeployError> {
         let inner = Inner::new(settings, clock, create)?;
         inner.prepare(on_wait)?;
@@ -53,9 +53,9 @@ impl Deployment {
 impl Inner {
     /// Joins the launcher and the traffic that `create` returns. No node runs yet.
     pub(super) fn new<E>(
-        settings: Settings,
+        settings: StartSettings,
         clock: Clock,
-        create: impl FnOnce(&Settings, Running) -> Result<Parts, E>,
+        create: impl FnOnce(&StartSettings, Running) -> Result<Parts, E>,
     ) -> Result<Self, E> {
         let process_log = Arc::new(Mutex::new(ProcessLog::new(settings.node.token.clone(), clock)));
         let known = Arc::clone(&process_log);
@@ -128,7 +128,7 @@ impl Inner {
     fn launch_process(&self, spec: &NodeSpec, step: Step) -> Result<NodeProcess, DeployError> {
         let node = spec.node;
         lock(&self.process_log).starting(node, self.log(node)?);
-        let pid = self.launcher.start(self.settings.system, spec, step)?;
+        let pid = self.launcher.start(&*self.settings.system, spec, step)?;
         Ok(NodeProcess { node, pid })
     }
 

@@ -42,7 +42,7 @@ struct FaultEvent {
 impl Deployment {
     /// Returns how long a restart may take, if that can be longer than the nemesis expects.
     pub(crate) fn restart_limit(&self) -> Duration {
-        let lifecycle = self.under_test().lifecycle();
+        let lifecycle = self.tested_system().lifecycle();
         lifecycle.map_or(Duration::ZERO, |lifecycle| self.inner.restart_limit(lifecycle))
     }
 
@@ -70,7 +70,7 @@ impl Inner {
 
     /// Starts a node unless it is running, and waits until it is ready.
     pub(in crate::deployment) fn restart(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
-        let system = self.settings.system;
+        let system = &*self.settings.system;
         let running = lock(&self.process_log).pid(node).map(|pid| NodeProcess { node, pid });
         match (system.lifecycle(), running) {
             (Some(lifecycle), _) => self.restart_slowly(node, running, lifecycle),

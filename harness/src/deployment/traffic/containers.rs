@@ -12,7 +12,7 @@ use super::fixed::fixed_addresses;
 use super::packets::PacketTraffic;
 use super::proxies::base_plan;
 use crate::deployment::error::DeployError;
-use crate::deployment::settings::Settings;
+use crate::deployment::settings::StartSettings;
 use faults::packets::{self, CLIENTS, PROBES, Subnet};
 use history::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -101,7 +101,7 @@ impl Uplinks {
         self,
         subnets: &[Subnet],
         containers: &[Container],
-        settings: &Settings,
+        settings: &StartSettings,
     ) -> Result<Arc<dyn Traffic>, DeployError> {
         let (mut nodes, mut carried) = (BTreeMap::new(), Vec::new());
         for Container { role, addresses } in containers {

@@ -15,7 +15,7 @@ use super::callers::{CallerFinder, Running};
 use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::proxies::Proxies;
 use crate::deployment::error::DeployError;
-use crate::deployment::settings::Settings;
+use crate::deployment::settings::StartSettings;
 use crate::records::CallerStats;
 use crate::systems::{FixedAddresses, NodeAddresses};
 use faults::netns::{self, Namespaces};
@@ -57,7 +57,7 @@ impl FixedNetwork {
         nodes: &[NodeId],
         peers: &[u16],
         client: u16,
-        settings: &Settings,
+        settings: &StartSettings,
     ) -> Result<Self, DeployError> {
         let namespaces =
             Namespaces::start(nodes).map_err(|e| DeployError::Namespaces(e.to_string()));
@@ -77,7 +77,7 @@ impl FixedNetwork {
         nodes: &[NodeId],
         peers: &[u16],
         client: u16,
-        settings: &Settings,
+        settings: &StartSettings,
         running: Running,
     ) -> Result<Self, DeployError> {
         let refused = |error: io::Error| DeployError::Shared(error.to_string());

@@ -9,7 +9,7 @@ use super::forwarders::Forwarders;
 use super::packets::{PacketTraffic, open_ways};
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
-use crate::deployment::settings::Settings;
+use crate::deployment::settings::StartSettings;
 use crate::systems::{Addressing, Profile};
 use faults::netns::Namespaces;
 use faults::packets::{PROBES, PacketNetwork};
@@ -24,7 +24,7 @@ use std::sync::Arc;
 pub(in crate::deployment) type AskListening = Box<dyn Fn(NodeId, SocketAddr) -> bool + Send + Sync>;
 
 /// Returns the rules that hold in the packet network for the whole run.
-pub(in crate::deployment) fn base_rules(settings: &Settings) -> NetworkPlan {
+pub(in crate::deployment) fn base_rules(settings: &StartSettings) -> NetworkPlan {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     if settings.system.profile().nodes.addressing != Addressing::Pairs {
         return base_plan(&nodes, settings);
@@ -37,7 +37,7 @@ pub(in crate::deployment) fn base_rules(settings: &Settings) -> NetworkPlan {
 /// Opens the ways into the main part of a network.
 pub(in crate::deployment) fn start(
     network: Arc<PacketNetwork>,
-    settings: &Settings,
+    settings: &StartSettings,
     is_listening: AskListening,
 ) -> Result<Arc<dyn Traffic>, DeployError> {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();

@@ -31,7 +31,7 @@ pub(crate) use packets::outside_advice;
 pub(crate) use proxies::Proxies;
 
 use super::error::DeployError;
-use super::settings::Settings;
+use super::settings::StartSettings;
 use crate::records::CallerStats;
 use crate::systems::{Addressing, FixedAddresses, NodeAddresses};
 use faults::netns::{NamespaceHandle, Namespaces};
@@ -109,12 +109,12 @@ pub(crate) trait Traffic: Any + Send + Sync {
 
 /// Starts the kind of network that the system and the settings require.
 pub(super) fn start(
-    settings: &Settings,
+    settings: &StartSettings,
     running: Running,
 ) -> Result<Arc<dyn Traffic>, DeployError> {
     let nodes: Vec<NodeId> = settings.nodes.keys().copied().collect();
     let addressing = &settings.system.profile().nodes.addressing;
-    let Settings { shared_network, relays, slow_node, .. } = settings;
+    let StartSettings { shared_network, relays, slow_node, .. } = settings;
     tracing::debug!(?addressing, shared_network, relays, ?slow_node, "starting the network");
     let Addressing::OneAddress { peers, client, .. } = addressing else {
         return Ok(Arc::new(Proxies::for_pairs(&nodes, settings)?));

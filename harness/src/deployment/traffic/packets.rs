@@ -10,7 +10,7 @@ use super::forwarders::{ForwardTarget, Forwarders, inside};
 use super::hosts::AskListening;
 use super::proxies::{Proxies, base_plan};
 use crate::deployment::error::DeployError;
-use crate::deployment::settings::Settings;
+use crate::deployment::settings::StartSettings;
 use crate::systems::{FixedAddresses, NodeAddresses, Profile};
 use faults::netns::{NamespaceHandle, Namespaces};
 use faults::packets::{CLIENTS, PacketNetwork, PacketTotals, Packets};
@@ -47,7 +47,7 @@ impl PacketTraffic {
         nodes: &[NodeId],
         peers: &[u16],
         client: u16,
-        settings: &Settings,
+        settings: &StartSettings,
     ) -> Result<Self, DeployError> {
         let network = PacketNetwork::start(nodes, base_plan(nodes, settings))
             .map_err(|error| DeployError::Namespaces(error.to_string()))?;
@@ -59,7 +59,7 @@ impl PacketTraffic {
         network: Arc<PacketNetwork>,
         addresses: BTreeMap<NodeId, FixedAddresses>,
         hosts: &[NodeId],
-        settings: &Settings,
+        settings: &StartSettings,
     ) -> Result<Self, DeployError> {
         let failed = |error: &dyn std::fmt::Display| DeployError::Namespaces(error.to_string());
         if let Some(path) = &settings.capture {

@@ -4,7 +4,7 @@
 
 use super::Traffic;
 use crate::deployment::error::DeployError;
-use crate::deployment::settings::Settings;
+use crate::deployment::settings::StartSettings;
 use crate::systems::NodeAddresses;
 use faults::message::Relays;
 use faults::netns::Namespaces;
@@ -33,7 +33,10 @@ pub(crate) struct Proxies {
 
 impl Proxies {
     /// Starts proxies for nodes that are given a separate address for each peer.
-    pub(super) fn for_pairs(nodes: &[NodeId], settings: &Settings) -> Result<Self, DeployError> {
+    pub(super) fn for_pairs(
+        nodes: &[NodeId],
+        settings: &StartSettings,
+    ) -> Result<Self, DeployError> {
         let hub =
             faults::Proxies::start(nodes).map_err(|error| DeployError::Hub(error.to_string()))?;
         Self::new(hub, nodes, settings)
@@ -43,7 +46,7 @@ impl Proxies {
     pub(super) fn new(
         hub: faults::Proxies,
         nodes: &[NodeId],
-        settings: &Settings,
+        settings: &StartSettings,
     ) -> Result<Self, DeployError> {
         Self::on(hub, None, nodes, settings)
     }
@@ -53,7 +56,7 @@ impl Proxies {
         hub: faults::Proxies,
         host: Option<(&Namespaces, NodeId)>,
         nodes: &[NodeId],
-        settings: &Settings,
+        settings: &StartSettings,
     ) -> Result<Self, DeployError> {
         if settings.slow_node.is_some() {
             slow_down(&hub, base_plan(nodes, settings))?;
@@ -99,7 +102,7 @@ impl Traffic for Proxies {
 }
 
 /// Returns the rules that hold for the whole run.
-pub(super) fn base_plan(nodes: &[NodeId], settings: &Settings) -> NetworkPlan {
+pub(super) fn base_plan(nodes: &[NodeId], settings: &StartSettings) -> NetworkPlan {
     let slow = |node| NetworkPlan::slow_node(node, nodes, SLOW_NODE_LATENCY);
     settings.slow_node.map(slow).unwrap_or_default()
 }

@@ -81,7 +81,7 @@ impl Programs {
             executions: 0.into(),
         });
         let mut all = run.load.programs(run, limit).await?;
-        let own = run.deployment.under_test().profile().programs.check.as_ref();
+        let own = run.deployment.tested_system().profile().programs.check.as_ref();
         match (run.plan.anchored_programs().check, own) {
             (Some(path), _) => all.push(Program::at(&path, ProgramRole::Eventually)),
             (None, Some(own)) => all.push(of_system(run, "check", own, ProgramRole::Eventually)?),
@@ -150,7 +150,7 @@ pub(super) async fn workload(
     run: &RunContext<'_>,
     limit: Duration,
 ) -> Result<Vec<Program>, Failure> {
-    let own = &run.deployment.under_test().profile().programs;
+    let own = &run.deployment.tested_system().profile().programs;
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
     let (place, files) = match (path, &own.workload) {
         (Some(path), _) if path.is_dir() => {
@@ -199,7 +199,7 @@ fn of_system(
 /// Returns the variables that tell a program where the nodes are.
 fn environment(run: &RunContext<'_>) -> Vec<(String, String)> {
     let addresses = run.deployment.program_addresses();
-    let has_port = !run.deployment.under_test().profile().nodes.is_port_unknown;
+    let has_port = !run.deployment.tested_system().profile().nodes.is_port_unknown;
     let shown = |at: &SocketAddr| if has_port { at.to_string() } else { at.ip().to_string() };
     let endpoints: Vec<String> = addresses.values().map(shown).collect();
     vec![

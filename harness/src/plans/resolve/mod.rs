@@ -9,7 +9,6 @@ use super::hosts::Machines;
 use super::programs::Programs;
 use super::rounds::{USUAL_ATTEMPT, USUAL_RATE};
 use super::schedule_file::WrittenSchedule;
-use super::subject::find_system;
 use super::workload::{find_consistency, find_operations, find_workload};
 use super::{
     ClientCounts, Omitted, Plan, Subject, budget, choice, restores, rounds, scaling, schedule_file,
@@ -47,15 +46,17 @@ impl Plan {
         Self::resolve_for(request, seed, Subject::default())
     }
 
-    /// Like [`Self::resolve`], but the system and the workload of `subject` replace those that the request names.
+    /// Like [`Self::resolve`], with what a test brings along, or with the loaded system of an earlier plan.
     pub(crate) fn resolve_for(
         request: &Request,
         seed: Seed,
-        subject: Subject,
+        mut subject: Subject,
     ) -> Result<Self, Failure> {
-        let system = find_system(subject, &request.selection(), Programs::workload_name(request))?;
-        let request = &scaling::complete(request, system)?;
-        Self::resolve_on(scaling::with_layers(system, request.layers())?, request, seed, subject)
+        let system = subject.load(request.selection(), Programs::workload_name(request))?;
+        let request = &scaling::complete(request, &*system)?;
+        let system = scaling::with_layers(system, request.layers())?;
+        subject.under_test = Some(system.clone());
+        Self::resolve_on(&*system, request, seed, subject)
     }
 
     fn resolve_on(
@@ -240,7 +241,7 @@ impl Plan {
     /// # Errors
     /// When the plan cannot be run.
     pub fn check(&mut self) -> Result<(), Failure> {
-        let system = self.system()?;
+        let system = &*self.load_system()?;
         system.check(Setting::Nodes(self.nodes))?;
         let machines = self.machines()?;
         let (installation, shared_network) = machines.check(system)?;
@@ -261,7 +262,7 @@ impl Plan {
     }
 
     fn check_schedule(&self) -> Result<(), Failure> {
-        let (system, machines) = (self.system()?, self.machines()?);
+        let (system, machines) = (&**self.system(), self.machines()?);
         self.schedules().try_for_each(|schedule| check_entries(schedule, self.time))?;
         for class in self.schedules().flat_map(Schedule::classes).collect::<BTreeSet<_>>() {
             check_applicable(find_fault(class, "--schedule")?, system, &machines, self.nodes)

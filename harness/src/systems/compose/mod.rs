@@ -35,7 +35,7 @@ pub(crate) use project::{
 };
 pub(crate) use server::{Adapter, Recognizer, ServiceConfig};
 
-use super::described::{self, ClientKind};
+use super::described::ClientKind;
 use super::{Selection, System, is_file};
 use crate::values::exit::Failure;
 use engine::Images;
@@ -43,15 +43,12 @@ use files::Inputs;
 use programs::Programs;
 use serde_json::Value;
 
-/// Reads the system of any file: a compose file, a system file that names one, or one that starts processes.
-pub(crate) fn create_for(
+/// Reads the system of a compose file, or of a system file that names one.
+pub(super) fn create_for(
     selection: &Selection,
     client: ClientKind,
-) -> Result<Box<dyn System>, Failure> {
-    match starts_containers(&selection.name) {
-        true => create_with(&Programs::default(), selection, client),
-        false => described::create_for(selection, client),
-    }
+) -> Result<Box<dyn System + Send>, Failure> {
+    create_with(&Programs::default(), selection, client)
 }
 
 /// Returns whether `--system` names a compose file, or a system file that names one.
@@ -63,7 +60,7 @@ fn create_with(
     programs: &Programs,
     selection: &Selection,
     client: ClientKind,
-) -> Result<Box<dyn System>, Failure> {
+) -> Result<Box<dyn System + Send>, Failure> {
     if selection.program.is_some() {
         return Err(Failure::usage("`--bin`: the compose file says what its containers run"));
     }

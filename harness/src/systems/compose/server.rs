@@ -34,7 +34,7 @@ impl Recognizer {
 /// A built-in system that was set up for the containers of a compose file.
 pub(crate) struct Adapter {
     /// Provides the client, the probe and the claims. It starts no node.
-    pub(crate) system: Box<dyn System>,
+    pub(crate) system: Box<dyn System + Send>,
     pub(crate) port: u16,
     /// Where each service keeps its data, if that is known.
     pub(crate) data: BTreeMap<String, String>,

@@ -25,7 +25,7 @@ const OWN_CLIENT: &str =
 struct ComposeSystem {
     described: DescribedSystem,
     /// The built-in system whose client, probe and claims apply.
-    built_in: Option<Box<dyn System>>,
+    built_in: Option<Box<dyn System + Send>>,
     project: Arc<Project>,
     /// The version that the image of the first node suggests.
     version: String,
@@ -40,7 +40,7 @@ pub(super) fn create(
     services: &[ServiceConfig],
     client: ClientKind,
     has_templates: &dyn Fn(&Project) -> bool,
-) -> Result<Box<dyn System>, Failure> {
+) -> Result<Box<dyn System + Send>, Failure> {
     let program = inputs.keys.get("client");
     let own = inputs.keys.get("programs").unwrap_or(&Value::Null);
     let client_service = program.unwrap_or(&own["workload"])["in"].as_str();

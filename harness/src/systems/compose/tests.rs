@@ -3,6 +3,7 @@
 use super::*;
 use crate::plans::{Plan, Request, Subject};
 use crate::systems::Addressing;
+use crate::systems::SharedSystem;
 use crate::values::exit::Exit;
 use crate::values::seed::Seed;
 use faults::Capability;
@@ -60,7 +61,7 @@ impl Machine {
         let arguments = words.split_whitespace().map(str::to_owned).collect();
         let selection =
             Selection { arguments, ..Selection::named(self.path(file).to_str().unwrap()) };
-        create_with(&programs, &selection, ClientKind::Program).map(|one| &*Box::leak(one))
+        create_with(&programs, &selection, ClientKind::Program).map(|one| &*Box::leak(one) as _)
     }
 
     fn system(&self, words: &str) -> &'static dyn System {
@@ -287,7 +288,8 @@ fn lasting_data_of_other_services_counts_if_the_test_can_change_it() {
 #[test]
 fn a_plan_records_the_images_and_notices_a_new_one() {
     let machine = Machine::new(FILE).with("config", RECORDED[1]);
-    let subject = Subject { system: Some(machine.system("")), ..Subject::default() };
+    let subject =
+        Subject { system: Some(SharedSystem::Static(machine.system(""))), ..Subject::default() };
     let request = Request { faults: Some("none".to_owned()), ..Request::default() };
     let mut plan = match Plan::resolve_for(&request, Seed(1), subject) {
         Err(failure) if failure.message.contains("namespaces") => {
@@ -302,7 +304,8 @@ fn a_plan_records_the_images_and_notices_a_new_one() {
     assert_eq!(plan.names_note().unwrap(), "n1 is store2, n2 is store10");
     plan.check().unwrap();
     assert_eq!(plan.warning, None);
-    plan.subject.system = Some(machine.with("image", r#"{"Id": "sha256:3"}"#).system(""));
+    plan.subject.system =
+        Some(SharedSystem::Static(machine.with("image", r#"{"Id": "sha256:3"}"#).system("")));
     plan.check().unwrap();
     assert_has(&plan.warning.unwrap(), "the image `store:1`");
 }

@@ -99,7 +99,7 @@ pub(crate) enum ClientKind {
 pub(super) fn create_for(
     selection: &Selection,
     client: ClientKind,
-) -> Result<Box<dyn System>, Failure> {
+) -> Result<Box<dyn System + Send>, Failure> {
     let name = &selection.name;
     let mut description = read(name, client).map_err(|why| unusable(name, &why))?;
     if description.services().next().is_some() {

@@ -98,7 +98,7 @@ impl Etcd {
         }
     }
 
-    pub(super) fn create(selection: &Selection) -> Result<Box<dyn System>, Failure> {
+    pub(super) fn create(selection: &Selection) -> Result<Box<dyn System + Send>, Failure> {
         let program = selection.program.as_deref().map(absolute_program).transpose()?;
         Ok(Box::new(Self::new(program, selection.arguments.clone())))
     }

@@ -72,7 +72,7 @@ const MAX_NODES: u16 = 25;
 pub struct Reference;
 
 impl Reference {
-    pub(super) fn create(selection: &Selection) -> Result<Box<dyn System>, Failure> {
+    pub(super) fn create(selection: &Selection) -> Result<Box<dyn System + Send>, Failure> {
         if selection.program.is_some() {
             return Err(Failure::usage("`--bin`: system `reference` has a program of its own"));
         }

@@ -21,7 +21,7 @@ use crate::deployment::lock;
 use crate::records::RunFolder;
 use crate::records::recorder::ring::machine_time;
 use crate::records::stall::StallMonitor;
-use crate::systems::System;
+use crate::systems::SharedSystem;
 use crate::values::exit::{Exit, Failure};
 use cache::Cache;
 use nodes::Nodes;
@@ -52,7 +52,7 @@ struct Agent {
     outbox: Arc<Outbox>,
     /// The requests in progress, each with whether it has been cancelled.
     calls: Mutex<BTreeMap<u64, Arc<AtomicBool>>>,
-    system: OnceLock<&'static dyn System>,
+    system: OnceLock<SharedSystem>,
     /// The UDP port, until the packet network takes it.
     socket: Mutex<Option<UdpSocket>>,
     nodes: OnceLock<Nodes>,
@@ -120,7 +120,7 @@ impl Agent {
         std::thread::Builder::new().name("request".to_owned()).spawn(handle).map(drop)
     }
 
-    fn handle(&self, request: Request, is_cancelled: &dyn Fn() -> bool) -> Reply {
+    fn handle(&'static self, request: Request, is_cancelled: &dyn Fn() -> bool) -> Reply {
         let too_early = || Refusal::Broken("a request has come too early".to_owned());
         let nodes = || self.nodes.get().ok_or_else(too_early);
         match request {
@@ -140,7 +140,7 @@ impl Agent {
             Request::Deploy(orders) => {
                 let given = self.system.get().zip(lock(&self.socket).take());
                 let (system, socket) = given.ok_or_else(too_early)?;
-                let nodes = Nodes::deploy(*system, *orders, socket, &self.folder, &self.outbox);
+                let nodes = Nodes::deploy(&**system, *orders, socket, &self.folder, &self.outbox);
                 reply(nodes.map(|nodes| _ = self.nodes.set(nodes)))
             }
             Request::Network(request) => {

@@ -2,7 +2,8 @@
 
 use super::cache::Cache;
 use crate::deployment::hosts::protocol::{HostFacts, SystemCopy};
-use crate::systems::{self, Installation, Selection, Side, System};
+use crate::systems::described::ClientKind;
+use crate::systems::{Installation, Selection, SharedSystem, Side, System};
 use crate::values::exit::Failure;
 use faults::{Capability, Fault};
 use std::time::Duration;
@@ -14,15 +15,18 @@ use std::time::Duration;
 pub(super) fn survey(
     copy: &SystemCopy,
     cache: &Cache,
-) -> Result<(&'static dyn System, HostFacts), Failure> {
-    let mut system = systems::select_for_programs(&Selection {
-        name: cache.path(&copy.system).display().to_string(),
-        program: copy.program.as_ref().map(|program| cache.path(program)),
-        arguments: copy.arguments.clone(),
-        isolation: copy.isolation,
-    })?;
+) -> Result<(SharedSystem, HostFacts), Failure> {
+    let mut system = SharedSystem::load(
+        &Selection {
+            name: cache.path(&copy.system).display().to_string(),
+            program: copy.program.as_ref().map(|program| cache.path(program)),
+            arguments: copy.arguments.clone(),
+            isolation: copy.isolation,
+        },
+        ClientKind::Unused,
+    )?;
     if let Some(scaling) = system.profile().scaling.filter(|_| copy.has_shards) {
-        system = scaling.sharded;
+        system = SharedSystem::Static(scaling.sharded);
     }
     let Installation { version, warning } = system.check_side(Side::Nodes)?;
     faults::packets::probe().map_err(|error| {
@@ -30,7 +34,7 @@ pub(super) fn survey(
             .hint("log in as root, or allow user namespaces there (user.max_user_namespaces, kernel.apparmor_restrict_unprivileged_userns)")
     })?;
     let obstacle =
-        |fault: &&dyn Fault| Some((fault.name().to_owned(), check(*fault, system).err()?));
+        |fault: &&dyn Fault| Some((fault.name().to_owned(), check(*fault, &*system).err()?));
     let obstacles = faults::registry::all().iter().filter_map(obstacle).collect();
     let (cache, round_trip) = (cache.root.clone(), Duration::ZERO);
     Ok((system, HostFacts { version, warning, obstacles, cache, round_trip }))
