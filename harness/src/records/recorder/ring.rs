@@ -103,7 +103,16 @@ fn append(record: Record<'_>) {
 /// Returns the time of the machine's steady clock in nanoseconds, also in a node whose clocks a fault has changed.
 pub(crate) fn machine_time() -> u64 {
     type Read = unsafe extern "C" fn(libc::clockid_t, *mut libc::timespec) -> libc::c_int;
-    // A lookup in libc itself passes over the preloaded library of clock faults. A static program has neither.
+    // A static program contains the library of clock faults, and glibc's own function under a second name.
+    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+    static READ: LazyLock<Read> = LazyLock::new(|| {
+        unsafe extern "C" {
+            fn __clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> libc::c_int;
+        }
+        __clock_gettime
+    });
+    #[cfg(not(all(target_env = "gnu", target_feature = "crt-static")))]
+    // A lookup in libc itself passes over the preloaded library of clock faults.
     // SAFETY: both names end with a zero, and the symbol has the type of `clock_gettime`.
     static READ: LazyLock<Read> = LazyLock::new(|| unsafe {
         let library = libc::dlopen(c"libc.so.6".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD);
