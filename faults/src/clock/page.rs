@@ -20,12 +20,12 @@
 //! file in the run folder, so a crashed run leaves nothing in the machine's shared memory.
 
 use nix::time::{ClockId, clock_gettime};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// The shared library that is preloaded into a node.
@@ -118,7 +118,7 @@ impl ClockPage {
     /// # Errors
     /// If the file cannot be written.
     pub fn set(&self, skew: Skew) -> io::Result<()> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let now = now_ns()?;
         let next = Slot {
             epoch: current.epoch + 1,

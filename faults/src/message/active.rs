@@ -2,8 +2,9 @@
 
 use super::rule::{MessageCounts, MessageFate, MessageRule};
 use crate::network::link::Link;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 /// An active rule.
@@ -18,12 +19,12 @@ pub(super) struct ActiveRule {
 impl ActiveRule {
     /// Updates the counters of a link.
     pub(super) fn count(&self, link: Link, what: impl FnOnce(&mut MessageCounts)) {
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         what(counts.entry(link).or_default());
     }
 
     fn counts(&self) -> BTreeMap<Link, MessageCounts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.counts.lock().clone()
     }
 
     /// Records the arrival of message `number` on a link, and decides whether it is dropped,
@@ -57,33 +58,29 @@ pub(super) struct ActiveRules {
 }
 
 impl ActiveRules {
-    fn active(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<ActiveRule>>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Activates a rule on the given links. If a link has several rules, the one with the highest id applies.
     pub(super) fn begin(&self, id: u64, links: BTreeSet<Link>, rule: MessageRule, seed: u64) {
         let active = ActiveRule { rule, seed, links, counts: Mutex::default() };
-        self.active().insert(id, Arc::new(active));
+        self.active.lock().insert(id, Arc::new(active));
         self.changes.send_modify(|changes| *changes += 1);
     }
 
     /// Ends a rule and returns its counters; empty if the rule is not in effect.
     pub(super) fn end(&self, id: u64) -> BTreeMap<Link, MessageCounts> {
-        let ended = self.active().remove(&id);
+        let ended = self.active.lock().remove(&id);
         self.changes.send_modify(|changes| *changes += 1);
         ended.map(|active| active.counts()).unwrap_or_default()
     }
 
     /// Ends all rules.
     pub(super) fn clear(&self) {
-        self.active().clear();
+        self.active.lock().clear();
         self.changes.send_modify(|changes| *changes += 1);
     }
 
     /// Returns the rule that applies to a link.
     pub(super) fn of(&self, link: Link) -> Option<Arc<ActiveRule>> {
-        let active = self.active();
+        let active = self.active.lock();
         active.values().rev().find(|active| active.links.contains(&link)).cloned()
     }
 

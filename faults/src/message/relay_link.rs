@@ -11,10 +11,11 @@ use crate::random::Random;
 use bytes::Bytes;
 use h2::client::SendRequest;
 use http::request::Parts;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
@@ -83,14 +84,10 @@ impl RelayLink {
         }
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Assigns a sequence number to an incoming message, and may keep the message for replay.
     pub(super) fn number_request(&self, head: &Arc<Parts>, message: &Bytes) -> u64 {
         let number = self.requests.fetch_add(1, Ordering::Relaxed);
-        self.memory().remember(head, message, number);
+        self.memory.lock().remember(head, message, number);
         number
     }
 
@@ -101,7 +98,7 @@ impl RelayLink {
 
     /// Records that a message was forwarded. Returns whether a later message of the same method overtook it.
     pub(super) fn count_forwarded(&self, path: &str, number: u64) -> bool {
-        let mut memory = self.memory();
+        let mut memory = self.memory.lock();
         let Some(method) = memory.method(path) else { return false };
         let overtaken = number < method.highest;
         method.highest = method.highest.max(number);
@@ -110,14 +107,14 @@ impl RelayLink {
 
     /// Records that a request is streaming (has more than one message). `stream` injects messages into that request.
     pub(super) fn set_stream(&self, path: &str, stream: mpsc::Sender<Bytes>) {
-        if let Some(method) = self.memory().method(path) {
+        if let Some(method) = self.memory.lock().method(path) {
             method.stream = Some(stream);
         }
     }
 
     /// Records a new connection to the target.
     pub(super) fn set_sender(&self, sender: SendRequest<Bytes>) {
-        self.memory().sender = Some(sender);
+        self.memory.lock().sender = Some(sender);
     }
 
     /// Replays a random earlier call, and keeps this one for later replays under the same rule. Calls from before a
@@ -127,7 +124,7 @@ impl RelayLink {
             active,
             &mut active.draws(self.link, self.requests.load(Ordering::Relaxed)),
         );
-        let mut memory = self.memory();
+        let mut memory = self.memory.lock();
         if !memory.has_calls_of(active) {
             memory.calls.clear();
             memory.calls_rule = Arc::downgrade(active);
@@ -142,7 +139,7 @@ impl RelayLink {
     pub(super) fn replay(&self, active: &Arc<ActiveRule>, moment: u64) {
         let mut draws = active.draws(self.link, moment);
         self.replay_call(active, &mut draws);
-        let mut memory = self.memory();
+        let mut memory = self.memory.lock();
         if let Some((head, message)) = choose(&memory.old, &mut draws)
             && let Some(Method { stream: Some(stream), .. }) = memory.method(head.uri.path())
         {
@@ -152,7 +149,7 @@ impl RelayLink {
     }
 
     fn replay_call(&self, active: &Arc<ActiveRule>, draws: &mut Random) {
-        let memory = self.memory();
+        let memory = self.memory.lock();
         let call = choose(&memory.calls, draws).filter(|_| memory.has_calls_of(active));
         let Some(((head, message), sender)) = call.zip(memory.sender.clone()) else { return };
         drop(memory);

@@ -31,11 +31,11 @@ use crate::schedule::repeat::Repeats;
 use crate::target::{Target, resolve, resolve_again};
 use admission::{Cluster, spared_from_damage};
 use history::{Nanos, NodeId};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -185,16 +185,6 @@ impl<'a> Player<'a> {
         Self { environment, start, plans, active, unrecovered, hit }
     }
 
-    /// Locks the active faults. A poisoned lock is ignored, because the faults must be healed even after a panic.
-    fn active(&self) -> MutexGuard<'_, BTreeMap<u64, ActiveFault>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Locks the set of nodes that are down for good.
-    fn unrecovered(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.unrecovered.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Plays an entry, and repeats it until it has an effect, as far as `repeats` allows.
     async fn play_until_effective(
         &self,
@@ -292,13 +282,13 @@ impl<'a> Player<'a> {
         fault: &dyn Fault,
         event_seen: Option<Nanos>,
     ) -> (Receipt, bool) {
-        let mut active = self.active();
+        let mut active = self.active.lock();
         let cluster = self.cluster(&active);
         let mut down: BTreeSet<NodeId> = active
             .values()
             .filter(|other| other.excludes(fault))
             .flat_map(|other| other.receipt.nodes.iter().copied())
-            .chain(self.unrecovered().iter().copied())
+            .chain(self.unrecovered.lock().iter().copied())
             .chain(cluster.iter().flat_map(|cluster| cluster.lost.iter().copied()))
             .collect();
         let nodes = self.environment.nodes();
@@ -315,7 +305,7 @@ impl<'a> Player<'a> {
         }
         let leader = self.leader_for(fault);
         let mut random = Random::new(entry.seed, TARGET_STREAM);
-        let mut hit = self.hit.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hit = self.hit.lock();
         let mut resolved = entry
             .same_as
             .and_then(|earlier| resolve_again(entry.target, &nodes, hit.get(&earlier)?, &down))
@@ -360,7 +350,7 @@ impl<'a> Player<'a> {
     fn cluster(&self, active: &BTreeMap<u64, ActiveFault>) -> Option<Cluster> {
         let budget = self.environment.budget()?;
         let mut lost: BTreeSet<NodeId> = self.environment.dead_nodes().into_iter().collect();
-        lost.extend(self.unrecovered().iter());
+        lost.extend(self.unrecovered.lock().iter());
         let now = Instant::now();
         for fault in active.values().filter(|fault| fault.down && now <= fault.expected_end) {
             lost.retain(|node| !fault.receipt.nodes.contains(node));
@@ -373,7 +363,7 @@ impl<'a> Player<'a> {
     }
 
     fn update(&self, id: u64, change: impl FnOnce(&mut Receipt)) {
-        let mut active = self.active();
+        let mut active = self.active.lock();
         if let Some(active) = active.get_mut(&id) {
             change(&mut active.receipt);
         }
@@ -386,7 +376,7 @@ impl<'a> Player<'a> {
         failed: Option<String>,
         healed: Result<Evidence, EnvironmentError>,
     ) -> (Receipt, Option<String>) {
-        let mut active = self.active();
+        let mut active = self.active.lock();
         let ActiveFault { mut receipt, down, .. } =
             active.remove(&id).expect("it was active until now");
         let mut failure = None;
@@ -401,7 +391,7 @@ impl<'a> Player<'a> {
                 receipt.reason = format!("could not be healed: {error}");
                 failure = Some(receipt.reason.clone());
                 if down {
-                    self.unrecovered().extend(&receipt.nodes);
+                    self.unrecovered.lock().extend(&receipt.nodes);
                 }
             }
         }
@@ -423,7 +413,7 @@ impl<'a> Player<'a> {
 
 impl Drop for Player<'_> {
     fn drop(&mut self) {
-        let active = self.active.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let active = self.active.get_mut();
         let active = std::mem::take(active);
         if active.is_empty() {
             return;

@@ -25,9 +25,9 @@ use nix::sys::stat::Mode;
 use nix::sys::time::{TimeVal, TimeValLike};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid, fork, setsid};
+use parking_lot::Mutex;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, IntoRawFd, OwnedFd, RawFd};
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// How many sockets the proxy requests at a time.
@@ -134,7 +134,7 @@ impl Holder {
         &self,
         request: Option<[u8; REQUEST_BYTES]>,
     ) -> io::Result<(usize, i32, Vec<OwnedFd>)> {
-        let mut pair = self.pair.lock().expect("no holder of this lock panics");
+        let mut pair = self.pair.lock();
         let Some(socket) = pair.as_ref() else { return Err(gone()) };
         let mut answer = [0; REPLY_BYTES];
         let heard = match request {
@@ -187,7 +187,7 @@ fn gone() -> io::Error {
 
 impl Drop for Holder {
     fn drop(&mut self) {
-        *self.pair.lock().expect("no holder of this lock panics") = None;
+        *self.pair.lock() = None;
         let deadline = Instant::now() + END_LIMIT;
         // Any other result means that the process is no longer a child of this one.
         while let Ok(WaitStatus::StillAlive) = waitpid(self.pid, Some(WaitPidFlag::WNOHANG)) {

@@ -32,11 +32,12 @@ pub(crate) use netlink::{Device, LOOPBACK, Netlink};
 use nix::poll::{PollFd, PollFlags, poll};
 use nix::sched::{CloneFlags, setns};
 use nix::sys::socket::{Backlog, SockaddrIn, bind, connect, getsockopt, listen, sockopt};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The connect timeout when probing whether a port is open, in milliseconds.
 const CONNECT_LIMIT_MS: u8 = 50;
@@ -350,7 +351,7 @@ impl NodeNamespace {
     /// # Errors
     /// If the holder is gone or does not reply, or no descriptors are left.
     pub(crate) fn stream_socket(&self) -> io::Result<OwnedFd> {
-        let mut spare_sockets = self.spare_sockets.lock().expect("no holder of this lock panics");
+        let mut spare_sockets = self.spare_sockets.lock();
         if spare_sockets.is_empty() {
             *spare_sockets = self.holder.open(self.index, Resource::Stream, holder::BATCH)?;
         }

@@ -58,6 +58,7 @@ use devices::SWITCH;
 use ethernet::Ethernet;
 use history::NodeId;
 use nix::poll::{PollFd, PollFlags, ppoll};
+use parking_lot::{Mutex, MutexGuard};
 use parts::Request;
 use parts::trunk::{DATAGRAM_BYTES, Trunk};
 use serde::{Deserialize, Serialize};
@@ -67,7 +68,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Instant;
 use switch::Switch;
@@ -178,7 +179,7 @@ struct Shared {
 impl Shared {
     fn switch(&self) -> MutexGuard<'_, Switch<Ethernet<Arc<PacketSocket>>>> {
         let _turn = self.turn.lock();
-        self.switch.lock().unwrap_or_else(PoisonError::into_inner)
+        self.switch.lock()
     }
 }
 

@@ -6,9 +6,10 @@ use super::active_plan::Direction;
 use super::counters::AtomicCounters;
 use crate::network::link::{ClientConnection, ClientCounters, Link, LinkCounters};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The bytes forwarded over one client connection, to the node and to the client.
 pub(super) type ForwardedBytes = Arc<[AtomicU64; 2]>;
@@ -49,7 +50,7 @@ impl Shared {
     }
 
     pub(super) fn set_upstream(&self, node: NodeId, upstream: Option<Upstream>) {
-        let mut upstreams = self.upstreams.lock().expect("no holder of this lock panics");
+        let mut upstreams = self.upstreams.lock();
         match upstream {
             Some(upstream) => upstreams.insert(node, upstream),
             None => upstreams.remove(&node),
@@ -58,7 +59,7 @@ impl Shared {
 
     /// Returns the addresses on which a node listens, or `None` while the node is down.
     pub(super) fn upstream(&self, node: NodeId) -> Option<Upstream> {
-        self.upstreams.lock().expect("no holder of this lock panics").get(&node).copied()
+        self.upstreams.lock().get(&node).copied()
     }
 
     pub(super) fn link_counters(&self, link: Link) -> Option<&Arc<AtomicCounters>> {
@@ -97,10 +98,6 @@ impl Shared {
         self.clients.iter().map(|(&node, counters)| (node, read(counters))).collect()
     }
 
-    fn open(&self) -> MutexGuard<'_, BTreeMap<u64, (ClientConnection, ForwardedBytes)>> {
-        self.open.lock().expect("no holder of this lock panics")
-    }
-
     pub(super) fn client_connections(&self) -> Vec<ClientConnection> {
         let with_bytes =
             |(connection, forwarded_bytes): &(ClientConnection, ForwardedBytes)| ClientConnection {
@@ -110,7 +107,7 @@ impl Shared {
                 ],
                 ..*connection
             };
-        self.open().values().map(with_bytes).collect()
+        self.open.lock().values().map(with_bytes).collect()
     }
 
     pub(super) fn connections(&self) -> usize {
@@ -135,7 +132,7 @@ impl Shared {
         self.count.fetch_add(1, Relaxed);
         let forwarded_bytes = client.map(|client| {
             let forwarded_bytes = ForwardedBytes::default();
-            self.open().insert(id, (client, Arc::clone(&forwarded_bytes)));
+            self.open.lock().insert(id, (client, Arc::clone(&forwarded_bytes)));
             forwarded_bytes
         });
         Registration { shared: Arc::clone(self), id, forwarded_bytes }
@@ -155,7 +152,7 @@ impl Drop for Registration {
     fn drop(&mut self) {
         self.shared.count.fetch_sub(1, Relaxed);
         if self.forwarded_bytes.is_some() {
-            self.shared.open().remove(&self.id);
+            self.shared.open.lock().remove(&self.id);
         }
     }
 }

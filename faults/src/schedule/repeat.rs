@@ -13,8 +13,8 @@ use crate::schedule::Schedule;
 use crate::schedule::timeline::{BudgetTimeline, Span, SpanId};
 use crate::target::Target;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The random stream for the seed of the next attempt.
@@ -81,13 +81,9 @@ impl Repeats {
         Self { nodes, budget: *budget, end, state: Mutex::new(state) }
     }
 
-    fn state(&self) -> MutexGuard<'_, RepeatState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether the entry has given way to an attempt.
     pub(crate) fn is_skipped(&self, entry: &Entry) -> bool {
-        self.state().skipped.contains(&entry.id)
+        self.state.lock().skipped.contains(&entry.id)
     }
 
     /// Records whether a fault had an effect. Returns the next attempt if its class has had no effect so far and the
@@ -99,7 +95,7 @@ impl Repeats {
         leader: Option<NodeId>,
         now: Duration,
     ) -> Option<Entry> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if receipt.effective {
             state.effective.insert(entry.fault.clone());
         }

@@ -10,7 +10,7 @@ use super::environment::{RealEnvironment, RunObserver};
 use super::evidence::sighting;
 use super::launcher::NodeSignal;
 use super::process_log::Intent;
-use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use crate::records::MEMBERS_UNCHANGED;
 use crate::systems::{Administrator, AdministratorView, Change, INCARNATIONS};
 use faults::{
@@ -55,19 +55,19 @@ impl Deployment {
     /// The node cannot be replaced again, so it must not be removed.
     fn record_removal(&self, node: NodeId) -> Result<(), DeployError> {
         self.inner.next_incarnation(node)?;
-        lock(&self.inner.process_log).record_intent(node, Intent::Remove);
+        self.inner.process_log.lock().record_intent(node, Intent::Remove);
         Ok(())
     }
 
     /// Cancels a recorded removal that was never requested, so that a later exit of the node is not
     /// attributed to it.
     fn cancel_removal(&self, node: NodeId) {
-        lock(&self.inner.process_log).forget_intent(node, Intent::Remove);
+        self.inner.process_log.lock().forget_intent(node, Intent::Remove);
     }
 
     /// Records that the node has been removed.
     fn mark_removed(&self, node: NodeId) {
-        lock(&self.inner.removed).insert(node);
+        self.inner.removed.lock().insert(node);
     }
 
     /// Returns an address for `node`, for members that were started without an address for it.
@@ -79,9 +79,9 @@ impl Deployment {
     /// Replaces a removed node: ends its process, deletes its data, and starts it as a new member.
     /// A node that was not removed, or was already replaced, is only restarted if it is down.
     fn replace(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
-        if lock(&self.inner.removed).contains(&node) {
+        if self.inner.removed.lock().contains(&node) {
             self.inner.reset_for_replacement(node)?;
-            lock(&self.inner.removed).remove(&node);
+            self.inner.removed.lock().remove(&node);
         }
         self.restart(node)
     }
@@ -95,17 +95,17 @@ impl Inner {
 
     fn reset_for_replacement(&self, node: NodeId) -> Result<(), DeployError> {
         let incarnation = self.next_incarnation(node)?;
-        let running = lock(&self.process_log).pid(node);
+        let running = self.process_log.lock().pid(node);
         if let Some(pid) = running {
-            lock(&self.process_log).record_intent(node, Intent::Kill);
+            self.process_log.lock().record_intent(node, Intent::Kill);
             self.signal(node, NodeSignal::Kill)?;
             self.launcher.await_exit(NodeProcess { node, pid }, KILL_LIMIT)?;
         }
         let not_wiped = |reason: String| DeployError::NotWiped { node, reason };
         let disks = self.disks().map_err(|error| not_wiped(error.to_string()))?;
         disks.wipe(node).map_err(|error| not_wiped(error.to_string()))?;
-        lock(&self.process_log).set_damaged(node, false);
-        lock(&self.incarnations).insert(node, incarnation);
+        self.process_log.lock().set_damaged(node, false);
+        self.incarnations.lock().insert(node, incarnation);
         Ok(())
     }
 }
@@ -336,7 +336,7 @@ impl<W: RunObserver> Administration for RealEnvironment<W> {
     }
 
     fn ended_process(&self, node: NodeId) -> Option<ObservedProcess> {
-        let pid = lock(&self.deployment.inner.process_log).ended_pid(node)?;
+        let pid = self.deployment.inner.process_log.lock().ended_pid(node)?;
         Some(sighting(node, pid, ProcessState::Gone))
     }
 

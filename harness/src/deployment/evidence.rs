@@ -3,7 +3,7 @@
 
 use super::launcher::{LaunchError, NodeDisks, NodeSignal};
 use super::process_log::Intent;
-use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use faults::clock::Skew;
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, TruncatedFile};
 use faults::{CpuShare, ObservedProcess, ProcessState, ProcessUsage};
@@ -22,13 +22,16 @@ impl Deployment {
     /// # Errors
     /// The node is not running, or has not ended in time.
     pub fn kill(&self, node: NodeId) -> Result<ObservedProcess, DeployError> {
-        let pid = lock(&self.inner.process_log)
+        let pid = self
+            .inner
+            .process_log
+            .lock()
             .record_intent(node, Intent::Kill)
             .ok_or(DeployError::NotRunning(node))?;
         if let Err(error) = self.inner.signal(node, NodeSignal::Kill) {
             // After a timeout the signal may still be sent, so keep the intent.
             if matches!(error, LaunchError::Refused(_)) {
-                lock(&self.inner.process_log).forget_intent(node, Intent::Kill);
+                self.inner.process_log.lock().forget_intent(node, Intent::Kill);
             }
             return Err(error.into());
         }
@@ -73,7 +76,7 @@ impl Deployment {
             order,
             DiskCommand::FailSync | DiskCommand::FailEverySync | DiskCommand::FailNewFileSync
         ) {
-            lock(&self.inner.process_log).record_intent(node, Intent::PermitExit);
+            self.inner.process_log.lock().record_intent(node, Intent::PermitExit);
         }
         self.inner.disks()?.request(node, order).map_err(DeployError::Disk)
     }
@@ -102,7 +105,7 @@ impl Deployment {
     ) -> Result<Option<T>, DeployError> {
         let done = act(self.inner.disks()?);
         if !matches!(done, Ok(None)) {
-            let mut log = lock(&self.inner.process_log);
+            let mut log = self.inner.process_log.lock();
             log.set_damaged(node, true);
             if self.is_damage_lasting() {
                 log.permit_aborts();
@@ -123,19 +126,19 @@ impl Deployment {
         let turned = self.inner.disks()?.flip_back(node);
         let turned = turned.map_err(|error| DeployError::Disk(error.to_string()))?;
         if !self.is_damage_lasting() {
-            lock(&self.inner.process_log).set_damaged(node, false);
+            self.inner.process_log.lock().set_damaged(node, false);
         }
         Ok(turned)
     }
 
     /// Returns the nodes whose files may be damaged.
     pub(crate) fn damaged_nodes(&self) -> Vec<NodeId> {
-        lock(&self.inner.process_log).damaged()
+        self.inner.process_log.lock().damaged()
     }
 
     /// Returns the nodes that have no process or are still starting.
     pub(crate) fn dead_nodes(&self) -> Vec<NodeId> {
-        let (nodes, log) = (self.nodes(), lock(&self.inner.process_log));
+        let (nodes, log) = (self.nodes(), self.inner.process_log.lock());
         nodes.into_iter().filter(|node| log.addresses(*node).is_none()).collect()
     }
 
@@ -169,7 +172,7 @@ impl Deployment {
     /// # Errors
     /// The node is not running.
     pub fn processor_use(&self, node: NodeId) -> Result<ProcessUsage, DeployError> {
-        let pid = lock(&self.inner.process_log).pid(node);
+        let pid = self.inner.process_log.lock().pid(node);
         let usage = pid.and_then(|pid| self.launcher().usage(NodeProcess { node, pid }));
         usage.ok_or(DeployError::NotRunning(node))
     }
@@ -179,7 +182,7 @@ impl Deployment {
     pub fn release(&self, paused: &[NodeId]) {
         for node in paused {
             if self.inner.signal(*node, NodeSignal::Continue).is_ok() {
-                lock(&self.inner.process_log).paused(*node, false);
+                self.inner.process_log.lock().paused(*node, false);
             }
         }
         let Some(clocks) = self.launcher().clocks() else { return };
@@ -221,7 +224,7 @@ impl Inner {
     ) -> Result<ObservedProcess, DeployError> {
         let pause = signal == NodeSignal::Stop;
         let pid = self.signal(node, signal)?;
-        lock(&self.process_log).paused(node, pause);
+        self.process_log.lock().paused(node, pause);
         let (signal, wanted, state) = if pause {
             ("SIGSTOP", "stopped", ProcessState::Stopped)
         } else {

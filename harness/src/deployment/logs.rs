@@ -1,7 +1,7 @@
 //! Searches the nodes' logs for the cause of an exit, and for the panics and protocol violations
 //! that affect the verdict.
 
-use super::{Deployment, lock};
+use super::Deployment;
 use crate::records::ExitCause;
 use crate::records::fatal_error::{self, is_rust_panic};
 use crate::records::lost_output::{LostOutput, OutputTotals};
@@ -76,7 +76,7 @@ impl Deployment {
     /// Returns how many bytes of a node's log can show a crash. What the node of a file logs after it was told to stop
     /// does not count.
     pub(super) fn judged_length(&self, node: NodeId) -> u64 {
-        let stopped_at = lock(&self.inner.process_log).stopped_at(node);
+        let stopped_at = self.inner.process_log.lock().stopped_at(node);
         stopped_at.filter(|_| self.tested_system().lifecycle().is_some()).unwrap_or(u64::MAX)
     }
 

@@ -38,7 +38,6 @@ mod evidence;
 pub(crate) mod hosts;
 pub(crate) mod launcher;
 mod leak;
-mod lock;
 mod logs;
 mod process_log;
 mod record;
@@ -71,12 +70,12 @@ use crate::values::exit::Failure;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use launcher::{LaunchError, Launcher, NodeSignal};
-use lock::lock;
+use parking_lot::Mutex;
 use process_log::ProcessLog;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use traffic::Traffic;
 
@@ -180,7 +179,7 @@ impl Deployment {
     /// node is down.
     #[must_use]
     pub fn address(&self, node: NodeId) -> Option<SocketAddr> {
-        let own = lock(&self.inner.process_log).addresses(node)?;
+        let own = self.inner.process_log.lock().addresses(node)?;
         self.traffic().probe_address(node, own)
     }
 
@@ -195,26 +194,26 @@ impl Deployment {
     /// Returns the nodes that are ready and not paused.
     #[must_use]
     pub fn live(&self) -> Vec<NodeId> {
-        lock(&self.inner.process_log).live()
+        self.inner.process_log.lock().live()
     }
 
     /// Returns the events of all nodes, starting with event number `from`. The numbers are
     /// consecutive for the whole run, so a caller that polls misses nothing.
     #[must_use]
     pub fn node_events(&self, from: usize) -> Vec<NodeEvent> {
-        lock(&self.inner.process_log).node_events(from)
+        self.inner.process_log.lock().node_events(from)
     }
 
     /// Calls `listener` for every event so far, and for each further event when it happens. The
     /// listener must not call the deployment.
     pub fn set_listener(&self, listener: EventListener) {
-        lock(&self.inner.process_log).set_listener(listener);
+        self.inner.process_log.lock().set_listener(listener);
     }
 
     /// Returns all exits of node processes so far.
     #[must_use]
     pub fn exits(&self) -> Vec<NodeExit> {
-        lock(&self.inner.process_log).exits()
+        self.inner.process_log.lock().exits()
     }
 
     /// Returns the panics in the nodes' logs. A task can panic without ending its process.
@@ -229,7 +228,7 @@ impl Deployment {
     #[must_use]
     pub fn record(&self) -> DeploymentRecord {
         let inner = &self.inner;
-        record::of(inner, &lock(&inner.process_log))
+        record::of(inner, &inner.process_log.lock())
     }
 
     /// Returns the statistics on caller lookups, if the nodes share a network.
@@ -245,7 +244,7 @@ impl Deployment {
     /// [`DeployError::Bypassed`] with every leak, or [`DeployError::Unaudited`] if the check is not
     /// possible.
     pub fn audit(&self) -> Result<usize, DeployError> {
-        let running = || lock(&self.inner.process_log).running().into_iter().collect();
+        let running = || self.inner.process_log.lock().running().into_iter().collect();
         let sockets = self.launcher().audit(&running, self.traffic().namespaces());
         tracing::debug!(?sockets, "audited the sockets of the nodes");
         sockets
@@ -254,7 +253,7 @@ impl Deployment {
     /// Returns the fatal error in a node's log, or else the last lines, newest last.
     #[must_use]
     pub fn log_tail(&self, node: NodeId) -> Vec<String> {
-        lock(&self.inner.process_log).exit_lines(node, LOG_LINES)
+        self.inner.process_log.lock().exit_lines(node, LOG_LINES)
     }
 
     /// Returns for each node how often the code of each seeded bug has run, and how often it had an
@@ -272,7 +271,7 @@ impl Deployment {
 impl Inner {
     /// Returns how many times the node has been replaced.
     fn incarnation(&self, node: NodeId) -> u32 {
-        lock(&self.incarnations).get(&node).copied().unwrap_or(0)
+        self.incarnations.lock().get(&node).copied().unwrap_or(0)
     }
 
     /// Returns the specification from which the node is started.

@@ -4,7 +4,7 @@
 
 use super::launcher::{LaunchError, NodeSignal};
 use super::process_log::Intent;
-use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
+use super::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use history::NodeId;
 use std::time::{Duration, Instant};
 
@@ -43,14 +43,14 @@ impl Deployment {
     /// each. A node that exits in the meantime counts as stopped.
     fn prepare_stop(&self, limit: Duration) {
         let system = &**self.tested_system();
-        let running = lock(&self.inner.process_log).running();
+        let running = self.inner.process_log.lock().running();
         std::thread::scope(|scope| {
             for (node, pid) in running {
                 let (Some(probe_address), Ok(spec)) = (self.address(node), self.inner.spec(node))
                 else {
                     continue;
                 };
-                lock(&self.inner.process_log).record_intent(node, Intent::Stop);
+                self.inner.process_log.lock().record_intent(node, Intent::Stop);
                 // A paused node cannot answer, so resume it first. The signal may fail if the node
                 // has just exited.
                 let _ = self.inner.signal(node, NodeSignal::Continue);
@@ -64,13 +64,13 @@ impl Deployment {
 
 impl Inner {
     fn stop(&self, grace: Duration) -> Result<Stopped, DeployError> {
-        let running = lock(&self.process_log).running();
+        let running = self.process_log.lock().running();
         for (node, _) in &running {
             let (intent, signal) = match self.settings.system.profile().nodes.is_killed_at_the_end {
                 true => (Intent::Force, NodeSignal::Kill),
                 false => (Intent::Stop, NodeSignal::Terminate),
             };
-            lock(&self.process_log).record_intent(*node, intent);
+            self.process_log.lock().record_intent(*node, intent);
             // A paused process handles SIGTERM only after SIGCONT. Both signals may fail if the
             // node has just exited, which the process log records.
             let _ = self.signal(*node, NodeSignal::Continue);
@@ -81,7 +81,7 @@ impl Inner {
         for (node, pid) in &running {
             let left = deadline.saturating_duration_since(Instant::now());
             if self.launcher.await_exit(NodeProcess { node: *node, pid: *pid }, left).is_err() {
-                lock(&self.process_log).record_intent(*node, Intent::Force);
+                self.process_log.lock().record_intent(*node, Intent::Force);
                 let _ = self.signal(*node, NodeSignal::Kill);
                 forced.push(*node);
             }

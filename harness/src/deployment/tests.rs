@@ -2,7 +2,7 @@
 
 use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, ProcessExit, Step};
 use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, StartSettings};
-use super::{RealEnvironment, RunObserver, lock, traffic};
+use super::{RealEnvironment, RunObserver, traffic};
 use crate::records::ExitCause;
 use crate::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
@@ -11,9 +11,10 @@ use crate::systems::{
 use faults::disk::DiskCommand;
 use faults::{CpuShare, Environment, ProcessState, ProcessUsage, Receipt};
 use history::{Nanos, NodeId};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use workloads::KvClient;
 
@@ -44,7 +45,7 @@ struct Machine {
 impl Machine {
     fn exit(&self, node: NodeId, status: ExitStatus) {
         self.hook.get().unwrap()(ProcessExit { node, pid: PID, status });
-        lock(&self.exits).insert(node, status);
+        self.exits.lock().insert(node, status);
     }
 }
 
@@ -64,18 +65,18 @@ impl Launcher for FakeLauncher {
 
     fn start(&self, _: &dyn System, spec: &NodeSpec, _: Step) -> Result<i32, LaunchError> {
         let node = spec.node;
-        lock(&self.machine.exits).remove(&node);
+        self.machine.exits.lock().remove(&node);
         let log = &self.logs[&node];
         let earlier = std::fs::read_to_string(log).unwrap_or_default();
         std::fs::write(log, format!("{earlier}{node} starts\n")).unwrap();
-        if matches!(*lock(&self.machine.start), Start::Exit) {
+        if matches!(*self.machine.start.lock(), Start::Exit) {
             self.machine.exit(node, ExitStatus::Code(3));
         }
         Ok(PID)
     }
 
     fn await_ready(&self, _: NodeProcess, limit: Duration) -> Result<String, LaunchError> {
-        match *lock(&self.machine.start) {
+        match *self.machine.start.lock() {
             Start::Ready => Ok(READY_LINE.to_owned()),
             Start::Hang => Err(timeout(limit)),
             Start::Exit => Err(LaunchError::Refused("exited early".to_owned())),
@@ -100,7 +101,7 @@ impl Launcher for FakeLauncher {
     }
 
     fn await_exit(&self, process: NodeProcess, limit: Duration) -> Result<ExitStatus, LaunchError> {
-        lock(&self.machine.exits).get(&process.node).copied().ok_or_else(|| timeout(limit))
+        self.machine.exits.lock().get(&process.node).copied().ok_or_else(|| timeout(limit))
     }
 
     fn throttle(&self, _: NodeId, _: CpuShare) -> Result<(), LaunchError> {
@@ -205,10 +206,10 @@ fn a_node_that_hangs_in_a_restart_is_killed_and_can_be_restarted_again() {
     let (folder, machine) = (tempfile::tempdir().unwrap(), Arc::<Machine>::default());
     let deployment = deploy(folder.path(), &machine).unwrap();
     deployment.kill(N2).unwrap();
-    *lock(&machine.start) = Start::Hang;
+    *machine.start.lock() = Start::Hang;
     assert!(matches!(deployment.restart(N2), Err(DeployError::NotReady { node: N2, .. })));
     assert_eq!(causes(&deployment), [(N2, ExitCause::Fault), (N2, ExitCause::NotReady)]);
-    *lock(&machine.start) = Start::Ready;
+    *machine.start.lock() = Start::Ready;
     deployment.restart(N2).unwrap();
     assert_eq!(deployment.live(), [N1, N2]);
 }

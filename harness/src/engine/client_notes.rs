@@ -10,11 +10,12 @@ use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::systems::{ClientNotes, Finding};
 use crate::values::exit::Failure;
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::Write;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::watch;
 
 /// The maximum number of findings to record. One further line notes that there were more.
@@ -82,7 +83,7 @@ impl RunNotes {
         if self.answered.load(Ordering::Relaxed) {
             return None;
         }
-        let first = self.first.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let first = self.first.lock().clone()?;
         let times = match self.findings.load(Ordering::Relaxed) + self.late.load(Ordering::Relaxed)
         {
             1 => "once".to_owned(),
@@ -92,7 +93,7 @@ impl RunNotes {
             "the client program never gave an answer, tried {times}; first, {}",
             first.what
         );
-        let log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let log = self.log.lock();
         let mut failure = Failure::environment(message).details(first.stderr_lines);
         if first.is_late {
             failure = failure.hint(
@@ -122,7 +123,7 @@ impl ClientNotes for RunNotes {
         let Finding { node, text, is_late, .. } = finding.clone();
         let count = if is_late { &self.late } else { &self.findings };
         let before = count.fetch_add(1, Ordering::Relaxed);
-        self.first.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(finding);
+        self.first.lock().get_or_insert(finding);
         if self.are_conclusive()
             && let Some(failure) = self.never_answered()
         {
@@ -154,7 +155,7 @@ impl ClientNotes for RunNotes {
     /// Adds the output of a client to the log. Write errors are ignored: the log is for the user, and no check reads
     /// it.
     fn log_output(&self, bytes: &[u8]) {
-        let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = self.log.lock();
         let bytes = &bytes[..bytes.len().min(log.left)];
         if bytes.is_empty() {
             return;

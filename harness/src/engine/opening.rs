@@ -15,10 +15,11 @@ use crate::records::event::{Event, Phase, Sink};
 use crate::systems::{RetriedCommand, SetUp};
 use crate::values::exit::Failure;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use workloads::{Completion, Invocation};
 
@@ -118,7 +119,7 @@ async fn set_up(
         let is_done = repeat_setup(&command, &path, &failure, &|| sender.is_closed());
         let _ = sender.send(is_done);
     });
-    let last_failure = || last.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    let last_failure = || last.lock().clone();
     let what = || {
         format!(
             "for `setup`{}",
@@ -172,7 +173,7 @@ fn repeat_setup(
         if output.is_success() || output.is_cancelled() {
             return output.is_success();
         }
-        *failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(output.failure());
+        *failure.lock() = Some(output.failure());
         if output.is_hopeless() {
             break;
         }
@@ -188,7 +189,7 @@ async fn set_up_clients(
     limit: Duration,
 ) -> Result<(), Failure> {
     let last = Mutex::new("no node has answered".to_owned());
-    let last = || last.lock().unwrap_or_else(PoisonError::into_inner);
+    let last = || last.lock();
     let attempts = async {
         while let Err(error) = step(run.deployment.client_addresses()).await {
             *last() = error.why;
@@ -234,7 +235,7 @@ pub(super) async fn first_operations(run: &RunContext<'_>, limit: Duration) -> R
     }
     let refusals = Mutex::new(Refusals::default());
     let so_far = || {
-        let refusals = refusals.lock().unwrap_or_else(PoisonError::into_inner);
+        let refusals = refusals.lock();
         (refusals.function, refusals.most_frequent())
     };
     let what = || {
@@ -265,7 +266,7 @@ async fn repeat_operations(
     run: &RunContext<'_>,
     refusals: &Mutex<Refusals>,
 ) -> Result<(), Failure> {
-    let refusals = || refusals.lock().unwrap_or_else(PoisonError::into_inner);
+    let refusals = || refusals.lock();
     let functions = run.plan.functions(run.workload);
     let mut routes = run.nodes.iter().copied().map(Some).chain([None]).cycle();
     let mut session = Session::open(run.worker_context.clone(), None);

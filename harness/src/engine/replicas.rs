@@ -16,8 +16,9 @@ use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::systems::ReplicaState;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -82,7 +83,7 @@ impl Comparer {
     }
 
     fn add(&self, id: NodeId, state: ReplicaState) {
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.recent.lock();
         let answers = recent.entry(state.index).or_default();
         answers.insert(id, Ok(Some(state)));
         let observed = compared(answers);

@@ -7,8 +7,9 @@ use crate::deployment::Deployment;
 use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::records::stall::{StallMonitor, Stalls};
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -32,9 +33,9 @@ impl Sampler {
             Arc::new(Self(Mutex::new(SamplerState { monitor, journal, deployment: None, due })));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
-        tokio::spawn(sampler.lock().monitor.probe_with(move || {
+        tokio::spawn(sampler.0.lock().monitor.probe_with(move || {
             let Some(sampler) = weak.upgrade() else { return };
-            let mut state = sampler.lock();
+            let mut state = sampler.0.lock();
             if state.due.is_some_and(|due| due <= Instant::now()) {
                 state.sample();
             }
@@ -44,23 +45,19 @@ impl Sampler {
 
     /// Includes the hosts of the nodes in the samples.
     pub(super) fn include(&self, deployment: Deployment) {
-        self.lock().deployment = Some(deployment);
+        self.0.lock().deployment = Some(deployment);
     }
 
     /// Records the delays since the last sample.
     pub(super) fn sample(&self) {
-        self.lock().sample();
+        self.0.lock().sample();
     }
 
     /// Takes a sample, and from then on only those that are asked for.
     pub(super) fn finish(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.sample();
         (state.due, state.deployment) = (None, None);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SamplerState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

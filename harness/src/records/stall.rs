@@ -10,10 +10,11 @@
 
 use super::OwnedThread;
 use crate::values::histogram::Histogram;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fs;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long the measuring thread and the measuring task sleep at a time.
@@ -98,7 +99,7 @@ struct Shared {
 
 impl Shared {
     fn record(&self, lateness: Duration) {
-        self.lateness.lock().unwrap_or_else(PoisonError::into_inner).add(lateness);
+        self.lateness.lock().add(lateness);
     }
 
     fn stopped(&self) -> bool {
@@ -151,9 +152,7 @@ impl StallMonitor {
     /// Returns the measurements since the last sample, or since the start.
     #[must_use]
     pub fn sample(&mut self) -> Stalls {
-        let lateness = std::mem::take(
-            &mut *self.shared.lateness.lock().unwrap_or_else(PoisonError::into_inner),
-        );
+        let lateness = std::mem::take(&mut *self.shared.lateness.lock());
         // With fewer than 100 wake-ups, the p99 would be the longest delay, and one stall would look like lasting load.
         // That matters for the short samples of an agent. With the task as a second probe, a stall is recorded twice.
         let all_but_one = 1.0 - 1.5 / lateness.count().max(2) as f64;

@@ -5,10 +5,11 @@ use super::etcd::Etcd;
 use super::maelstrom::Maelstrom;
 use super::{Isolation, System, compose, is_file};
 use crate::values::exit::Failure;
+use parking_lot::Mutex;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 /// Creates a system with the program, the arguments and the isolation level of a selection.
 type Create = fn(&Selection) -> Result<Box<dyn System + Send>, Failure>;
@@ -137,7 +138,7 @@ impl SharedSystem {
 /// The name is unknown, or the system accepts no program, arguments or isolation level.
 pub fn select(selection: &Selection) -> Result<&'static dyn System, Failure> {
     static SELECTED: Mutex<BTreeMap<Selection, &dyn System>> = Mutex::new(BTreeMap::new());
-    Ok(match SELECTED.lock().unwrap_or_else(PoisonError::into_inner).entry(selection.clone()) {
+    Ok(match SELECTED.lock().entry(selection.clone()) {
         Entry::Occupied(known) => *known.get(),
         Entry::Vacant(new) => {
             *new.insert(SharedSystem::load(selection, ClientKind::Program)?.leak())

@@ -11,9 +11,10 @@ use crate::engine::NewClient;
 use crate::systems::described::Request;
 use crate::systems::{ClientNotes, ClientSettings, Finding, Route};
 use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot};
@@ -59,7 +60,7 @@ impl Connections {
     /// Waits for the threads to end. A thread cannot be killed, so one that blocks for ever is left alone.
     pub(super) fn join(&self) {
         let end = Instant::now() + END_LIMIT;
-        for thread in std::mem::take(&mut *self.threads()) {
+        for thread in std::mem::take(&mut *self.threads.lock()) {
             while !thread.is_finished() && Instant::now() < end {
                 std::thread::sleep(Duration::from_millis(1));
             }
@@ -72,7 +73,7 @@ impl Connections {
 
     /// Returns `None` if too many threads hang.
     fn open(&self, address: SocketAddr) -> Option<Connection> {
-        let mut threads = self.threads();
+        let mut threads = self.threads.lock();
         threads.retain(|thread| !thread.is_finished());
         if threads.len() >= MOST_HANGING + Arc::strong_count(&self.in_use) {
             return None;
@@ -88,10 +89,6 @@ impl Connections {
         // Without a thread the channels are closed, and the outcome is unknown as after a panic.
         threads.extend(thread);
         Some(Connection { jobs, unconnected, _in_use: Arc::clone(&self.in_use) })
-    }
-
-    fn threads(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -11,8 +11,9 @@ use crate::output::terminal::{to_stderr, to_stdout};
 use crate::systems::Role;
 use crate::values::exit::{Exit, Failure};
 use crate::values::histogram::Histogram;
+use parking_lot::Mutex;
 use serde_json::json;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -102,7 +103,7 @@ impl BenchTarget {
                     number += KEY_STEP;
                     let sent = Instant::now();
                     let is_ok = operation.perform(client.as_mut(), number, timeout).await;
-                    let mut round = shared.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut round = shared.lock();
                     match is_ok {
                         true => round.latencies.add(sent.elapsed()),
                         false => round.errors += 1,
@@ -114,7 +115,7 @@ impl BenchTarget {
             });
         }
         self.clients = tasks.join_all().await;
-        let round = std::mem::take(&mut *shared.lock().unwrap_or_else(PoisonError::into_inner));
+        let round = std::mem::take(&mut *shared.lock());
         match round.latencies.count() {
             0 => Err(self.leader.failure("no operation succeeded")),
             ok => Ok(BenchRound { per_second: ok as f64 / start.elapsed().as_secs_f64(), ..round }),

@@ -12,16 +12,17 @@ use crate::deployment::launcher::{
     Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
-use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, StartSettings, lock};
+use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, StartSettings};
 use crate::systems::{NodeSpec, System};
 use faults::netns::Namespaces;
 use faults::{CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long the engine may take to start a container.
@@ -58,7 +59,7 @@ impl Guardian {
                 |why| LaunchError::LeftRunning(format!("{why}; `harness clean` tries again"));
             self.removal.execute(&self.docker).map(drop).map_err(left)
         });
-        lock(&self.reservations).clear();
+        self.reservations.lock().clear();
         closed
     }
 }
@@ -144,7 +145,7 @@ impl ContainerLauncher {
                 LaunchError::Refused(format!("link {}: {error}", link.display()))
             })?;
         }
-        lock(&self.exits.lives).remove(&index);
+        self.exits.lives.lock().remove(&index);
         let pid = self.guardian.supervisor.spawn(Spawn {
             node: self.exits.key(index),
             program: self.docker().program.clone(),
@@ -153,7 +154,7 @@ impl ContainerLauncher {
             log: container.log.clone(),
             network: None,
         })?;
-        lock(&self.exits.lives).insert(index, Life { pid, ..Life::default() });
+        self.exits.lives.lock().insert(index, Life { pid, ..Life::default() });
         let deadline = Instant::now() + START_LIMIT;
         while Instant::now() < deadline {
             match self.await_end(index, pid, POLL_INTERVAL) {
@@ -174,10 +175,10 @@ impl ContainerLauncher {
 
     /// Returns what is known about the latest start of a container.
     pub(super) fn phase(&self, index: usize) -> Phase {
-        let Some(life) = lock(&self.exits.lives).get(&index).copied() else {
+        let Some(life) = self.exits.lives.lock().get(&index).copied() else {
             return Phase::Starting;
         };
-        match lock(&self.exits.ended).get(&(index, life.pid)) {
+        match self.exits.ended.lock().get(&(index, life.pid)) {
             Some(ended) => Phase::Ended(ended.clone().ok()),
             None if life.is_up => Phase::Up(life.pid),
             None => Phase::Starting,
@@ -196,7 +197,7 @@ impl ContainerLauncher {
 
     /// Waits briefly until the output of a container that has ended is in its log.
     pub(super) fn await_output(&self, index: usize) {
-        let life = lock(&self.exits.lives).get(&index).copied();
+        let life = self.exits.lives.lock().get(&index).copied();
         let _ = life.map(|life| self.await_end(index, life.pid, KILL_LIMIT));
     }
 
@@ -207,7 +208,7 @@ impl ContainerLauncher {
         limit: Duration,
     ) -> Result<ExitStatus, LaunchError> {
         let exit = self.guardian.supervisor.await_exit(pid, limit)?;
-        let ended = lock(&self.exits.ended).get(&(index, pid)).cloned();
+        let ended = self.exits.ended.lock().get(&(index, pid)).cloned();
         ended.unwrap_or(Ok(exit.status)).map_err(LaunchError::Refused)
     }
 
@@ -226,10 +227,10 @@ impl ContainerLauncher {
 
     /// Changes the record of a container that is running, and returns what it was before.
     fn update(&self, index: usize, change: impl FnOnce(&mut Life)) -> Option<Life> {
-        let mut lives = lock(&self.exits.lives);
+        let mut lives = self.exits.lives.lock();
         let life = lives
             .get_mut(&index)
-            .filter(|life| !lock(&self.exits.ended).contains_key(&(index, life.pid)))?;
+            .filter(|life| !self.exits.ended.lock().contains_key(&(index, life.pid)))?;
         let before = *life;
         change(life);
         Some(before)
@@ -247,17 +248,17 @@ impl Exits {
         else {
             return;
         };
-        let is_killed = lock(&self.lives).get(&index).is_some_and(|life| life.is_killed);
+        let is_killed = self.lives.lock().get(&index).is_some_and(|life| life.is_killed);
         let ended = match exit.status {
             ExitStatus::Code(code) if is_killed && code == 128 + libc::SIGKILL => {
                 Ok(exit_status(code))
             }
             status => self.confirm(&self.containers[index], status),
         };
-        lock(&self.ended).insert((index, exit.pid), ended.clone());
+        self.ended.lock().insert((index, exit.pid), ended.clone());
         // A failure of the engine is not reported as an exit, because the verdict would blame the node for it.
         if let (Ok(status), Some(_), Some(hook)) =
-            (ended, self.containers[index].node, &*lock(&self.hook))
+            (ended, self.containers[index].node, &*self.hook.lock())
         {
             hook(ProcessExit { status, ..exit });
         }
@@ -290,7 +291,7 @@ pub(super) fn exit_status(code: i32) -> ExitStatus {
 
 impl Launcher for Arc<ContainerLauncher> {
     fn on_exit(&self, hook: ExitHook) {
-        *lock(&self.exits.hook) = Some(hook);
+        *self.exits.hook.lock() = Some(hook);
     }
 
     /// The container has its own command and network, so both arguments are ignored.
@@ -401,7 +402,7 @@ impl Launcher for Arc<ContainerLauncher> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        lock(&self.warnings).iter().cloned().collect()
+        self.warnings.lock().iter().cloned().collect()
     }
 
     fn owner_pid(&self) -> Option<u32> {
@@ -420,7 +421,10 @@ impl Launcher for Arc<ContainerLauncher> {
         _: Option<&Namespaces>,
     ) -> Result<usize, DeployError> {
         let containers = &self.exits.containers;
-        let lost = lock(&self.exits.ended)
+        let lost = self
+            .exits
+            .ended
+            .lock()
             .iter()
             .find_map(|((index, _), ended)| containers[*index].node.and(ended.clone().err()));
         lost.map_or(Ok(()), |why| Err(LaunchError::Refused(why)))?;

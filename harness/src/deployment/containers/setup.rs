@@ -18,12 +18,13 @@ use crate::systems::compose::{Container, Project};
 use crate::values::exit::Failure;
 use crate::values::seed::Seed;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// A project whose containers exist, and have not been started.
 pub(super) struct Created {

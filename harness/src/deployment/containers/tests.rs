@@ -9,19 +9,20 @@ use super::override_file::Override;
 use super::removal::{Kind, Leftover, Removal, leftovers};
 use super::startup::Startup;
 use super::volumes;
+use crate::deployment::NodeProcess;
 use crate::deployment::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
 use crate::deployment::supervisor::Supervisor;
-use crate::deployment::{NodeProcess, lock};
 use crate::systems::compose::{
     Attachment, Condition, Container, Mount, MountSource, Network, Project, Service, Volume,
 };
 use crate::values::exit::Failure;
 use faults::packets::Subnet;
 use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -311,7 +312,7 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
     ));
     let exits = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&exits);
-    launcher.on_exit(Box::new(move |exit| lock(&heard).push(exit.status)));
+    launcher.on_exit(Box::new(move |exit| heard.lock().push(exit.status)));
     let live = |end: &dyn Fn()| {
         let pid = launcher.start_container(0).unwrap();
         end();
@@ -324,7 +325,7 @@ fn an_exit_is_reported_only_if_the_engine_confirms_it() {
     assert!(launcher.audit(&BTreeMap::new, None).is_ok());
     assert!(live(&|| write("lost")).unwrap_err().to_string().contains("db-1 was lost"));
     assert!(launcher.audit(&BTreeMap::new, None).is_err());
-    assert_eq!(*lock(&exits), [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(2)]);
+    assert_eq!(*exits.lock(), [ExitStatus::Signal(libc::SIGKILL), ExitStatus::Code(2)]);
     assert_eq!(
         std::fs::read_to_string(&launcher.containers()[0].log).unwrap(),
         "started\n".repeat(3)

@@ -7,7 +7,6 @@
 use super::docker::RestartPolicy;
 use super::launcher::{ContainerLauncher, Phase};
 use crate::deployment::launcher::{ExitStatus, Launcher};
-use crate::deployment::lock;
 use crate::systems::compose::Project;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -97,7 +96,9 @@ fn attend(launcher: &Arc<ContainerLauncher>, kept: &mut Kept) {
     };
     let container = &launcher.containers()[kept.index];
     let (name, log) = (&container.name, container.log.display());
-    lock(&launcher.warnings)
+    launcher
+        .warnings
+        .lock()
         .insert(format!("the container {name}, which is no node, {what}; its log is {log}"));
 }
 

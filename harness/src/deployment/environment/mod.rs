@@ -54,7 +54,7 @@ pub struct RealEnvironment<W> {
     /// The latest observed membership. Holding the lock during a membership change serializes
     /// changes.
     pub(super) latest_members: tokio::sync::Mutex<Members>,
-    restores: std::sync::Mutex<RestoreLog>,
+    restores: parking_lot::Mutex<RestoreLog>,
 }
 
 impl<W: RunObserver> RealEnvironment<W> {

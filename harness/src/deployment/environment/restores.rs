@@ -1,7 +1,6 @@
 //! Backups for the fault `restore`: chooses the addresses and the folder, and numbers the restored states.
 
 use super::{RealEnvironment, RunObserver};
-use crate::deployment::lock;
 use crate::systems::{BackupTrial, RestoredState};
 use faults::{BackupMode, Backups, BoxFuture, Environment, RestoreOutcome};
 use history::NodeId;
@@ -40,7 +39,7 @@ impl<W: RunObserver> Backups for RealEnvironment<W> {
                 return RestoreOutcome::NotTaken { reason };
             };
             let number = {
-                let mut log = lock(&self.restores);
+                let mut log = self.restores.lock();
                 log.begun += 1;
                 log.begun
             };
@@ -54,7 +53,7 @@ impl<W: RunObserver> Backups for RealEnvironment<W> {
                 now: &|| self.now(),
             };
             match try_backup(trial).await {
-                Ok(state) => lock(&self.restores).add(state),
+                Ok(state) => self.restores.lock().add(state),
                 Err(outcome) => outcome,
             }
         })

@@ -7,17 +7,17 @@ use super::clock::HostClock;
 use super::protocol::{self, FromAgent, HOST_SILENCE_LIMIT, Pipe, Refusal, Request, ToAgent};
 use super::ssh::{self, Ssh};
 use crate::deployment::launcher::LaunchError;
-use crate::deployment::lock;
 use crate::records::recorder::ring::machine_time;
 use crate::records::stall::Stalls;
 use crate::values::exit::Failure;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{self, BufReader};
 use std::net::IpAddr;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// The timeout of a call, beyond the time that it asks the agent to wait. A lost host is noticed sooner.
@@ -107,7 +107,7 @@ impl Connection {
     /// Sends a request, and does not wait for the reply yet.
     pub(super) fn begin(&self, request: Request) -> Call<'_> {
         let (sender, reply) = mpsc::sync_channel(1);
-        let mut calls = lock(&self.calls);
+        let mut calls = self.calls.lock();
         calls.last_id += 1;
         let id = calls.last_id;
         calls.open.as_mut().map(move |open| open.insert(id, sender));
@@ -118,7 +118,7 @@ impl Connection {
     }
 
     pub(super) fn send(&self, message: &ToAgent, bytes: &[u8]) -> io::Result<()> {
-        let sent = match &mut *lock(&self.to_agent) {
+        let sent = match &mut *self.to_agent.lock() {
             Some(pipe) => protocol::send(pipe, message, bytes),
             None => Err(io::ErrorKind::BrokenPipe.into()),
         };
@@ -127,7 +127,7 @@ impl Connection {
 
     /// Returns why the connection has ended, if it has.
     pub(super) fn ended(&self) -> Option<String> {
-        lock(&self.calls).ended.clone()
+        self.calls.lock().ended.clone()
     }
 
     /// Returns the failure of a run that has lost this host.
@@ -143,20 +143,20 @@ impl Connection {
     }
 
     fn note_stalls(&self, stalls: Stalls) {
-        let mut worst = lock(&self.stalls);
+        let mut worst = self.stalls.lock();
         *worst = worst.worst(stalls);
     }
 
     /// Returns the worst delays since the last call.
     pub(super) fn take_stalls(&self) -> Stalls {
-        std::mem::take(&mut lock(&self.stalls))
+        std::mem::take(&mut self.stalls.lock())
     }
 
     /// Fails all calls, and tells the agent to end.
     pub(super) fn close(&self) {
         self.end("the harness has closed the connection".to_owned());
-        lock(&self.calls).open = None;
-        *lock(&self.to_agent) = None;
+        self.calls.lock().open = None;
+        *self.to_agent.lock() = None;
     }
 
     /// Ends the connection because of something on the host or on the way to it.
@@ -164,7 +164,7 @@ impl Connection {
         if self.end(why) {
             // Tell the listener first, so that the loss is recorded before any call fails.
             self.listener.get().inspect(|listener| listener.lost());
-            lock(&self.calls).open = None;
+            self.calls.lock().open = None;
             self.ssh.end(Duration::ZERO);
         }
     }
@@ -184,14 +184,14 @@ impl Connection {
 
     /// Returns whether the connection was still open.
     fn end(&self, why: String) -> bool {
-        let mut calls = lock(&self.calls);
+        let mut calls = self.calls.lock();
         let was_open = calls.ended.is_none();
         calls.ended.get_or_insert(why);
         was_open
     }
 
     fn forget(&self, id: u64) -> Option<SyncSender<Reply>> {
-        lock(&self.calls).open.as_mut()?.remove(&id)
+        self.calls.lock().open.as_mut()?.remove(&id)
     }
 
     fn read(&self, mut from_agent: BufReader<Pipe>) {
@@ -220,12 +220,12 @@ impl Connection {
         let answer =
             self.begin(Request::Time).wait_unless::<(u64, i64)>(&|| Instant::now() >= deadline);
         let answered = machine_time();
-        let usual = CLOCK_INTERVAL + lock(&self.clock).round_trip();
-        self.note_delay(lock(&self.answered).elapsed().saturating_sub(usual));
+        let usual = CLOCK_INTERVAL + self.clock.lock().round_trip();
+        self.note_delay(self.answered.lock().elapsed().saturating_sub(usual));
         let Some(Ok((host, wall))) = answer else { return };
-        *lock(&self.answered) = Instant::now();
+        *self.answered.lock() = Instant::now();
         let wall_ahead = wall - own_wall - ((answered - asked) / 2).cast_signed();
-        lock(&self.clock).add(asked, host, answered, wall_ahead);
+        self.clock.lock().add(asked, host, answered, wall_ahead);
     }
 }
 

@@ -7,13 +7,14 @@ use super::protocol::{FromAgent, NodeRequest, OutputFile, Request};
 use crate::deployment::launcher::{
     ExitHook, ExitStatus, FileKind, LaunchError, ProcessExit, assertion_file,
 };
-use crate::deployment::{Clock, HostRecord, NodeProcess, StartSettings, lock};
+use crate::deployment::{Clock, HostRecord, NodeProcess, StartSettings};
 use crate::records::RunFolder;
 use crate::records::logs::StampedLog;
 use crate::records::recorder::ring::{self, machine_time};
 use crate::values::exit::Failure;
 use faults::packets::MAIN_PART;
 use history::{Nanos, NodeId};
+use parking_lot::{Condvar, Mutex};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -22,7 +23,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -64,7 +65,7 @@ struct NodeFiles {
 
 impl Host {
     pub(super) fn record(&self) -> HostRecord {
-        let clock = lock(&self.connection.clock);
+        let clock = self.connection.clock.lock();
         let (steady_clock_ahead_ns, clock_error_ns) = clock.offset();
         HostRecord {
             name: self.connection.host.clone(),
@@ -197,8 +198,9 @@ impl Fleet {
     ) -> Result<ExitStatus, LaunchError> {
         let is_waiting =
             |exits: &mut BTreeMap<_, _>| !exits.contains_key(&process) && self.loss().is_none();
-        let waited = self.changed.wait_timeout_while(lock(&self.exits), limit, is_waiting);
-        let status = waited.unwrap_or_else(PoisonError::into_inner).0.get(&process).copied();
+        let mut exits = self.exits.lock();
+        self.changed.wait_while_for(&mut exits, is_waiting, limit);
+        let status = exits.get(&process).copied();
         status.ok_or_else(|| match self.loss() {
             Some(loss) => LaunchError::Gone(loss.message),
             None => LaunchError::Timeout { what: "no exit".to_owned(), limit },
@@ -215,7 +217,7 @@ impl Fleet {
         let failure = failure
             .hint("a run that loses a host is not judged; start it again when all hosts answer");
         if self.loss.send_if_modified(|loss| loss.is_none() && loss.replace(failure).is_none()) {
-            drop(lock(&self.exits));
+            drop(self.exits.lock());
             self.changed.notify_all();
             self.hosts.iter().for_each(|host| host.connection.close());
         }
@@ -224,7 +226,7 @@ impl Fleet {
     /// Ends all nodes, and waits for the rest of their logs.
     pub(super) fn close(&self) -> Result<(), LaunchError> {
         let closed = self.ask_all_within::<()>(TRANSFER_LIMIT, |_| Request::Close);
-        self.files.values().for_each(|files| lock(&files.log).finish());
+        self.files.values().for_each(|files| files.log.lock().finish());
         closed.map(drop)
     }
 
@@ -233,7 +235,7 @@ impl Fleet {
     /// # Errors
     /// The files of a node cannot be read or written. Those of the other nodes are fetched anyway.
     pub(super) fn fetch(&self, kind: FileKind) -> Result<(), String> {
-        let mut fetched = lock(&self.fetched);
+        let mut fetched = self.fetched.lock();
         if self.loss().is_some() || fetched.contains(&kind) {
             return Ok(());
         }
@@ -253,7 +255,7 @@ impl Fleet {
         sent?;
         unpacked?;
         if kind == FileKind::Data {
-            let convert = |time| lock(&host.connection.clock).convert(time);
+            let convert = |time| host.connection.clock.lock().convert(time);
             ring::convert_times(&self.folder.node_ring(node), convert)?;
         }
         Ok(())
@@ -272,7 +274,7 @@ impl Fleet {
     fn write(&self, node: NodeId, file: OutputFile, time: u64, bytes: &[u8]) -> io::Result<()> {
         let files = self.files.get(&node).ok_or(io::ErrorKind::NotFound)?;
         if file == OutputFile::Log {
-            return lock(&files.log).append(Nanos(time.saturating_sub(self.origin)), bytes);
+            return files.log.lock().append(Nanos(time.saturating_sub(self.origin)), bytes);
         }
         files.assertions.parent().map_or(Ok(()), fs::create_dir_all)?;
         File::options().create(true).append(true).open(&files.assertions)?.write_all(bytes)
@@ -297,13 +299,13 @@ impl Listener for Inbox {
         let host = &fleet.hosts[self.index];
         let stored = match message {
             FromAgent::Output { node, file, time } => {
-                let time = lock(&host.connection.clock).convert(time);
+                let time = host.connection.clock.lock().convert(time);
                 fleet.write(node, file, time, bytes)
             }
             FromAgent::Archive => host.spool.append(bytes),
             FromAgent::Exited { node, pid, status } => {
                 fleet.on_exit.get().inspect(|hook| hook(ProcessExit { node, pid, status }));
-                lock(&fleet.exits).insert(NodeProcess { node, pid }, status);
+                fleet.exits.lock().insert(NodeProcess { node, pid }, status);
                 fleet.changed.notify_all();
                 Ok(())
             }

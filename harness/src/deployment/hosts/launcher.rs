@@ -8,7 +8,7 @@ use crate::deployment::launcher::{
     ExitHook, ExitStatus, Fetcher, FileKind, LaunchError, Launcher, NodeDisks, NodeSignal,
     ReadyCheck, Step,
 };
-use crate::deployment::{DeployError, HostRecord, NodeProcess, StartSettings, lock};
+use crate::deployment::{DeployError, HostRecord, NodeProcess, StartSettings};
 use crate::records::stall::Stalls;
 use crate::systems::{Lifecycle, NodeSpec, NodeStatus, Probe, ReplicaState, System};
 use crate::values::exit::Failure;
@@ -172,7 +172,7 @@ impl Launcher for HostLauncher {
     }
 
     fn round_trip(&self) -> Duration {
-        let of = |host: &Host| lock(&host.connection.clock).round_trip();
+        let of = |host: &Host| host.connection.clock.lock().round_trip();
         self.fleet.hosts.iter().map(of).max().unwrap_or_default()
     }
 

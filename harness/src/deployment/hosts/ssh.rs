@@ -5,9 +5,9 @@
 
 use super::archive::Bundle;
 use super::protocol::{MARK, Pipe};
-use crate::deployment::lock;
 use crate::systems::OWN_PROGRAM;
 use crate::values::exit::Failure;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -15,7 +15,7 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 /// Options that override the user's. A prompt cannot be answered, and `ssh` must end by itself if it outlives both the
@@ -119,13 +119,13 @@ impl Ssh {
     /// Returns the last lines that `ssh` or the host has printed as errors. Waits up to `limit` for the very last ones.
     pub(super) fn errors(&self, limit: Duration) -> Vec<String> {
         wait_until(limit, || self.reader.is_finished());
-        lock(&self.errors).iter().cloned().collect()
+        self.errors.lock().iter().cloned().collect()
     }
 
     /// Waits for at most `limit` until `ssh` has ended, and then kills it.
     pub(super) fn end(&self, limit: Duration) {
-        wait_until(limit, || !matches!(lock(&self.process).try_wait(), Ok(None)));
-        let mut process = lock(&self.process);
+        wait_until(limit, || !matches!(self.process.lock().try_wait(), Ok(None)));
+        let mut process = self.process.lock();
         let _ = process.kill().and_then(|()| process.wait());
     }
 
@@ -212,7 +212,7 @@ fn next_mark(from: &mut BufReader<Pipe>) -> io::Result<String> {
 fn keep_last_lines(mut stream: impl BufRead, kept: &Mutex<VecDeque<String>>) {
     let mut line = Vec::new();
     while let Ok(1..) = (&mut stream).take(LINE_LIMIT_BYTES).read_until(b'\n', &mut line) {
-        let (mut kept, text) = (lock(kept), String::from_utf8_lossy(&line).trim().to_owned());
+        let (mut kept, text) = (kept.lock(), String::from_utf8_lossy(&line).trim().to_owned());
         kept.extend(Some(text).filter(|text| !text.is_empty()));
         if kept.len() > KEPT_LINES {
             kept.pop_front();

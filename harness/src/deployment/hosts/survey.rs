@@ -7,12 +7,13 @@ use super::archive::Bundle;
 use super::connection::{CALL_LIMIT, Connection, TRANSFER_LIMIT};
 use super::protocol::{self, HostFacts, Place, Request, SystemCopy, ToAgent, Unfit};
 use crate::deployment::launcher::LaunchError;
-use crate::deployment::{lock, side_by_side};
+use crate::deployment::side_by_side;
 use crate::systems::{Selection, is_file};
 use crate::values::exit::Failure;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How long a host may take to remove a run that has not begun.
@@ -36,7 +37,7 @@ static SURVEYED: Mutex<BTreeMap<HostSetup, Surveyed>> = Mutex::new(BTreeMap::new
 /// # Errors
 /// A host cannot be reached, or cannot run the system.
 pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
-    let mut surveyed = lock(&SURVEYED);
+    let mut surveyed = SURVEYED.lock();
     if let Some((facts, _)) = surveyed.get(setup) {
         return Ok(facts.clone());
     }
@@ -47,7 +48,7 @@ pub(crate) fn survey(setup: &HostSetup) -> Result<Vec<HostFacts>, Failure> {
 
 /// Returns a connection to each host. Each agent has read the system and has no run yet.
 pub(super) fn take_connections(setup: &HostSetup) -> Result<Vec<Arc<Connection>>, Failure> {
-    let kept = lock(&SURVEYED).get_mut(setup).and_then(|(_, connections)| connections.take());
+    let kept = SURVEYED.lock().get_mut(setup).and_then(|(_, connections)| connections.take());
     kept.map_or_else(|| Ok(connect_all(setup)?.into_iter().map(|(one, _)| one).collect()), Ok)
 }
 
@@ -124,7 +125,7 @@ fn examine(
             let why = format!("the system cannot be copied to the host {host}: {error}");
             connection.loss().unwrap_or(Failure::environment(why))
         })?;
-    let round_trip = lock(&connection.clock).round_trip();
+    let round_trip = connection.clock.lock().round_trip();
     answer.map(|facts| HostFacts { round_trip, ..facts }).map_err(|(why, hints)| {
         hints.into_iter().fold(Failure::usage(format!("on the host {host}: {why}")), Failure::hint)
     })

@@ -16,17 +16,16 @@
 use super::NodeDisks;
 use super::damage::{self, Place, Reach, Undo};
 use super::disk_server::{MountRequest, mount};
-use crate::deployment::lock::lock;
 use crate::deployment::settings::NodePaths;
 use crate::deployment::supervisor::Supervisor;
 use crate::systems::{FaultProfile, System};
 use faults::disk::{DiskCommand, DiskReply, FlippedBit, Image, Promises, TruncatedFile};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, TryLockError};
 use std::time::Duration;
 
 /// The capacity of a disk, in bytes. A disk is kept in memory, which is allocated as the disk
@@ -96,13 +95,13 @@ impl DiskSet {
         let Some(folder) = self.folders.get(&node) else { return Ok(None) };
         let Some(place) = Place::choose(folder, self.reach, seed)? else { return Ok(None) };
         let (done, undo) = act(place)?;
-        lock(&self.damage).insert(node, undo);
+        self.damage.lock().insert(node, undo);
         self.ignore_syncs(node, 1);
         Ok(Some(done))
     }
 
     fn ignore_syncs(&self, node: NodeId, count: u64) {
-        *lock(&self.other_syncs).entry(node).or_default() += count;
+        *self.other_syncs.lock().entry(node).or_default() += count;
     }
 
     /// Mounts a disk over the data folder of each node, in the mount namespace of the process
@@ -159,10 +158,10 @@ impl NodeDisks for DiskSet {
         let Some(connection) = self.connections.get(&node) else {
             return Err(fail("it is not a simulated disk".to_owned()));
         };
-        let mut connection = lock(connection);
+        let mut connection = connection.lock();
         let mut answer = connection.request(order).map_err(fail)?;
         let syncs = answer.figures.syncs;
-        let others = lock(&self.other_syncs).get(&node).copied().unwrap_or(0);
+        let others = self.other_syncs.lock().get(&node).copied().unwrap_or(0);
         answer.figures.syncs = syncs.saturating_sub(others);
         if answer.lost.is_some()
             && let Some(folder) = self.folders.get(&node)
@@ -184,12 +183,7 @@ impl NodeDisks for DiskSet {
     /// run removes the disk.
     fn release(&self) {
         for connection in self.connections.values() {
-            let connection = match connection.try_lock() {
-                Ok(connection) => Some(connection),
-                Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
-                Err(TryLockError::WouldBlock) => None,
-            };
-            if let Some(mut connection) = connection {
+            if let Some(mut connection) = connection.try_lock() {
                 let _ = connection.send(DiskCommand::Heal);
             }
         }
@@ -213,7 +207,7 @@ impl NodeDisks for DiskSet {
 
     /// After an error, the damage stays recorded, so the call can be repeated.
     fn flip_back(&self, node: NodeId) -> std::io::Result<bool> {
-        let mut all = lock(&self.damage);
+        let mut all = self.damage.lock();
         let is_restored = all.get(&node).map_or(Ok(false), Undo::apply)?;
         all.remove(&node);
         self.ignore_syncs(node, is_restored.into());
@@ -233,7 +227,7 @@ impl NodeDisks for DiskSet {
         }
         // Without this sync, a later power loss would restore the deleted directory entries.
         std::fs::File::open(folder)?.sync_all()?;
-        lock(&self.damage).remove(&node);
+        self.damage.lock().remove(&node);
         Ok(())
     }
 }

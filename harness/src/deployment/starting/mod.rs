@@ -20,11 +20,12 @@ pub(super) use snapshot_interval::SnapshotIntervals;
 use super::launcher::{LaunchError, Launcher, OnWait, Step};
 use super::process_log::ProcessLog;
 use super::traffic::{Running, Traffic};
-use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings, lock};
+use super::{Clock, DeployError, Deployment, Inner, LOG_LINES, NodeProcess, StartSettings};
 use crate::systems::{NodeAddresses, NodeSpec};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The default timeout for a node to become ready after its start.
@@ -59,7 +60,7 @@ impl Inner {
     ) -> Result<Self, E> {
         let process_log = Arc::new(Mutex::new(ProcessLog::new(settings.node.token.clone(), clock)));
         let known = Arc::clone(&process_log);
-        let running = Box::new(move || lock(&known).running().into_iter().collect());
+        let running = Box::new(move || known.lock().running().into_iter().collect());
         let (launcher, traffic) = create(&settings, running)?;
         // The reference is weak, because a thread of the launcher may keep the hook for longer than
         // the network may exist.
@@ -67,7 +68,7 @@ impl Inner {
         launcher.on_exit(Box::new(move |exit| {
             // Hold the lock until the traffic has forgotten the address. Otherwise `connect` could
             // register the address of a process that has already ended.
-            let mut process_log = lock(&heard);
+            let mut process_log = heard.lock();
             if process_log.exited(exit)
                 && let Some(traffic) = carrier.upgrade()
             {
@@ -113,9 +114,9 @@ impl Inner {
     /// Starts a node.
     fn spawn(&self, node: NodeId, step: Step) -> Result<NodeProcess, DeployError> {
         let mut spec = self.spec(node)?;
-        spec.settings.snapshot_every = lock(&self.snapshot_intervals).next(node, &spec.settings);
+        spec.settings.snapshot_every = self.snapshot_intervals.lock().next(node, &spec.settings);
         let process = self.launch_process(&spec, step)?;
-        let mut process_log = lock(&self.process_log);
+        let mut process_log = self.process_log.lock();
         process_log.spawned(node, process.pid);
         // The nodes of a file may have to hear from their peers before they become ready.
         if self.settings.system.lifecycle().is_some() && process_log.pid(node).is_some() {
@@ -127,7 +128,7 @@ impl Inner {
     /// Runs a command in the place of a node.
     fn launch_process(&self, spec: &NodeSpec, step: Step) -> Result<NodeProcess, DeployError> {
         let node = spec.node;
-        lock(&self.process_log).starting(node, self.log(node)?);
+        self.process_log.lock().starting(node, self.log(node)?);
         let pid = self.launcher.start(&*self.settings.system, spec, step)?;
         Ok(NodeProcess { node, pid })
     }
@@ -146,7 +147,7 @@ impl Inner {
         let NodeProcess { node, pid } = process;
         self.launcher.check_ready(process).map_err(|reason| self.not_ready(node, reason))?;
         tracing::debug!(%node, pid, ?addresses, "a node is ready");
-        let mut process_log = lock(&self.process_log);
+        let mut process_log = self.process_log.lock();
         if process_log.addresses(node).is_none() && process_log.ready(node, pid, addresses) {
             self.traffic.set_upstream(node, Some(addresses));
         }
@@ -173,7 +174,7 @@ impl Inner {
     fn not_ready(&self, node: NodeId, reason: String) -> DeployError {
         tracing::debug!(%node, %reason, "a node is not ready");
         let log = self.log(node).map(Path::to_owned).unwrap_or_default();
-        let log_lines = lock(&self.process_log).exit_lines(node, LOG_LINES);
+        let log_lines = self.process_log.lock().exit_lines(node, LOG_LINES);
         let advice = self.traffic.listen_advice(node, &log_lines);
         DeployError::NotReady { node, reason, log_lines, log, advice }
     }

@@ -6,7 +6,7 @@
 
 use super::OnWait;
 use crate::deployment::launcher::{LaunchError, Step};
-use crate::deployment::{DeployError, Inner, NodeProcess, lock};
+use crate::deployment::{DeployError, Inner, NodeProcess};
 use std::time::{Duration, Instant};
 
 /// How often to check whether the `prepare` commands have ended.
@@ -50,7 +50,7 @@ impl Inner {
             for process in std::mem::take(&mut running) {
                 match self.launcher.await_exit(process, PAUSE) {
                     Ok(status) if status.is_success() => {
-                        lock(&self.process_log).forget_exit(process)
+                        self.process_log.lock().forget_exit(process)
                     }
                     Ok(status) => {
                         let reason =

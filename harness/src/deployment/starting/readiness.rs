@@ -6,12 +6,12 @@
 
 use super::{OnWait, not_ready_in};
 use crate::deployment::launcher::{LaunchError, ReadyCheck};
-use crate::deployment::{DeployError, Inner, NodeProcess, lock};
+use crate::deployment::{DeployError, Inner, NodeProcess};
 use crate::systems::{Lifecycle, NodeAddresses, NodeSpec};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
@@ -73,9 +73,9 @@ impl Inner {
         on_wait: OnWait<'_>,
     ) -> Result<(), DeployError> {
         let (mut ready, mut late) = (Vec::new(), BTreeMap::new());
-        while !lock(missing).is_empty() {
+        while !missing.lock().is_empty() {
             if let Ok((process, result)) = results.recv_timeout(REPORT_INTERVAL) {
-                lock(missing).remove(&process.node);
+                missing.lock().remove(&process.node);
                 match result {
                     Ok(()) => ready.push(process),
                     Err(error) if self.has_ended(process) => return Err(error),
@@ -89,7 +89,7 @@ impl Inner {
                     return Err(self.not_ready(process.node, reason));
                 }
             }
-            on_wait(describe(&lock(missing)));
+            on_wait(describe(&missing.lock()));
         }
         late.into_values().next().map_or(Ok(()), Err)
     }

@@ -7,7 +7,7 @@
 
 use crate::deployment::launcher::{NodeSignal, Step};
 use crate::deployment::process_log::Intent;
-use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess, lock};
+use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use crate::records::ExitCause;
 use crate::systems::Lifecycle;
 use history::NodeId;
@@ -51,7 +51,7 @@ impl Deployment {
         let Ok(FaultEvent { id, phase, nodes }) = FaultEvent::deserialize(event) else { return };
         let class = faults::registry::by_name(class);
         let kills = class.is_some_and(|class| class.takes_down() && !class.only_stops());
-        let mut faults = lock(&self.inner.active_faults);
+        let mut faults = self.inner.active_faults.lock();
         faults.calm_since = Instant::now();
         if phase == "start" {
             faults.killed.insert(id, if kills { nodes } else { Vec::new() });
@@ -71,7 +71,7 @@ impl Inner {
     /// Starts a node unless it is running, and waits until it is ready.
     pub(in crate::deployment) fn restart(&self, node: NodeId) -> Result<NodeProcess, DeployError> {
         let system = &*self.settings.system;
-        let running = lock(&self.process_log).pid(node).map(|pid| NodeProcess { node, pid });
+        let running = self.process_log.lock().pid(node).map(|pid| NodeProcess { node, pid });
         match (system.lifecycle(), running) {
             (Some(lifecycle), _) => self.restart_slowly(node, running, lifecycle),
             (None, Some(process)) => Ok(process),
@@ -91,9 +91,9 @@ impl Inner {
         lifecycle: &Lifecycle,
     ) -> Result<NodeProcess, DeployError> {
         let limit = self.restart_limit(lifecycle);
-        let last_exit = lock(&self.process_log).last_cause(node);
+        let last_exit = self.process_log.lock().last_cause(node);
         let process = match running {
-            Some(process) if lock(&self.process_log).addresses(node).is_some() => {
+            Some(process) if self.process_log.lock().addresses(node).is_some() => {
                 return Ok(process);
             }
             Some(process) => process,
@@ -103,7 +103,7 @@ impl Inner {
             }
             None => {
                 self.await_closed_ports(node)?;
-                lock(&self.active_faults).calm_since = Instant::now();
+                self.active_faults.lock().calm_since = Instant::now();
                 self.spawn(node, Step::Restart)?
             }
         };
@@ -117,8 +117,8 @@ impl Inner {
 
     /// Returns for how long all active faults have only been waiting for their nodes to become ready.
     fn calm_time(&self) -> Duration {
-        let mut faults = lock(&self.active_faults);
-        let log = lock(&self.process_log);
+        let mut faults = self.active_faults.lock();
+        let log = self.process_log.lock();
         let is_starting =
             |node: &NodeId| log.pid(*node).is_some() && log.addresses(*node).is_none();
         let is_killed = |node: &NodeId| {
@@ -136,7 +136,7 @@ impl Inner {
     /// is not ready.
     fn kill_unready(&self, process: NodeProcess) {
         let NodeProcess { node, pid } = process;
-        let mut process_log = lock(&self.process_log);
+        let mut process_log = self.process_log.lock();
         if process_log.pid(node) == Some(pid) {
             process_log.record_intent(node, Intent::KillUnready);
             drop(process_log);

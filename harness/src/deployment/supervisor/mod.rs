@@ -47,6 +47,7 @@ use crate::values::exit::{Exit, Failure};
 use faults::CpuShare;
 use history::NodeId;
 use message::{LineBuffer, Notice, Request};
+use parking_lot::{Condvar, Mutex};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
@@ -54,8 +55,8 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The `argv[0]` of helper processes if the executable is not the `harness` program, but a test that links this crate.
@@ -281,7 +282,7 @@ impl Supervisor {
     /// Sets the callback for future node exits. It is called once per exit, in order, and before
     /// [`await_exit`](Self::await_exit) returns.
     pub fn on_exit(&self, hook: ExitHook) {
-        *lock(&self.shared.on_exit) = Some(hook);
+        *self.shared.on_exit.lock() = Some(hook);
     }
 
     /// Starts a node and returns its process ID.
@@ -361,7 +362,7 @@ impl Supervisor {
     /// Returns the supervisor's process ID, or `None` once it has exited.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
-        lock(&self.process).as_ref().map(Child::id)
+        self.process.lock().as_ref().map(Child::id)
     }
 
     /// Returns the socket to the disk process, if there is one.
@@ -382,7 +383,7 @@ impl Supervisor {
     fn request(&self, request: impl FnOnce(u64) -> Request) -> Result<i32, SupervisorError> {
         let id = {
             // Only one thread writes at a time, so that lines do not interleave.
-            let mut last = lock(&self.writing);
+            let mut last = self.writing.lock();
             *last += 1;
             let line = message::line(&request(*last))
                 .map_err(|error| SupervisorError::Refused(error.to_string()))?;
@@ -401,7 +402,7 @@ impl Supervisor {
     }
 
     fn end(&self) -> Result<(), SupervisorError> {
-        let Some(mut process) = lock(&self.process).take() else {
+        let Some(mut process) = self.process.lock().take() else {
             return Ok(());
         };
         // An error means that the socket is already closed, which is the goal.
@@ -452,7 +453,7 @@ impl Shared {
                 break reason;
             }
         };
-        lock(&self.state).gone.get_or_insert(reason);
+        self.state.lock().gone.get_or_insert(reason);
         self.changed.notify_all();
     }
 
@@ -465,11 +466,11 @@ impl Shared {
         if let Notice::Exited { node, pid, status } = notice {
             // Call the hook before the state changes. The exit is then recorded before `await_exit`
             // returns.
-            if let Some(hook) = lock(&self.on_exit).as_ref() {
+            if let Some(hook) = self.on_exit.lock().as_ref() {
                 hook(ProcessExit { node, pid, status });
             }
         }
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         match notice {
             Notice::Started => state.started = true,
             Notice::Done { id, pid } => drop(state.replies.insert(id, Ok(pid))),
@@ -493,7 +494,7 @@ impl Shared {
         mut look: impl FnMut(&mut SupervisorState) -> Option<Result<T, SupervisorError>>,
     ) -> Result<T, SupervisorError> {
         let deadline = Instant::now() + limit;
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         loop {
             if let Some(found) = look(&mut state) {
                 return found;
@@ -506,13 +507,12 @@ impl Shared {
                 let what = what.to_owned();
                 return Err(SupervisorError::Timeout { what, limit });
             }
-            state =
-                self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            self.changed.wait_for(&mut state, left);
         }
     }
 
     fn gone(&self, otherwise: &str) -> SupervisorError {
-        let known = lock(&self.state).gone.clone();
+        let known = self.state.lock().gone.clone();
         SupervisorError::Gone(known.unwrap_or_else(|| otherwise.to_owned()))
     }
 }
@@ -543,8 +543,4 @@ fn exec(executable: &Path, name: &str, inherited: &[(&str, RawFd)]) -> std::io::
     // It neither allocates memory nor takes a lock.
     unsafe { command.pre_exec(prepare) };
     command.spawn()
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

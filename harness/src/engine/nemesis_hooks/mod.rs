@@ -13,10 +13,11 @@ use crate::verdicts::detail;
 use crate::verdicts::judging::failover::FAILOVER_EVIDENCE;
 use faults::{BoxFuture, Receipt, Shards};
 use history::{Nanos, NodeId};
+use parking_lot::Mutex;
 use serde_json::Value;
 use signs::{HealthyCluster, Takeover, TakeoverWatch};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -85,30 +86,30 @@ impl NemesisHooks {
 
     /// Returns the faults in effect, such as `kill n2`.
     pub(super) fn active(&self) -> Vec<String> {
-        self.lock().active.values().cloned().collect()
+        self.state.lock().active.values().cloned().collect()
     }
 
     /// Returns the first write error of the nemesis, if any.
     pub(super) fn failure(&self) -> Option<String> {
         let failure = self.receipts.failure().or_else(|| self.groups.failure());
-        failure.or_else(|| self.lock().failure.clone())
+        failure.or_else(|| self.state.lock().failure.clone())
     }
 
     /// Returns how long the next round has been waiting for the cluster to recover; zero if no round waits.
     pub(super) fn waiting_time(&self) -> Duration {
-        self.lock().waiting_since.map_or(Duration::ZERO, |since| since.elapsed())
+        self.state.lock().waiting_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Names the nodes that have clients of their own. Only these nodes are sure to be asked after a fault.
     pub(super) fn set_pinned(&self, mut nodes: Vec<NodeId>) {
         nodes.sort_unstable();
         nodes.dedup();
-        self.lock().pinned = nodes;
+        self.state.lock().pinned = nodes;
     }
 
     /// Says that no client of the harness works. Only a probe can then show a failover, and nothing shows a recovery.
     pub(super) fn do_without_clients(&self, failover: Option<Duration>) {
-        self.lock().rest = Some(failover.unwrap_or_default().max(LEAST_REST));
+        self.state.lock().rest = Some(failover.unwrap_or_default().max(LEAST_REST));
     }
 
     /// Waits until other nodes have taken over from `node`, and returns how long that took. The receipt of the active
@@ -119,7 +120,9 @@ impl NemesisHooks {
             tokio::time::sleep(RECOVERY_POLL).await;
             let service = self.recorder.service();
             match watch.outcome(self.recorder.now(), &self.view.leaders(), &service) {
-                Some(Takeover::After(time)) => return Some(*self.lock().failover.insert(time)),
+                Some(Takeover::After(time)) => {
+                    return Some(*self.state.lock().failover.insert(time));
+                }
                 Some(Takeover::NotNeeded) => return None,
                 None => {}
             }
@@ -128,7 +131,7 @@ impl NemesisHooks {
 
     /// Waits until clients are served and all of `nodes` have caught up.
     async fn await_recovery(&self, nodes: &[NodeId]) {
-        let rest = self.lock().rest;
+        let rest = self.state.lock().rest;
         if let Some(rest) = rest {
             return tokio::time::sleep(rest).await;
         }
@@ -147,7 +150,7 @@ impl NemesisHooks {
 
     /// Waits until the nodes serve and report their roles as they did before the first round.
     async fn await_usual_signs(&self, nodes: &[NodeId], since: Nanos) {
-        let healthy = self.lock().healthy.clone();
+        let healthy = self.state.lock().healthy.clone();
         let Some(healthy) = healthy else { return self.learn_usual_signs(nodes, since).await };
         until(|| healthy.serves_again(&self.recorder.service(), since)).await;
         let served = Instant::now();
@@ -162,7 +165,7 @@ impl NemesisHooks {
         tokio::time::sleep(FIRST_LOOK).await;
         let second = self.recorder.service();
         let serves = |node| first.has_served(node, since) && second.has_served(node, middle);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.healthy = Some(HealthyCluster::new(nodes, &state.pinned, serves, &self.view));
     }
 
@@ -184,18 +187,14 @@ impl NemesisHooks {
         let id = value.get("id").and_then(Value::as_u64).unwrap_or_default();
         let fault = fault.to_owned();
         let event = if value.get("phase").and_then(Value::as_str) == Some("start") {
-            self.lock().active.insert(id, format!("{fault} {detail}"));
+            self.state.lock().active.insert(id, format!("{fault} {detail}"));
             Event::Injected { fault, detail }
         } else {
-            self.lock().active.remove(&id);
+            self.state.lock().active.remove(&id);
             Event::Healed { fault, detail }
         };
         tracing::debug!(id, ?event, "a fault has begun or ended");
         self.sink.emit(Duration::from_nanos(self.recorder.now().0), event);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HookState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -214,7 +213,7 @@ impl RunObserver for NemesisHooks {
         if let Some(leader) = self.groups.focused_leader() {
             return Some(leader);
         }
-        let state = self.lock();
+        let state = self.state.lock();
         if state.healthy.as_ref().is_some_and(|healthy| healthy.leaders > Some(1)) {
             // The leaders of a sharded system take turns, round by round.
             let leaders = self.view.leaders();
@@ -234,20 +233,20 @@ impl RunObserver for NemesisHooks {
     }
 
     fn recovered(&self, nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
-        self.lock().next_announcement.get_or_insert_with(Instant::now);
+        self.state.lock().next_announcement.get_or_insert_with(Instant::now);
         Box::pin(async move {
-            self.lock().waiting_since = Some(Instant::now());
+            self.state.lock().waiting_since = Some(Instant::now());
             tracing::debug!("waiting for the cluster to recover before the next round");
             self.await_recovery(&nodes).await;
             self.groups.await_leaders().await;
             self.groups.refocus();
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             (state.waiting_since, state.rounds) = (None, state.rounds + 1);
         })
     }
 
     fn record(&self, fault: &str, value: Value) {
-        let is_round = self.lock().next_announcement.is_some();
+        let is_round = self.state.lock().next_announcement.is_some();
         if is_round
             && value["phase"] == "start"
             && (value["target"] == "leader"
@@ -259,23 +258,23 @@ impl RunObserver for NemesisHooks {
         self.emit_event(fault, &value);
         match value["id"].as_u64() {
             Some(id) if value["phase"] == "start" => self.groups.note_fault(id),
-            _ if !is_round && self.lock().active.is_empty() => self.groups.refocus(),
+            _ if !is_round && self.state.lock().active.is_empty() => self.groups.refocus(),
             _ => {}
         }
         if let Err(error) = self.recorder.nemesis(fault, value) {
-            self.lock().failure.get_or_insert(error.to_string());
+            self.state.lock().failure.get_or_insert(error.to_string());
         }
     }
 
     fn receipt(&self, receipt: &Receipt) {
         let mut receipt = receipt.clone();
         if let (Some(time), Some(evidence)) =
-            (self.lock().failover.take(), receipt.evidence.as_object_mut())
+            (self.state.lock().failover.take(), receipt.evidence.as_object_mut())
         {
             evidence.insert(FAILOVER_EVIDENCE.to_owned(), (time.as_millis() as u64).into());
         }
         self.receipts.append(&receipt);
-        match &mut self.lock().next_announcement {
+        match &mut self.state.lock().next_announcement {
             Some(next) if Instant::now() < *next => return,
             Some(next) => *next = Instant::now() + ANNOUNCEMENT_PAUSE,
             None => {}

@@ -18,11 +18,12 @@ use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::systems::{NodeStatus, Probe, Role};
 use history::NodeId;
+use parking_lot::Mutex;
 use safety::SafetyMonitor;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -135,7 +136,7 @@ impl ClusterView {
 
     /// Returns all nodes that claim to lead. A sharded system has several leaders.
     pub(crate) fn leaders(&self) -> Vec<NodeId> {
-        let last = lock(&self.last);
+        let last = self.last.lock();
         last.iter()
             .filter(|(_, status)| status.role == Role::Leader)
             .map(|(node, _)| *node)
@@ -145,7 +146,7 @@ impl ClusterView {
     /// Returns the last error of a status request, with the name of the node.
     #[must_use]
     pub fn last_error(&self) -> Option<String> {
-        lock(&self.last_error).clone()
+        self.last_error.lock().clone()
     }
 
     /// Returns a receiver that is notified when the leader changes, or when there is no leader any more.
@@ -157,14 +158,14 @@ impl ClusterView {
     /// Returns how often the leader or its term changed. The first leader does not count.
     #[must_use]
     pub fn leader_changes(&self) -> u64 {
-        lock(&self.changes).count
+        self.changes.lock().count
     }
 
     /// Like [`Self::leader_changes`], for a fault that waits for a leader change. Nodes are polled faster as long as
     /// this keeps being called.
     #[must_use]
     pub fn watch_leader_changes(&self) -> u64 {
-        *lock(&self.last_watched) = Some(Instant::now());
+        *self.last_watched.lock() = Some(Instant::now());
         self.leader_changes()
     }
 
@@ -180,11 +181,13 @@ impl ClusterView {
     }
 
     fn period(&self) -> Duration {
-        if lock(&self.last_watched)
+        if self
+            .last_watched
+            .lock()
             .is_some_and(|last_watched| last_watched.elapsed() < WATCH_DURATION)
         {
             PERIOD_WATCHED
-        } else if self.leader().is_some() && lock(&self.safety).answers() > 0 {
+        } else if self.leader().is_some() && self.safety.lock().answers() > 0 {
             PERIOD_EXACT
         } else if self.leader().is_some() || self.has_no_leaders() {
             PERIOD
@@ -195,17 +198,17 @@ impl ClusterView {
 
     /// Returns whether the system is leaderless. This is known once a node has reported the role `running`.
     fn has_no_leaders(&self) -> bool {
-        lock(&self.last).values().any(|status| status.role == Role::Running)
+        self.last.lock().values().any(|status| status.role == Role::Running)
     }
 
     /// Returns the last status of `node`, or `None` if it did not answer the last request.
     #[must_use]
     pub fn status(&self, node: NodeId) -> Option<NodeStatus> {
-        lock(&self.last).get(&node).cloned()
+        self.last.lock().get(&node).cloned()
     }
 
     fn update(&self, node: NodeId, status: Option<&NodeStatus>) {
-        let (mut last, mut changes) = (lock(&self.last), lock(&self.changes));
+        let (mut last, mut changes) = (self.last.lock(), self.changes.lock());
         let mut is_new_claim = false;
         if let Some(status) = status {
             last.insert(node, status.clone());
@@ -298,20 +301,20 @@ impl NodePoller {
             self.probe = Some((address, self.nodes.probe(address)));
         }
         let (_, probe) = self.probe.as_mut()?;
-        let asked = lock(&self.view.safety).answers();
+        let asked = self.view.safety.lock().answers();
         let limit = LIMIT + self.nodes.travel_time();
         let answer = tokio::time::timeout(2 * limit, probe.status(limit)).await;
         match answer.unwrap_or_else(|_| Err(format!("no answer in {:?}", 2 * limit))) {
             Ok(status) => {
                 let found =
-                    probe.raft_state().and_then(|state| lock(&self.view.safety).add(state, asked));
+                    probe.raft_state().and_then(|state| self.view.safety.lock().add(state, asked));
                 if let Some(text) = found.filter(|_| self.view.record_violation()) {
                     self.journal.observe(Observed::Unsafe { text });
                 }
                 Some(status)
             }
             Err(why) => {
-                *lock(&self.view.last_error) = Some(format!("{}: {why}", self.node));
+                *self.view.last_error.lock() = Some(format!("{}: {why}", self.node));
                 // Reconnect next time: a connection that fell silent may stay silent after the node has recovered.
                 self.probe = None;
                 None
@@ -359,10 +362,6 @@ fn changed(from: &Observed, to: &Observed) -> bool {
         ) => (role, term, leader, counters) != (new_role, new_term, new_leader, new_counters),
         (from, to) => from != to,
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

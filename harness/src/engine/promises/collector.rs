@@ -8,10 +8,11 @@ use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::{AssertionKind, Stated, Statement};
 use crate::values::text::label;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the files are read. The recorded time of an assertion is late by up to this much.
@@ -78,12 +79,12 @@ impl Collector {
 
     /// Reads this file from now on.
     pub(super) fn watch(&self, path: PathBuf, source: Source) {
-        self.lock().files.insert(path.clone(), (source, Tail::new(path)));
+        self.state.lock().files.insert(path.clone(), (source, Tail::new(path)));
     }
 
     /// Reads the rest of a program's file, and removes it. `is_whole` says that the program ended by itself.
     pub(super) fn finish_program(&self, path: &PathBuf, is_whole: bool) {
-        let CollectorState { files, output } = &mut *self.lock();
+        let CollectorState { files, output } = &mut *self.state.lock();
         if let Some((source, mut tail)) = files.remove(path) {
             output.finish(&source, &mut tail, is_whole);
         }
@@ -91,7 +92,7 @@ impl Collector {
 
     /// Reads the rest of a node's file when its process has ended, because its next start may truncate the file.
     pub(in crate::engine) fn finish_node(&self, node: NodeId) {
-        let CollectorState { files, output } = &mut *self.lock();
+        let CollectorState { files, output } = &mut *self.state.lock();
         for (source, tail) in files.values_mut().filter(|(source, _)| source.node == Some(node)) {
             output.finish(source, tail, false);
         }
@@ -99,47 +100,43 @@ impl Collector {
 
     /// Reads the rest of all files, and removes them.
     pub(in crate::engine) fn finish(&self) {
-        let CollectorState { files, output } = &mut *self.lock();
+        let CollectorState { files, output } = &mut *self.state.lock();
         for (source, mut tail) in std::mem::take(files).into_values() {
             output.finish(&source, &mut tail, false);
         }
     }
 
     pub(super) fn record(&self, source: &Source, what: Stated) {
-        self.lock().output.record(source, what);
+        self.state.lock().output.record(source, what);
     }
 
     /// Completes once an assertion has been broken.
     pub(in crate::engine) async fn violation(self: Arc<Self>) {
-        while !self.state.try_lock().is_ok_and(|state| state.output.has_violation) {
+        while !self.state.try_lock().is_some_and(|state| state.output.has_violation) {
             tokio::time::sleep(POLL_INTERVAL / 3).await;
         }
     }
 
     /// Completes once something has said that the set-up is complete.
     pub(super) async fn setup_complete(&self) {
-        while !self.lock().output.is_set_up {
+        while !self.state.lock().output.is_set_up {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Returns the first write error, if any. Statements after it are missing.
     pub(in crate::engine) fn failure(&self) -> Option<String> {
-        match self.lock().output.lines.as_ref()? {
+        match self.state.lock().output.lines.as_ref()? {
             Ok(lines) => lines.failure(),
             Err(why) => Some(why.clone()),
         }
     }
 
     fn read(&self) {
-        let CollectorState { files, output } = &mut *self.lock();
+        let CollectorState { files, output } = &mut *self.state.lock();
         for (source, tail) in files.values_mut() {
             tail.read(&mut |line| output.add_line(source, line));
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, CollectorState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

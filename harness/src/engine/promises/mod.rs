@@ -77,7 +77,7 @@ impl Programs {
             collector: Arc::clone(&run.collector),
             notes: run.notes.clone(),
             environment: environment(run),
-            last_logged: std::sync::Mutex::default(),
+            last_logged: parking_lot::Mutex::default(),
             executions: 0.into(),
         });
         let mut all = run.load.programs(run, limit).await?;

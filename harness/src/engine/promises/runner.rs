@@ -5,9 +5,10 @@ use crate::deployment::launcher::{ClientsHost, Site};
 use crate::records::recorder::Recorder;
 use crate::records::{Ending, ProgramRole, ProgramRun, Stated};
 use crate::systems::{ClientNotes, CommandOutput, NodeCommand};
+use parking_lot::Mutex;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// One of the user's programs.
 #[derive(Clone)]
@@ -88,7 +89,7 @@ impl Runner {
 
     /// Adds output to the clients' log, under the program's name unless the same execution wrote last.
     fn log(&self, program: &Program, execution: u64, bytes: &[u8]) {
-        let mut last = self.last_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_logged.lock();
         let is_continued = last.replace(execution) == Some(execution);
         let heading = if is_continued { String::new() } else { format!("--- {}\n", program.name) };
         self.notes.log_output(&[heading.as_bytes(), bytes].concat());

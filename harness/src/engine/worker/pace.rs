@@ -6,9 +6,9 @@
 //! while a fault makes some clients wait for their deadlines. Arrivals that no worker was free to take are dropped and
 //! do not cause a burst later.
 
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -51,7 +51,7 @@ impl Pace {
 
     /// Returns the time at which the caller's next operation starts.
     pub fn take(&self, now: Instant) -> Instant {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         // 53 random bits in (0, 1]: never zero, so the logarithm is finite.
         let uniform = ((state.rng.next_u64() >> 11) + 1) as f64 / (1_u64 << 53) as f64;
         let gap = Duration::from_secs_f64(self.mean_seconds * (-uniform.ln()).min(MAX_GAP));

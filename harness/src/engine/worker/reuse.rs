@@ -5,9 +5,10 @@
 
 use super::session::Clients;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use workloads::KvClient;
 
 /// The maximum number of idle clients that are pinned to the same node, or to none.
@@ -26,15 +27,11 @@ struct ClientPool {
     idle: Mutex<IdleClients>,
 }
 
-impl ClientPool {
-    fn idle(&self) -> MutexGuard<'_, IdleClients> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+impl ClientPool {}
 
 impl Clients for ClientPool {
     fn client(&self, node: Option<NodeId>, reader: bool) -> Box<dyn KvClient> {
-        let idle = self.idle().get_mut(&node).and_then(Vec::pop);
+        let idle = self.idle.lock().get_mut(&node).and_then(Vec::pop);
         idle.unwrap_or_else(|| self.clients.client(node, reader))
     }
 
@@ -47,7 +44,7 @@ impl Clients for ClientPool {
     }
 
     fn release(&self, node: Option<NodeId>, client: Box<dyn KvClient>) {
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         let idle = idle.entry(node).or_default();
         if client.is_reusable() && idle.len() < MAX_IDLE {
             idle.push(client);
@@ -55,7 +52,7 @@ impl Clients for ClientPool {
     }
 
     fn close_idle(&self) {
-        self.idle().clear();
+        self.idle.lock().clear();
     }
 }
 

@@ -24,9 +24,9 @@ mod tests;
 
 use crate::records::event::{Event, Sink};
 use crate::values::exit::{Exit, Failure};
+use parking_lot::Mutex;
 use std::backtrace::Backtrace;
 use std::io::IsTerminal;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use style::Style;
 
@@ -96,7 +96,7 @@ impl Terminal {
 
     /// Removes the live line, so that further output starts on an empty line.
     pub fn finish(&self) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if std::mem::take(&mut state.drawn) {
             output::overwrite_line("");
         }
@@ -108,7 +108,7 @@ impl Sink for Terminal {
         if self.quiet {
             return;
         }
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let was_drawn = state.drawn;
         match self.show(&mut state, at, &event) {
             Some(text) if was_drawn || state.drawn => output::overwrite_line(&text),

@@ -6,10 +6,10 @@
 //! it before judging, because the missing line could be the record of a crash that explains what
 //! the clients saw.
 
+use parking_lot::Mutex;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Write};
-use std::sync::{Mutex, PoisonError};
 
 /// A shared file of JSON values, one per line.
 pub struct JsonLines {
@@ -37,7 +37,7 @@ impl JsonLines {
 
     /// Appends one value. After the first write error this does nothing.
     pub fn append(&self, value: &impl Serialize) {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if state.failure.is_some() {
             return;
         }
@@ -51,6 +51,6 @@ impl JsonLines {
     /// Returns the first write error, if any. Lines after it are missing.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner).failure.clone()
+        self.state.lock().failure.clone()
     }
 }

@@ -35,10 +35,10 @@ pub use revisions::RevisionLog;
 pub(crate) use service::Service;
 
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use workloads::{Completion, Invocation, Properties, Workload};
 
@@ -156,7 +156,7 @@ impl Recorder {
     /// Keeps all events in memory for [`events_from`](Self::events_from). This must be called before the first event.
     #[must_use]
     pub fn keep_events(self) -> Self {
-        self.lock().events.get_or_insert_default();
+        self.state.lock().events.get_or_insert_default();
         self
     }
 
@@ -170,7 +170,7 @@ impl Recorder {
     /// Allocates a new process number.
     #[must_use]
     pub fn new_process(&self) -> Process {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let number = state.next_process;
         state.next_process += 1;
         Process::Client(number)
@@ -188,7 +188,7 @@ impl Recorder {
         invocation: &Invocation,
         node: Option<NodeId>,
     ) -> Result<OpenOperation, RecordError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.retired.contains(&process) {
             return Err(RecordError::Protocol {
                 process,
@@ -237,7 +237,7 @@ impl Recorder {
             Completion::Fail { error } => (Kind::Fail, operation.value, Some(error.clone())),
             Completion::Info { error } => (Kind::Info, operation.value, Some(error.clone())),
         };
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if !state.open.remove(&operation.process) {
             let broke = "completed a call that is not open";
             return Err(RecordError::Protocol { process: operation.process, broke });
@@ -277,7 +277,7 @@ impl Recorder {
     /// # Errors
     /// When the line cannot be written.
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match (faults::registry::needs(f, faults::Capability::Message), value["phase"] == "start") {
             (true, true) => state.message_faults_started += 1,
             (true, false) => state.message_faults_ended += 1,
@@ -301,14 +301,14 @@ impl Recorder {
 
     /// Returns the number of the period between `message` faults that the run is in, or `None` during such a fault.
     pub(crate) fn period_without_message_faults(&self) -> Option<u64> {
-        let state = self.lock();
+        let state = self.state.lock();
         Some(state.message_faults_started).filter(|started| *started == state.message_faults_ended)
     }
 
     /// Returns the number of events.
     #[must_use]
     pub fn len(&self) -> u64 {
-        self.lock().recorded
+        self.state.lock().recorded
     }
 
     /// Returns whether there are no events yet.
@@ -320,7 +320,8 @@ impl Recorder {
     /// Returns the events from index `from` on, in order. The result is empty if events are not kept.
     #[must_use]
     pub fn events_from(&self, from: usize) -> Vec<Event> {
-        self.lock()
+        self.state
+            .lock()
             .events
             .as_ref()
             .and_then(|events| events.get(from..))
@@ -331,35 +332,30 @@ impl Recorder {
     /// Returns the number of distinct keys.
     #[must_use]
     pub fn keys(&self) -> u64 {
-        self.lock().keys.len() as u64
+        self.state.lock().keys.len() as u64
     }
 
     /// Returns whether the system has given a malformed answer to any operation.
     #[must_use]
     pub fn has_wrong_answer(&self) -> bool {
-        self.lock().has_wrong_answer
+        self.state.lock().has_wrong_answer
     }
 
     /// Returns, for each function, how many operations have ended as ok, fail and info so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        self.lock().live_counts.counts()
+        self.state.lock().live_counts.counts()
     }
 
     /// Returns when each node last served clients.
     pub(crate) fn service(&self) -> Service {
-        self.lock().service.clone()
+        self.state.lock().service.clone()
     }
 
     /// Returns the rate and latency since the last call, for the live line.
     #[must_use]
     pub fn take_throughput(&self) -> Throughput {
-        self.lock().live_counts.take_throughput()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, RecorderState> {
-        // A panic in another thread leaves at worst an event that was written but not counted.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().live_counts.take_throughput()
     }
 }
 

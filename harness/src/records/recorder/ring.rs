@@ -12,11 +12,12 @@
 //! Numbers are little-endian. Only a sent message has content. Times are on the machine's steady clock.
 
 use memmap2::MmapMut;
+use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 use std::sync::atomic::{Ordering, compiler_fence};
-use std::sync::{LazyLock, Mutex, PoisonError};
 
 /// The variable that tells a node's process the folder of its ring.
 const VARIABLE: &str = "HARNESS_MESSAGES";
@@ -96,7 +97,7 @@ pub(crate) fn ended(step: Step, id: MessageId) {
 
 fn append(record: Record<'_>) {
     if let Some(ring) = &*OWN {
-        ring.lock().unwrap_or_else(PoisonError::into_inner).append(record);
+        ring.lock().append(record);
     }
 }
 

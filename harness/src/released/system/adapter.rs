@@ -8,10 +8,10 @@ use super::{
 use crate::systems::{self, Installation, KnownBug, NodeProfile, Profile, Setting};
 use faults::disk::Promises;
 use faults::{Budget, Capability};
+use parking_lot::Mutex;
 use std::any::Any;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use workloads::{KvClient, Workload};
 
@@ -73,7 +73,7 @@ pub(in super::super) fn released(new: &'static dyn systems::System) -> &'static 
     if let Some(Adapted(old, _)) = (new as &dyn Any).downcast_ref() {
         return *old;
     }
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut known = KNOWN.lock();
     // Values of different types have the same address if they have no size.
     let identity = |one: &dyn Any| (std::ptr::from_ref(one).addr(), one.type_id());
     if let Some(same) = known.iter().find(|one| identity(one.0) == identity(new)) {

@@ -1,13 +1,13 @@
 //! What a compose file starts, as plain data.
 
 use history::NodeId;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 /// The services of a compose file, as Compose has resolved them. It holds no variables and no commands, because they
 /// may contain passwords.
@@ -45,12 +45,12 @@ impl Project {
 
     /// Records the ID of a container that was just created, so that commands can run in it.
     pub(crate) fn set_id(&self, container: Container, id: String) {
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner).insert(container, id);
+        self.ids.lock().insert(container, id);
     }
 
     /// Returns the ID of a container of the current run.
     pub(crate) fn id(&self, container: &Container) -> Option<String> {
-        self.ids.lock().unwrap_or_else(PoisonError::into_inner).get(container).cloned()
+        self.ids.lock().get(container).cloned()
     }
 }
 

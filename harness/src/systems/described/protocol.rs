@@ -28,10 +28,10 @@
 
 use super::request::Request;
 use history::NodeId;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use workloads::{ClientError, ErrorClass, MISMATCH, WRONG_ANSWER, wrong_answer};
 
@@ -168,7 +168,7 @@ fn refused(class: ErrorClass, error: &str) -> ClientError {
 /// of this process, so their number is capped.
 fn error_code(error: &str) -> &'static str {
     static CODES: Mutex<ErrorCodes> = Mutex::new(ErrorCodes::new());
-    CODES.lock().unwrap_or_else(PoisonError::into_inner).code(error)
+    CODES.lock().code(error)
 }
 
 struct ErrorCodes {

@@ -7,11 +7,12 @@ use super::{CheckOptions, memory};
 use checker::Halt;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, poll};
+use parking_lot::Mutex;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsFd;
+use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How much of an input is read regardless of the limits, in bytes.
@@ -40,7 +41,7 @@ impl<'a> ReadLimits<'a> {
     /// Returns whether reading must stop. Once true, it stays true.
     pub(super) fn is_reached(&self) -> bool {
         let now = Instant::now();
-        let mut next = self.next_measurement.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut next = self.next_measurement.lock();
         if self.options.cancelled.load(Ordering::Relaxed)
             || now - self.started >= self.options.budget
         {

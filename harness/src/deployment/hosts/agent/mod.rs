@@ -17,7 +17,6 @@ use super::protocol::{
     self, FromAgent, HARNESS_SILENCE_LIMIT, MARK, Pipe, Refusal, Request, ToAgent,
 };
 use crate::deployment::launcher::LaunchError;
-use crate::deployment::lock;
 use crate::records::RunFolder;
 use crate::records::recorder::ring::machine_time;
 use crate::records::stall::StallMonitor;
@@ -26,6 +25,7 @@ use crate::values::exit::{Exit, Failure};
 use cache::Cache;
 use nodes::Nodes;
 use output::Outbox;
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ use std::ops::RangeInclusive;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The UDP ports of agents. Each takes the first free one.
@@ -93,7 +93,7 @@ fn serve(folder: &Path) -> io::Result<()> {
         match protocol::receive(&mut input) {
             Ok((ToAgent::Call(id, request), _)) => agent.begin(id, request)?,
             Ok((ToAgent::Cancel(id), _)) => {
-                lock(&agent.calls).get(&id).inspect(|call| call.store(true, Ordering::Relaxed));
+                agent.calls.lock().get(&id).inspect(|call| call.store(true, Ordering::Relaxed));
             }
             Ok((ToAgent::Archive, bytes)) => agent.cache.spool.append(&bytes)?,
             Err(_) if agent.nodes.get().is_none() || agent.is_closed.load(Ordering::Relaxed) => {
@@ -106,7 +106,7 @@ fn serve(folder: &Path) -> io::Result<()> {
 
 impl Agent {
     fn begin(&'static self, id: u64, request: Request) -> io::Result<()> {
-        let (mut calls, is_cancelled) = (lock(&self.calls), Arc::new(AtomicBool::new(false)));
+        let (mut calls, is_cancelled) = (self.calls.lock(), Arc::new(AtomicBool::new(false)));
         if calls.len() == MAX_CALLS {
             return Err(io::Error::other(format!("{MAX_CALLS} requests have not ended")));
         }
@@ -115,7 +115,7 @@ impl Agent {
             let reply = self.handle(request, &|| is_cancelled.load(Ordering::Relaxed));
             // If the harness is gone, the main thread notices that too.
             let _ = self.outbox.send(&FromAgent::Reply(id, reply), &[]);
-            lock(&self.calls).remove(&id);
+            self.calls.lock().remove(&id);
         };
         std::thread::Builder::new().name("request".to_owned()).spawn(handle).map(drop)
     }
@@ -135,10 +135,10 @@ impl Agent {
                 value(surveyed.map_err(|failure| (failure.message, failure.hints)))
             }
             Request::Listen => {
-                reply(listen().and_then(|socket| lock(&self.socket).insert(socket).local_addr()))
+                reply(listen().and_then(|socket| self.socket.lock().insert(socket).local_addr()))
             }
             Request::Deploy(orders) => {
-                let given = self.system.get().zip(lock(&self.socket).take());
+                let given = self.system.get().zip(self.socket.lock().take());
                 let (system, socket) = given.ok_or_else(too_early)?;
                 let nodes = Nodes::deploy(&**system, *orders, socket, &self.folder, &self.outbox);
                 reply(nodes.map(|nodes| _ = self.nodes.set(nodes)))

@@ -12,17 +12,18 @@ use crate::deployment::launcher::{
 use crate::deployment::supervisor::{Mounts, Supervisor};
 use crate::deployment::traffic::hosts::open_node_ports;
 use crate::deployment::traffic::{Forwarders, is_listening_in};
-use crate::deployment::{DeployError, NodePaths, NodeProcess, lock};
+use crate::deployment::{DeployError, NodePaths, NodeProcess};
 use crate::records::RunFolder;
 use crate::systems::{NodeSpec, System};
 use faults::packets::PacketNetwork;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::net::UdpSocket;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 pub(super) struct Nodes {
@@ -110,7 +111,7 @@ impl Nodes {
             }
             NodeRequest::Start(given, step) => {
                 let pid = launcher.start(system, &spec(given), step);
-                launched(pid.inspect(|pid| _ = lock(&self.started).insert(node, *pid)))
+                launched(pid.inspect(|pid| _ = self.started.lock().insert(node, *pid)))
             }
             NodeRequest::AwaitReady(pid, limit) => {
                 launched(launcher.await_ready(process(pid), limit))
@@ -159,7 +160,7 @@ impl Nodes {
     pub(super) fn audit(&self) -> Reply {
         let exit = |node, pid| self.launcher.await_exit(NodeProcess { node, pid }, Duration::ZERO);
         let running = || {
-            let mut started = lock(&self.started).clone();
+            let mut started = self.started.lock().clone();
             started
                 .retain(|node, pid| matches!(exit(*node, *pid), Err(LaunchError::Timeout { .. })));
             started

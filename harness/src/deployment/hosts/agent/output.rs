@@ -1,15 +1,15 @@
 //! Sends messages to the harness, and the files of the nodes as they grow.
 
 use crate::deployment::hosts::protocol::{self, CHUNK_BYTES, FromAgent, OutputFile, Pipe};
-use crate::deployment::lock;
 use crate::records::recorder::ring::machine_time;
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How often the length of each file is read.
@@ -29,7 +29,7 @@ impl Outbox {
     }
 
     pub(super) fn send(&self, message: &FromAgent, bytes: &[u8]) -> io::Result<()> {
-        let mut pipe = lock(&self.0);
+        let mut pipe = self.0.lock();
         let sent = protocol::send(pipe.as_mut().ok_or(io::ErrorKind::BrokenPipe)?, message, bytes);
         // Nothing may follow half a frame.
         sent.inspect_err(|_| *pipe = None)
@@ -64,7 +64,7 @@ impl Tails {
 
     /// Sends what a node has written before its exit, because the harness quotes the last lines as the reason.
     pub(super) fn send_last_lines(&self, node: NodeId) -> io::Result<()> {
-        let mut waited = lock(&self.waited);
+        let mut waited = self.waited.lock();
         let (used, began) = (waited.0.saturating_sub(waited.1.elapsed() / 2), Instant::now());
         while used + began.elapsed() < BACKLOG_LIMIT && self.send(Some(node))? {}
         *waited = (used + began.elapsed(), Instant::now());
@@ -78,7 +78,7 @@ impl Tails {
             if only.is_some_and(|only| only != node) {
                 continue;
             }
-            let mut sent = lock(sent);
+            let mut sent = sent.lock();
             let length = fs::metadata(path).map_or(*sent, |about| about.len());
             // The clock is read after the length, so that the stamp is not early.
             let time = machine_time();
@@ -116,7 +116,7 @@ mod tests {
             waited: Mutex::new((used, Instant::now().checked_sub(age).unwrap())),
         };
         tails.send_last_lines(NodeId(1)).unwrap();
-        assert!(lock(&tails.waited).0 > Duration::ZERO, "the wait is charged");
+        assert!(tails.waited.lock().0 > Duration::ZERO, "the wait is charged");
         fs::read(sent).unwrap()
     }
 

@@ -23,17 +23,17 @@
 mod sock_diag;
 
 use crate::deployment::audit::snapshot;
-use crate::deployment::lock::lock;
 use crate::records::CallerStats;
 use faults::BoxFuture;
 use faults::proxy::{AcceptedConnection, AddressBlock, Callers};
 use history::NodeId;
+use parking_lot::Mutex;
 use sock_diag::SockDiag;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::{SocketAddr, SocketAddrV4, TcpListener, TcpStream};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -89,7 +89,7 @@ impl CallerFinder {
 
     /// Returns the statistics so far.
     pub(super) fn found(&self) -> CallerStats {
-        let stats = lock(&self.stats);
+        let stats = self.stats.lock();
         let mut times = stats.times.clone();
         times.sort_unstable();
         let at = |percent: usize| times.get(times.len() * percent / 100).copied().unwrap_or(0);
@@ -169,7 +169,7 @@ fn search_due(
 
 fn reply(request: Request, seen: SearchResult, stats: &Mutex<LookupStats>) {
     let took = u32::try_from(request.since.elapsed().as_micros()).unwrap_or(u32::MAX);
-    let mut stats = lock(stats);
+    let mut stats = stats.lock();
     let found = &mut stats.found;
     let (counter, who) = match seen {
         SearchResult::Node(node) => (&mut found.found, Some(node)),

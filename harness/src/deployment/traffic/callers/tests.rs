@@ -6,12 +6,13 @@ use faults::proxy::{AcceptedConnection, Callers};
 use history::NodeId;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -33,7 +34,7 @@ impl Lab {
     fn new() -> Self {
         let running = Arc::<Mutex<BTreeMap<NodeId, i32>>>::default();
         let known = Arc::clone(&running);
-        let finder = CallerFinder::start(Box::new(move || known.lock().unwrap().clone())).unwrap();
+        let finder = CallerFinder::start(Box::new(move || known.lock().clone())).unwrap();
         Self { listener: TcpListener::bind("127.0.0.3:0").unwrap(), running, finder }
     }
 
@@ -49,7 +50,7 @@ impl Lab {
     }
 
     fn start(&self, node: u16, process: &Process) {
-        self.running.lock().unwrap().insert(NodeId(node), process.pid());
+        self.running.lock().insert(NodeId(node), process.pid());
     }
 
     fn who(&self, call: AcceptedConnection) -> Option<NodeId> {

@@ -1,6 +1,6 @@
 //! Starts the handovers of the faults `split` and `move`.
 
-use super::{PERIOD, ShardObserver, lock};
+use super::{PERIOD, ShardObserver};
 use crate::systems::{HandoverError, HandoverRequest};
 use faults::{BoxFuture, EnvironmentError, Shard, ShardMap, Shards};
 use history::NodeId;
@@ -81,7 +81,7 @@ fn new_group(before: &ShardMap, now: &ShardMap, request: &HandoverRequest) -> Op
 
 impl Shards for ShardObserver {
     fn map(&self) -> ShardMap {
-        lock(&self.view).map().clone()
+        self.view.lock().map().clone()
     }
 
     fn map_leader(&self) -> Option<NodeId> {
@@ -89,11 +89,11 @@ impl Shards for ShardObserver {
     }
 
     fn shard_of(&self, node: NodeId) -> Option<Shard> {
-        lock(&self.view).shard_of(node).cloned()
+        self.view.lock().shard_of(node).cloned()
     }
 
     fn keys(&self, group: u64) -> Option<u64> {
-        lock(&self.view).keys(group)
+        self.view.lock().keys(group)
     }
 
     fn split<'a>(
@@ -103,7 +103,7 @@ impl Shards for ShardObserver {
         seed: u64,
     ) -> BoxFuture<'a, Result<u64, EnvironmentError>> {
         Box::pin(async move {
-            if lock(&self.view).splits() >= MAX_SPLITS {
+            if self.view.lock().splits() >= MAX_SPLITS {
                 return Err(EnvironmentError(format!("a run splits at most {MAX_SPLITS} times")));
             }
             let narrow = || EnvironmentError(format!("{} are too few to split", shard.keys()));

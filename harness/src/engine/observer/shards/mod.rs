@@ -18,8 +18,9 @@ use crate::values::exit::Failure;
 use crate::verdicts::ShardComparison;
 use faults::{BoxFuture, Shards};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -71,7 +72,7 @@ impl ShardObserver {
             tasks: Mutex::default(),
         });
         let (nodes, start) = (deployment.nodes().into_iter(), Instant::now());
-        *lock(&observer.tasks) =
+        *observer.tasks.lock() =
             nodes.map(|node| Arc::clone(&observer).follow(node, start)).collect();
         Ok(observer)
     }
@@ -105,12 +106,12 @@ impl ShardObserver {
             *connection = answer.is_some().then_some((address, reader));
         }
         // The lock keeps the lines in the order of the updates.
-        let mut view = lock(&self.view);
+        let mut view = self.view.lock();
         view.update(node, answer).into_iter().for_each(|event| self.write(event));
     }
 
     fn write(&self, what: ShardEvent) {
-        if lock(&self.comparison).add(&what).is_some() {
+        if self.comparison.lock().add(&what).is_some() {
             self.cluster.record_violation();
         }
         self.lines.append(&ShardRecord { time: self.recorder.now(), what });
@@ -125,26 +126,26 @@ impl Groups for ShardObserver {
 
     fn await_leaders(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
-            while !lock(&self.view).has_leaders() {
+            while !self.view.lock().has_leaders() {
                 sleep(PERIOD / 3).await;
             }
         })
     }
 
     fn focused_leader(&self) -> Option<NodeId> {
-        lock(&self.view).focused_leader()
+        self.view.lock().focused_leader()
     }
 
     fn leader_changes(&self) -> u64 {
-        lock(&self.view).leader_changes()
+        self.view.lock().leader_changes()
     }
 
     fn refocus(&self) {
-        lock(&self.view).refocus();
+        self.view.lock().refocus();
     }
 
     fn note_fault(&self, id: u64) {
-        let view = lock(&self.view);
+        let view = self.view.lock();
         let (prepared, in_transit) = (view.prepared(), view.map().in_transit.is_some());
         self.write(ShardEvent::Fault { id, prepared, in_transit });
     }
@@ -162,7 +163,7 @@ impl Groups for ShardObserver {
                 for node in self.deployment.nodes() {
                     self.poll(node, &mut None, true).await;
                 }
-                let unfinished = lock(&self.view).unfinished(&live);
+                let unfinished = self.view.lock().unfinished(&live);
                 if unfinished.is_none() || Instant::now() >= end {
                     break unfinished;
                 }
@@ -173,14 +174,10 @@ impl Groups for ShardObserver {
     }
 
     fn stop(&self) {
-        lock(&self.tasks).abort_all();
+        self.tasks.lock().abort_all();
     }
 
     fn failure(&self) -> Option<String> {
         self.lines.failure()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,10 +6,11 @@ use crate::systems::ClientNotes;
 use nix::errno::Errno;
 use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::os::fd::{AsFd, AsRawFd};
 use std::process::{Child, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
@@ -229,7 +230,7 @@ impl Process {
 
     /// Like [`Self::last_stderr_lines`], without waiting.
     pub(super) fn stderr_lines(&self) -> Vec<String> {
-        let stderr_tail: Vec<u8> = lock(&self.stderr_tail).iter().copied().collect();
+        let stderr_tail: Vec<u8> = self.stderr_tail.lock().iter().copied().collect();
         let stderr_tail = text(&stderr_tail);
         let lines: Vec<&str> = stderr_tail.lines().filter(|line| !line.trim().is_empty()).collect();
         lines[lines.len().saturating_sub(STDERR_LINES)..]
@@ -261,15 +262,11 @@ async fn read_stderr(
             return;
         }
         notes.log_output(&buffer[..count]);
-        let mut stderr_tail = lock(&stderr_tail);
+        let mut stderr_tail = stderr_tail.lock();
         stderr_tail.extend(&buffer[..count]);
         let over = stderr_tail.len().saturating_sub(STDERR_LIMIT_BYTES);
         stderr_tail.drain(..over);
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn text(bytes: &[u8]) -> String {

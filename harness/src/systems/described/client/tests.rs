@@ -3,9 +3,10 @@
 use super::ChildClient;
 use crate::systems::{ClientNotes, ClientSettings, Finding, NodeCommand, Route};
 use history::NodeId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use workloads::{ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
 
@@ -22,29 +23,29 @@ struct Notes {
 
 impl ClientNotes for Notes {
     fn finding(&self, finding: Finding) {
-        self.findings.lock().unwrap().push(finding.text);
+        self.findings.lock().push(finding.text);
     }
 
     fn answered(&self) {
-        *self.answers.lock().unwrap() += 1;
+        *self.answers.lock() += 1;
     }
 
     fn said_ready(&self) {
-        *self.has_ready_line.lock().unwrap() = true;
+        *self.has_ready_line.lock() = true;
     }
 
     fn has_ready_line(&self) -> bool {
-        *self.has_ready_line.lock().unwrap()
+        *self.has_ready_line.lock()
     }
 
     fn log_output(&self, bytes: &[u8]) {
-        self.said.lock().unwrap().extend_from_slice(bytes);
+        self.said.lock().extend_from_slice(bytes);
     }
 }
 
 impl Notes {
     fn findings(&self) -> Vec<String> {
-        self.findings.lock().unwrap().clone()
+        self.findings.lock().clone()
     }
 }
 
@@ -98,13 +99,13 @@ async fn a_client_that_keeps_to_it_is_asked_again_and_again() {
     let read = KvOperation::Read { key: "k".to_owned() };
     assert_eq!(client.call(&read, PATIENCE).await, Ok(KvAnswer::Value(Some(7))));
     let begin = Instant::now();
-    while notes.said.lock().unwrap().as_slice() != b"hello\n" {
+    while notes.said.lock().as_slice() != b"hello\n" {
         assert!(begin.elapsed() < PATIENCE, "nothing in the log");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     drop(client);
     assert_eq!(notes.findings(), Vec::<String>::new());
-    assert_eq!(*notes.answers.lock().unwrap(), 4, "each is an answer, whatever it says");
+    assert_eq!(*notes.answers.lock(), 4, "each is an answer, whatever it says");
 }
 
 /// Checks the `init` line and the first request.
@@ -117,7 +118,7 @@ async fn a_client_is_told_whom_to_ask() {
     assert_eq!(client.node(), Some(NodeId(2)), "the client followed a redirect");
     let begin = Instant::now();
     let said = loop {
-        let said = String::from_utf8(notes.said.lock().unwrap().clone()).unwrap();
+        let said = String::from_utf8(notes.said.lock().clone()).unwrap();
         if said.lines().count() == 2 {
             break said;
         }

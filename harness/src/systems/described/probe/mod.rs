@@ -17,10 +17,11 @@ use super::client::child::{Process, Reply};
 use super::process::Program;
 use super::protocol::quoted;
 use crate::systems::{ClientNotes, NoNotes, NodeCommand, NodeStatus, Probe, ReplicaState, Role};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use workloads::BoxFuture;
@@ -50,9 +51,9 @@ pub(super) struct Answers(Mutex<Vec<(NodeCommand, SharedAnswer)>>);
 impl Answers {
     /// Returns the last answer of `command`, which all its probes share.
     fn of(&self, command: &NodeCommand) -> SharedAnswer {
-        let mut answers = lock(&self.0);
+        let mut answers = self.0.lock();
         // Remove answers that no probe uses any more, such as those of an earlier run.
-        answers.retain(|(_, last)| Arc::strong_count(last) > 1 || lock(last).is_wanted());
+        answers.retain(|(_, last)| Arc::strong_count(last) > 1 || last.lock().is_wanted());
         if let Some((_, last)) = answers.iter().find(|(known, _)| known == command) {
             return Arc::clone(last);
         }
@@ -111,7 +112,7 @@ impl CommandProbe {
 
     /// Returns the last answer. Starts the command unless it is running or was started less than [`PERIOD`] ago.
     fn last_answer(&self) -> Result<ProbeOutput, String> {
-        let mut last = lock(&self.last);
+        let mut last = self.last.lock();
         last.asked = Some(Instant::now());
         let is_due = !last.is_running && last.started.is_none_or(|at| at.elapsed() >= PERIOD);
         if is_due {
@@ -161,14 +162,14 @@ impl ProbeRun {
             },
             Err(error) => format!("the probe cannot be started: {error}"),
         };
-        lock(&self.last).set(Err(failure));
+        self.last.lock().set(Err(failure));
     }
 
     async fn read(&mut self, process: &mut Process) -> Result<(), String> {
-        let start_time = lock(&self.last).start_time;
+        let start_time = self.last.lock().start_time;
         let mut limit = start_time.map_or(START_LIMIT, |time| SILENCE_LIMIT + 2 * time);
         let (mut heard, mut first) = (Instant::now(), None);
-        while lock(&self.last).is_wanted() {
+        while self.last.lock().is_wanted() {
             match timeout(TICK, process.next_line()).await {
                 Ok(Reply::Line(line)) if line.trim().is_empty() => {}
                 Ok(Reply::Line(line)) => {
@@ -176,13 +177,13 @@ impl ProbeRun {
                         (heard, limit, first) = (Instant::now(), SILENCE_LIMIT, None);
                         match self.objects {
                             1 => first = Some(answer),
-                            _ => lock(&self.last).set(answer),
+                            _ => self.last.lock().set(answer),
                         }
                     }
                 }
                 Ok(Reply::TooLong(_)) => return Err(too_much_output()),
                 Ok(Reply::End(rest)) => return self.end(process, &rest, heard + limit).await,
-                Err(_) => first.take().into_iter().for_each(|answer| lock(&self.last).set(answer)),
+                Err(_) => first.take().into_iter().for_each(|answer| self.last.lock().set(answer)),
             }
             if heard.elapsed() >= limit {
                 // A command may print only when the role changes. Its last line holds until the next process answers.
@@ -213,21 +214,21 @@ impl ProbeRun {
     async fn end(&self, process: &Process, rest: &str, deadline: Instant) -> Result<(), String> {
         let was_long_lived = self.objects > 1;
         if was_long_lived {
-            lock(&self.last).set(Err("the probe has ended".to_owned()));
+            self.last.lock().set(Err("the probe has ended".to_owned()));
         }
         let (is_success, how) = process.end(deadline).await;
         if !is_success || was_long_lived {
             return Err(format!("the probe {how}"));
         }
         let output = parse(&format!("{}{rest}", self.output))?;
-        lock(&self.last).set(Ok(output));
+        self.last.lock().set(Ok(output));
         Ok(())
     }
 }
 
 impl Drop for ProbeRun {
     fn drop(&mut self) {
-        lock(&self.last).is_running = false;
+        self.last.lock().is_running = false;
     }
 }
 
@@ -278,10 +279,6 @@ fn parse(printed: &str) -> Result<ProbeOutput, String> {
         return Err(unusable(&"`applied` and `digest` need each other"));
     }
     Ok(parsed)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use super::*;
 use crate::records::RevisionHeader;
 use crate::records::recorder::Recorder;
 use history::Header as HistoryHeader;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io::{BufReader, Seek};
-use std::sync::Mutex;
 use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
@@ -94,7 +94,7 @@ impl Fake {
         assert!(services.iter().any(|name| service == format!("/etcdserverpb.{name}")));
         let method = method.to_owned();
         let (line, leader) = {
-            let mut script = self.script.lock().unwrap();
+            let mut script = self.script.lock();
             match method.as_str() {
                 "Status" | "MemberList" => (None, script.leader),
                 _ => {
@@ -206,7 +206,7 @@ impl Members3 {
     }
 
     fn calls(&self) -> Vec<String> {
-        self.script.lock().unwrap().calls.clone()
+        self.script.lock().calls.clone()
     }
 
     fn told(&self) -> Vec<Revision> {

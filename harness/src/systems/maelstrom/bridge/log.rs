@@ -16,10 +16,11 @@
 use crate::records::lost_output::OutputTotals;
 use crate::systems::ProtocolMarks;
 use crate::systems::maelstrom::line::LIMIT_BYTES;
+use parking_lot::Mutex;
 use std::fmt;
 use std::io::Write;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// Returns the markers in the logs of a run with this token.
 pub(in super::super) fn marks(token: &str) -> ProtocolMarks {
@@ -64,7 +65,7 @@ impl Log {
 
     /// Appends one line to the log.
     pub(super) fn write_line(&self, text: &str) {
-        let mut to = self.to.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut to = self.to.lock();
         // There is nowhere to report that the log cannot be written.
         let _ = to.write_all(format!("{text}\n").as_bytes());
     }
@@ -139,7 +140,7 @@ pub(super) mod tests {
 
     impl Write for Kept {
         fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-            self.0.lock().expect("nobody panics with it").extend_from_slice(bytes);
+            self.0.lock().extend_from_slice(bytes);
             Ok(bytes.len())
         }
 
@@ -153,9 +154,7 @@ pub(super) mod tests {
         pub(in super::super) fn kept() -> (Arc<Self>, impl Fn() -> String) {
             let kept = Kept::default();
             let text = kept.clone();
-            let read = move || {
-                String::from_utf8_lossy(&text.0.lock().expect("nobody panics with it")).into_owned()
-            };
+            let read = move || String::from_utf8_lossy(&text.0.lock()).into_owned();
             (Self::to(Box::new(kept), TOKEN), read)
         }
     }

@@ -9,8 +9,9 @@
 use super::log::Log;
 use crate::records::recorder::ring::{self, MessageId, Step};
 use crate::systems::maelstrom::line::LIMIT_BYTES;
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// The maximum number of messages in a queue.
@@ -58,7 +59,7 @@ impl Queue {
     /// Like [`push`](Self::push), for a line that may be a recorded message.
     pub(super) fn push_traced(&self, line: Vec<u8>, trace: Trace) {
         let (now, dropped) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.bytes += line.len();
             state.lines.push_back((line, trace));
             let before = state.dropped;
@@ -98,17 +99,13 @@ impl Queue {
 
     /// Removes the oldest line, if there is one.
     pub(super) fn try_take(&self) -> Option<Vec<u8>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let (line, trace) = state.lines.pop_front()?;
         if let Trace::Incoming(id) = trace {
             ring::ended(Step::Delivered, id);
         }
         state.bytes -= line.len();
         Some(line)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,9 +7,10 @@
 use super::Services;
 use crate::systems::Companion;
 use crate::systems::maelstrom::line::{Line, LineSplitter};
+use parking_lot::Mutex;
 use std::io;
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -71,7 +72,7 @@ async fn serve(mut stream: TcpStream, services: &Mutex<Services>) -> io::Result<
         }
         for piece in splitter.push(&buffer[..count]) {
             let Line::Complete(line) = piece else { continue };
-            let answer = services.lock().unwrap_or_else(PoisonError::into_inner).answer(&line);
+            let answer = services.lock().answer(&line);
             if let Some(mut answer) = answer {
                 answer.push(b'\n');
                 stream.write_all(&answer).await?;

@@ -7,8 +7,9 @@ use cluster::proto::{
     Done, Error, ErrorCode, OpenSessionResponse, ReadResult, Reason, Response, SessionRequest,
     SessionResponse, WatchRequest, WatchResponse, open_session_response,
 };
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Status, Streaming};
@@ -35,7 +36,7 @@ impl Kv for ScriptedNode {
         &self,
         _: tonic::Request<Request>,
     ) -> Result<tonic::Response<Response>, Status> {
-        let outcome = self.0.lock().unwrap().pop_front();
+        let outcome = self.0.lock().pop_front();
         if outcome.is_none() {
             std::future::pending::<()>().await;
         }
@@ -104,7 +105,7 @@ async fn another_attempt_hides_a_refusal_and_without_retries_it_is_the_outcome()
     single.stop_retrying();
     let error = single.call(&write(), DEADLINE).await.unwrap_err();
     assert_eq!((error.class, error.code), (ErrorClass::Definite, "overloaded"));
-    assert_eq!(node.0.lock().unwrap().len(), 1, "a second attempt was made");
+    assert_eq!(node.0.lock().len(), 1, "a second attempt was made");
 }
 
 #[tokio::test]

@@ -20,10 +20,11 @@ use crate::records::messages::SERVICES;
 use crate::records::recorder::ring::{self, MessageId};
 use crate::systems::maelstrom::line::Line;
 use crate::systems::maelstrom::requests;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The router of one node's messages.
 #[derive(Debug)]
@@ -101,7 +102,7 @@ impl Router {
 
     /// Records that the node has answered `init`. From then on, the bridge may send `topology`.
     pub(super) fn mark_initialized(&self) {
-        let next = self.lock_topology().begin();
+        let next = self.topology.lock().begin();
         self.apply_topology(&next);
     }
 
@@ -109,11 +110,11 @@ impl Router {
     /// the `topology` message.
     pub(super) fn request_topology(&self, client: u64) {
         let (next, answer) = {
-            let mut topology = self.lock_topology();
+            let mut topology = self.topology.lock();
             (topology.request(), topology.ask(client))
         };
         self.apply_topology(&next);
-        if let (Some(answer), Some(queue)) = (answer, self.lock_clients().get(&client)) {
+        if let (Some(answer), Some(queue)) = (answer, self.to_clients.lock().get(&client)) {
             queue.push(answer.into_bytes());
         }
     }
@@ -135,14 +136,14 @@ impl Router {
     pub(super) fn add_client(&self) -> (u64, Arc<Queue>) {
         let number = client(self.clients.fetch_add(1, Relaxed) + 1, self.own, self.nodes);
         let queue = Queue::new(format!("c{number}"), Arc::clone(&self.log));
-        self.lock_clients().insert(number, Arc::clone(&queue));
+        self.to_clients.lock().insert(number, Arc::clone(&queue));
         (number, queue)
     }
 
     /// Removes a client that has disconnected.
     pub(super) fn remove_client(&self, client: u64) {
-        self.lock_clients().remove(&client);
-        self.lock_topology().remove_client(client);
+        self.to_clients.lock().remove(&client);
+        self.topology.lock().remove_client(client);
     }
 
     /// Sends a client's request to the node. `body` is valid JSON, because the harness wrote it.
@@ -154,7 +155,7 @@ impl Router {
     /// message.
     pub(super) fn handle_peer(&self, line: &[u8]) {
         if line == topology::REQUEST.as_bytes() {
-            let next = self.lock_topology().request();
+            let next = self.topology.lock().request();
             return self.apply_topology(&next);
         }
         let Ok(message) = Message::parse(line) else { return };
@@ -250,8 +251,8 @@ impl Router {
     /// Returns whether `body` answers the `topology` message. If so, the waiting clients are
     /// answered.
     fn is_topology_answer(&self, body: &Value) -> bool {
-        let Some((waiting, answer)) = self.lock_topology().answered(body) else { return false };
-        let clients = self.lock_clients();
+        let Some((waiting, answer)) = self.topology.lock().answered(body) else { return false };
+        let clients = self.to_clients.lock();
         for queue in waiting.iter().filter_map(|client| clients.get(client)) {
             queue.push(answer.clone().into_bytes());
         }
@@ -284,7 +285,7 @@ impl Router {
     }
 
     fn answer(&self, client: u64, message: Message) {
-        if let Some(queue) = self.lock_clients().get(&client) {
+        if let Some(queue) = self.to_clients.lock().get(&client) {
             queue.push(message.into_line());
         }
     }
@@ -300,14 +301,6 @@ impl Router {
 
     fn number(&self) -> u64 {
         self.messages.fetch_add(1, Relaxed)
-    }
-
-    fn lock_topology(&self) -> MutexGuard<'_, Topology> {
-        self.topology.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock_clients(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Queue>>> {
-        self.to_clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
