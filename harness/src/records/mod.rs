@@ -30,7 +30,7 @@ pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
 pub(crate) use folder::{
     node_assertions, node_ring, node_work_folder, point_latest, start_file, write_text,
 };
-pub use observation::{ExitCause, Observation, ObservationHeader, Observed, read_lines};
+pub use observation::{ExitCause, Observation, ObservationHeader, Observed, Role, read_lines};
 pub use revision::{Revision, RevisionHeader};
 pub(crate) use statement::{
     Assertion, AssertionKind, Ending, ProgramRole, ProgramRun, Stated, Statement,

@@ -11,6 +11,7 @@ use history::{Nanos, NodeId};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::BufRead;
 
 /// The first line of `cluster.jsonl`.
@@ -33,6 +34,52 @@ pub struct Observation {
     /// The observation.
     #[serde(flatten)]
     pub what: Observed,
+}
+
+impl Observation {
+    /// Returns the node with its role and term, if this is an answer to a status request.
+    pub(crate) fn status(&self) -> Option<(NodeId, Role, u64)> {
+        let Observed::Status { node, role, term, .. } = &self.what else { return None };
+        Some((*node, Role::named(role)?, *term))
+    }
+}
+
+/// The role that a node reports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Follows a leader.
+    Follower,
+    /// Campaigns, or asks in a pre-vote whether it could win.
+    Candidate,
+    /// Believes that it is the leader.
+    Leader,
+    /// The node is up. Used only for systems whose nodes report no role.
+    Running,
+}
+
+impl Role {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Follower => "follower",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+            Self::Running => "running",
+        }
+    }
+
+    /// Returns the role of this name. Released types hold roles as text.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        [Self::Follower, Self::Candidate, Self::Leader, Self::Running]
+            .into_iter()
+            .find(|role| role.name() == name)
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
 }
 
 /// The kinds of observations.

@@ -44,6 +44,7 @@ mod registry;
 mod status;
 mod workplace;
 
+pub use crate::records::Role;
 pub use administrator::{Administrator, AdministratorView, Change};
 pub(crate) use administrator::{
     HandoverError, HandoverRequest, NodeShards, ShardCalls, ShardReader,
@@ -68,7 +69,7 @@ pub(crate) use profile::{OwnCommand, OwnPrograms, Scaling};
 pub use registry::{Selection, all, select};
 pub(crate) use registry::{SharedSystem, built_in};
 pub(crate) use status::NoProbe;
-pub use status::{NodeStatus, Probe, RaftState, ReplicaState, Role};
+pub use status::{NodeStatus, Probe, RaftState, ReplicaState};
 pub(crate) use workplace::{Account, Workplace};
 
 use crate::values::exit::Failure;

@@ -4,39 +4,13 @@
 //! find the leader. The check `replicas` compares digests of the nodes' replicated states, and
 //! their exact [`RaftState`] if they report one.
 
-use crate::records::Counters;
+use crate::records::{Counters, Role};
 use faults::Member;
 use history::NodeId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 use workloads::BoxFuture;
-
-/// The role that a node reports.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// Follows a leader.
-    Follower,
-    /// Campaigns, or asks in a pre-vote whether it could win.
-    Candidate,
-    /// Believes that it is the leader.
-    Leader,
-    /// The node is up. Used only for systems whose nodes report no role.
-    Running,
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Follower => "follower",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-            Self::Running => "running",
-        })
-    }
-}
 
 /// What a node reports about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

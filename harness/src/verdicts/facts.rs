@@ -2,7 +2,7 @@
 
 use super::document::Overlap;
 use crate::records::event::Phase;
-use crate::records::{Observation, Observed};
+use crate::records::{Observation, Observed, Role};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -98,9 +98,7 @@ impl Facts<'_> {
 
     /// Returns whether a node ever claimed to lead. If not, changes of leader cannot be counted.
     pub(super) fn has_leaders(&self) -> bool {
-        let leads =
-            |what: &Observed| matches!(what, Observed::Status { role, .. } if role == "leader");
-        self.observations.iter().any(|observation| leads(&observation.what))
+        self.observations.iter().any(|one| matches!(one.status(), Some((_, Role::Leader, _))))
     }
 
     /// Returns the observed changes of leader as (time, node, term). Leaders that appear before the work, and the first
@@ -111,8 +109,8 @@ impl Facts<'_> {
         let (mut highest, mut claims) = (None, BTreeSet::new());
         let mut changes = Vec::new();
         for observation in self.observations {
-            let Observed::Status { node, role, term, .. } = &observation.what else { continue };
-            if role != "leader" {
+            let Some((node, role, term)) = &observation.status() else { continue };
+            if *role != Role::Leader {
                 claims.remove(node);
                 continue;
             }

@@ -4,7 +4,7 @@
 
 use super::candidate::{delayed, lead_in};
 use crate::plans::Plan;
-use crate::records::{Observation, Observed};
+use crate::records::{Observation, Role};
 use crate::verdicts::judging::failover;
 use faults::{Entry, Receipt, Target, Trigger};
 use history::{Nanos, NodeId};
@@ -145,10 +145,8 @@ fn role(receipt: &Receipt, leader: Option<NodeId>) -> Target {
 }
 
 fn leader_at(observations: &[Observation], time: Nanos) -> Option<NodeId> {
-    let leaders = observations.iter().filter_map(|one| match &one.what {
-        Observed::Status { node, role, term, .. } if role == "leader" && one.time <= time => {
-            Some((*term, one.time, *node))
-        }
+    let leaders = observations.iter().filter_map(|one| match one.status()? {
+        (node, Role::Leader, term) if one.time <= time => Some((term, one.time, node)),
         _ => None,
     });
     leaders.max().map(|(.., node)| node)

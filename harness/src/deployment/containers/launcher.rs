@@ -138,7 +138,7 @@ impl ContainerLauncher {
     /// Starts a container, and returns once it runs or has ended.
     pub(super) fn start_container(&self, index: usize) -> Result<i32, LaunchError> {
         let container = &self.exits.containers[index];
-        let link = self.wiring[index].link.as_deref().map(lock);
+        let link = self.wiring[index].link.as_deref().map(Mutex::lock);
         if let Some(link) = &link {
             let _ = std::fs::remove_file(&**link);
             std::os::unix::fs::symlink(&container.folder, &**link).map_err(|error| {

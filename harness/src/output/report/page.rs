@@ -6,6 +6,7 @@
 //! missed.
 
 use crate::output::drawing::{Drawing, Unit};
+use crate::records::Role;
 use crate::verdicts::{Check, Explanation, FaultCoverage, OutcomeCounts, Verdict};
 use history::NodeId;
 use serde::Serialize;
@@ -193,6 +194,15 @@ pub struct RoleInterval {
     pub role: String,
     /// The term that the node reported; 0 if it reported none.
     pub term: u64,
+}
+
+impl RoleInterval {
+    pub(super) const SILENT: &str = "silent";
+    pub(super) const DOWN: &str = "down";
+
+    pub(super) fn is_leader(&self) -> bool {
+        Role::named(&self.role) == Some(Role::Leader)
+    }
 }
 
 /// Completed operations and latency over time, in buckets of equal length.

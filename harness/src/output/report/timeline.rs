@@ -139,8 +139,10 @@ pub(super) fn nodes(observations: &[Observation]) -> Vec<NodeLane> {
 fn sample(what: &Observed) -> Option<(NodeId, &str, u64)> {
     match what {
         Observed::Status { node, role, term, .. } => Some((*node, role, *term)),
-        Observed::Silent { node } => Some((*node, "silent", 0)),
-        Observed::Exit { node, status, .. } if status != SURVIVED_PANIC => Some((*node, "down", 0)),
+        Observed::Silent { node } => Some((*node, RoleInterval::SILENT, 0)),
+        Observed::Exit { node, status, .. } if status != SURVIVED_PANIC => {
+            Some((*node, RoleInterval::DOWN, 0))
+        }
         _ => None,
     }
 }
@@ -150,7 +152,9 @@ fn sample(what: &Observed) -> Option<(NodeId, &str, u64)> {
 fn extend(stretches: &mut Vec<RoleInterval>, time: Nanos, role: &str, term: u64) {
     let time = micros(time);
     match stretches.last_mut() {
-        Some(last) if last.role == "down" && role == "silent" => last.end = time,
+        Some(last) if last.role == RoleInterval::DOWN && role == RoleInterval::SILENT => {
+            last.end = time
+        }
         Some(last) if last.role == role && last.term == term => last.end = time,
         _ => stretches.push(RoleInterval { start: time, end: time, role: role.to_owned(), term }),
     }

@@ -3,7 +3,7 @@
 //! Roles are polled, so a change between two polls is reported as a change and not as either role. No role is
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
-use crate::records::{Observation, Observed, SURVIVED_PANIC};
+use crate::records::{Observation, Observed, Role, SURVIVED_PANIC};
 use crate::values::text::{duration, label};
 use crate::verdicts::document::{NodeRole, OperationRow, Violation};
 use crate::verdicts::facts::{Facts, Injection};
@@ -15,8 +15,6 @@ const ROLES_LIMIT: usize = 60;
 const FAULTS_LIMIT: usize = 6;
 /// The maximum number of new leaders to name.
 const LEADERS_LIMIT: usize = 4;
-/// What the nodes of a system without roles report.
-const NO_ROLE: &str = "running";
 /// A poll that comes this long after an answer is too late to show the node's role at the time of the answer.
 const NEXT_POLL_NANOS: u64 = 300_000_000;
 
@@ -46,8 +44,8 @@ fn election(violation: &Violation, observations: &[Observation]) -> Option<Strin
     let (mut newest, old) = leader_at(start, observations)?;
     let mut leaders = vec![old];
     let polls = observations.iter().filter(|one| (start..=end).contains(&one.time));
-    for (node, role, term) in polls.filter_map(status) {
-        if role == "leader" && term > newest {
+    for (node, role, term) in polls.filter_map(Observation::status) {
+        if role == Role::Leader && term > newest {
             newest = term;
             leaders.push(node);
         }
@@ -63,24 +61,18 @@ fn election(violation: &Violation, observations: &[Observation]) -> Option<Strin
 
 /// Returns the newest leader that had been seen by `time`, with its term.
 fn leader_at(time: Nanos, observations: &[Observation]) -> Option<(u64, NodeId)> {
-    let polls = observations.iter().take_while(|one| one.time <= time).filter_map(status);
-    let leaders = polls.filter(|(_, role, _)| *role == "leader");
+    let polls =
+        observations.iter().take_while(|one| one.time <= time).filter_map(Observation::status);
+    let leaders = polls.filter(|(_, role, _)| *role == Role::Leader);
     leaders.map(|(node, _, term)| (term, node)).max_by_key(|(term, _)| *term)
 }
 
 /// Returns the leader at `from`, and every node that was seen to lead until `to`.
 pub(super) fn leaders_between(from: Nanos, to: Nanos, observations: &[Observation]) -> Vec<NodeId> {
     let polls = observations.iter().filter(|one| (from..=to).contains(&one.time));
-    let later = polls.filter_map(status).filter(|(_, role, _)| *role == "leader");
+    let later = polls.filter_map(Observation::status).filter(|(_, role, _)| *role == Role::Leader);
     let first = leader_at(from, observations).map(|(_, node)| node);
     first.into_iter().chain(later.map(|(node, ..)| node)).collect()
-}
-
-fn status(observation: &Observation) -> Option<(NodeId, &str, u64)> {
-    match &observation.what {
-        Observed::Status { node, role, term, .. } => Some((*node, role, *term)),
-        _ => None,
-    }
 }
 
 /// Returns the role of a node when it answered. If the node was a deposed leader at the invocation but not at the
@@ -104,20 +96,20 @@ fn role_at(
     let (before, after) =
         observations.split_at(observations.partition_point(|one| one.time <= time));
     let is_running = |one: &&Observation| !matches!(one.what, Observed::Exit { node: ended, ref status, .. } if ended == node && status != SURVIVED_PANIC);
-    let own = |one| status(one).filter(|(polled, ..)| *polled == node);
-    let text = |(_, role, term): (NodeId, &str, u64)| match term {
-        0 => label(role, 24),
-        _ => format!("{}, term {term}", label(role, 24)),
+    let own = |one: &Observation| one.status().filter(|(polled, ..)| *polled == node);
+    let text = |(_, role, term): (NodeId, Role, u64)| match term {
+        0 => role.to_string(),
+        _ => format!("{role}, term {term}"),
     };
     let soon = after.iter().take_while(|one| one.time.0.saturating_sub(time.0) < NEXT_POLL_NANOS);
     let next = soon.take_while(is_running).find_map(own);
     let mut earlier = before.iter().rev().take_while(is_running);
     let last @ (_, role, term) =
-        earlier.clone().find_map(own).filter(|(_, role, _)| *role != NO_ROLE)?;
-    let mut polls = before.iter().rev().filter_map(status);
-    if role == "leader"
-        && let Some((leader, _, newer)) =
-            polls.find(|(other, role, newer)| *other != node && *role == "leader" && *newer > term)
+        earlier.clone().find_map(own).filter(|(_, role, _)| *role != Role::Running)?;
+    let mut polls = before.iter().rev().filter_map(Observation::status);
+    if role == Role::Leader
+        && let Some((leader, _, newer)) = polls
+            .find(|(other, role, newer)| *other != node && *role == Role::Leader && *newer > term)
     {
         let sentence = format!(
             "{node} had last reported that it led term {term}, but {leader} already led term {newer}."
@@ -126,7 +118,7 @@ fn role_at(
     }
     let silence = Observed::Silent { node };
     let latest = earlier.find(|one| {
-        status(one).is_some_and(|(polled, ..)| polled == node) || one.what == silence
+        one.status().is_some_and(|(polled, ..)| polled == node) || one.what == silence
     })?;
     if latest.what == silence && next != Some(last) {
         return None;

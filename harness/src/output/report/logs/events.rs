@@ -1,6 +1,6 @@
 //! What the harness itself recorded, as lines to put between those of the logs.
 
-use crate::output::report::page::{FaultBand, Page, ViolationPanel};
+use crate::output::report::page::{FaultBand, Page, RoleInterval, ViolationPanel};
 use crate::output::report::{Inputs, describe};
 use crate::records::{Ending, ExitCause, Observed, Stated, Statement, read_lines};
 use crate::values::text::{duration, printable};
@@ -99,13 +99,13 @@ fn of_fault(fault: &FaultBand) -> impl Iterator<Item = RunEvent> {
 
 fn roles(page: &Page) -> impl Iterator<Item = RunEvent> {
     page.nodes.iter().flat_map(|lane| {
-        lane.stretches.iter().filter(|one| one.role != "down").map(|one| {
+        lane.stretches.iter().filter(|one| one.role != RoleInterval::DOWN).map(|one| {
             let text = match (one.role.as_str(), one.term) {
-                ("silent", _) => "does not answer the harness".to_owned(),
+                (RoleInterval::SILENT, _) => "does not answer the harness".to_owned(),
                 (role, 0) => format!("seen as {role}"),
                 (role, term) => format!("seen as {role} in term {term}"),
             };
-            let kind = if one.role == "leader" { EventKind::Leader } else { EventKind::Role };
+            let kind = if one.is_leader() { EventKind::Leader } else { EventKind::Role };
             RunEvent::new(nanos(one.start), Some(lane.node), kind, &text)
         })
     })

@@ -247,7 +247,7 @@ fn situation(page: &Page, time: Nanos) -> Vec<String> {
     let leaders = page.nodes.iter().filter_map(|lane| {
         let last = lane.stretches.iter().rfind(|one| nanos(one.start) < time)?;
         let term = if last.term == 0 { String::new() } else { format!(" in term {}", last.term) };
-        (last.role == "leader").then(|| format!("{} seen as leader{term}", lane.node))
+        last.is_leader().then(|| format!("{} seen as leader{term}", lane.node))
     });
     leaders.chain(faults).collect()
 }
