@@ -43,7 +43,8 @@ impl Inner {
         deadline: Instant,
         on_wait: OnWait<'_>,
     ) -> Result<(), DeployError> {
-        let missing = &Mutex::new(processes.iter().map(|one| (one.node, String::new())).collect());
+        let missing = processes.iter().map(|one| (one.node, String::new()));
+        let missing = &Mutex::new(BTreeMap::from_iter(missing));
         let is_abandoned = AtomicBool::new(false);
         let is_over = &|| is_abandoned.load(Ordering::Relaxed) || Instant::now() >= deadline;
         let (sender, results) = mpsc::channel();
@@ -51,8 +52,7 @@ impl Inner {
             for &process in processes {
                 let sender = sender.clone();
                 scope.spawn(move || {
-                    let note =
-                        |what| drop(lock::<BTreeMap<_, _>>(missing).insert(process.node, what));
+                    let note = |what| drop(missing.lock().insert(process.node, what));
                     let result = self.connect_fixed(process, self.ready_limit(), is_over, &note);
                     // The receiver outlives this thread.
                     let _ = sender.send((process, result));
