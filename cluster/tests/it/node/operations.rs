@@ -207,7 +207,7 @@ async fn the_data_of_an_earlier_version_is_kept_and_goes_on() {
     const SESSION: u64 = 2;
     let mut nodes = Nodes::start(1, Bugs::NONE);
     nodes.stop(1);
-    nodes.replace_data(1, &Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/data-of-19e8043"));
+    nodes.replace_data(1, &Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/data-of-0.1.0"));
     nodes.start_again(1);
     let mut client = nodes.client(nodes.leader().await).await;
     for (key, value) in [("a", Some("2")), ("b", Some("2")), ("c", Some("1")), ("gone", None)] {

@@ -2,8 +2,8 @@
 //! search of initial values.
 
 use super::*;
+use crate::MISMATCH;
 use crate::generator::random::Random;
-use crate::{MISMATCH, all};
 use checker::Limits;
 use history::{Header, Nanos, Order, Outcome, Process};
 use serde_json::from_str;
@@ -381,9 +381,6 @@ fn a_queue_may_have_no_order() {
         ("", 4, 5, "dequeue", "null", "2"),
         ("", 6, 7, "dequeue", "null", "1"),
     ];
-    if all().iter().all(|workload| workload.name() != "unordered-queue") {
-        return;
-    }
     let expected = [
         "unknown: legal if items may come out in any order, illegal if items must come out in the \
          order in which they went in; the file does not say which",
