@@ -65,7 +65,7 @@ fn every_kind_of_anomaly_is_explained_in_plain_words() {
         let command = command.collect::<Vec<_>>().join(" ");
         let document = document(&place.harness(&format!("{command} --json")));
         let violations = document["checks"][0]["violations"].as_array().expect(case);
-        let name = format!("({}).", words[0]);
+        let name = format!("known as {},", words[0]);
         let number = violations.iter().position(|one| one["sentences"].to_string().contains(&name));
         screens += &format!("==== {}\n", words[0]);
         match number.unwrap_or_else(|| panic!("{case}\n{violations:#?}")) {

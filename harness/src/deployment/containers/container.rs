@@ -1,6 +1,6 @@
 //! A container of a run, and how programs are run in it.
 
-use crate::deployment::launcher::Site;
+use crate::deployment::launcher::Location;
 use crate::records::ASSERTIONS_VARIABLE;
 use crate::systems::{NodeCommand, RetriedCommand};
 use history::NodeId;
@@ -50,7 +50,7 @@ impl Container {
 }
 
 /// The engine cannot end what it has executed in a container, so a shell first leaves the process ID in its folder.
-impl Site for Container {
+impl Location for Container {
     fn node(&self) -> Option<NodeId> {
         self.node
     }

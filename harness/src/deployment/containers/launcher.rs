@@ -8,8 +8,8 @@ use super::container::Container;
 use super::docker::{ContainerState, Docker, Inspected};
 use super::removal::Removal;
 use crate::deployment::launcher::{
-    DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, NodeDisks, NodeSignal, ProcessExit, Site,
-    Step,
+    DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, Location, NodeDisks, NodeSignal,
+    ProcessExit, Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
 use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, StartSettings};
@@ -390,14 +390,14 @@ impl Launcher for Arc<ContainerLauncher> {
         self.containers().iter().map(of).collect()
     }
 
-    fn service(&self, name: &str) -> Option<Arc<dyn Site>> {
+    fn service(&self, name: &str) -> Option<Arc<dyn Location>> {
         Some(Arc::new(self.containers().iter().find(|one| one.service == name)?.clone()))
     }
 
     /// The line fails in a container that has no shell, or that has ended after its set-up.
-    fn run_in_services(&self, line: &str) -> Vec<(Arc<dyn Site>, String)> {
+    fn run_in_services(&self, line: &str) -> Vec<(Arc<dyn Location>, String)> {
         let run =
-            |one: &Container| Some((Arc::new(one.clone()) as Arc<dyn Site>, one.shell(line)?));
+            |one: &Container| Some((Arc::new(one.clone()) as Arc<dyn Location>, one.shell(line)?));
         super::side_by_side(self.containers().iter(), run).into_iter().flatten().collect()
     }
 

@@ -1,7 +1,7 @@
 //! How nodes are launched: the [`Launcher`] trait, and its implementation for local processes.
 //!
 //! Read `local` next. `steps` says what it runs, and `files` writes the files of nodes. `clocks` and `disks` are two of its optional abilities, and [`disk_server`] is
-//! the process behind the disks. `site` says where the user's programs run.
+//! the process behind the disks. `location` says where the user's programs run.
 //!
 //! A launcher only does what it is told. It never restarts a node, and does not decide whether an
 //! exit was expected; the deployment does both.
@@ -12,7 +12,7 @@ pub mod disk_server;
 mod disks;
 mod files;
 mod local;
-mod site;
+mod location;
 mod steps;
 
 // All launchers share the supervisor's words for signals, exits and errors.
@@ -21,7 +21,7 @@ pub(crate) use super::supervisor::{
 };
 pub(super) use disks::DiskSet;
 pub(super) use local::LocalLauncher;
-pub(crate) use site::{ClientsHost, Site};
+pub(crate) use location::{ClientsHost, Location};
 pub(crate) use steps::{ReadyCheck, Step, assertion_file};
 
 use super::error::DeployError;
@@ -186,12 +186,12 @@ pub(crate) trait Launcher: Send + Sync {
     }
 
     /// Returns the place in which programs of a service run, if there is such a service.
-    fn service(&self, _name: &str) -> Option<Arc<dyn Site>> {
+    fn service(&self, _name: &str) -> Option<Arc<dyn Location>> {
         None
     }
 
     /// Runs a shell line in every replica of every service. Returns its output from those in which it succeeds.
-    fn run_in_services(&self, _line: &str) -> Vec<(Arc<dyn Site>, String)> {
+    fn run_in_services(&self, _line: &str) -> Vec<(Arc<dyn Location>, String)> {
         Vec::new()
     }
 

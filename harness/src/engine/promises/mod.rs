@@ -178,7 +178,10 @@ async fn files_in_services(run: &RunContext<'_>) -> Vec<template::TemplateFile> 
     let deployment = run.deployment.clone();
     let list = move || deployment.launcher().run_in_services(&template::listing_line());
     let listings = tokio::task::spawn_blocking(list).await.unwrap_or_default();
-    listings.iter().flat_map(|(site, text)| template::files_in_listing(Some(site), text)).collect()
+    listings
+        .iter()
+        .flat_map(|(location, text)| template::files_in_listing(Some(location), text))
+        .collect()
 }
 
 /// Returns the program under the `key` of the system's file.

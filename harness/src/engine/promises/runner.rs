@@ -1,7 +1,7 @@
 //! Runs one of the user's programs once, on the clients' host or in a service, and records how it ended.
 
 use super::collector::{Collector, Source};
-use crate::deployment::launcher::{ClientsHost, Site};
+use crate::deployment::launcher::{ClientsHost, Location};
 use crate::records::recorder::Recorder;
 use crate::records::{Ending, ProgramRole, ProgramRun, Stated};
 use crate::systems::{ClientNotes, CommandOutput, NodeCommand};
@@ -16,7 +16,7 @@ pub(in crate::engine) struct Program {
     pub(super) name: String,
     pub(super) role: ProgramRole,
     /// `None` if the program runs on this machine.
-    pub(super) service: Option<Arc<dyn Site>>,
+    pub(super) service: Option<Arc<dyn Location>>,
     pub(super) command: NodeCommand,
 }
 
@@ -73,13 +73,13 @@ impl Runner {
         let number = self.executions.fetch_add(1, Ordering::Relaxed);
         let mut command = program.command.clone();
         command.env.extend(self.environment.iter().cloned());
-        let site = program.service.as_deref().unwrap_or(&self.machine);
-        let (command, file) = site.prepare(command, number);
-        let source = Source { name: program.name.clone(), node: site.node() };
+        let location = program.service.as_deref().unwrap_or(&self.machine);
+        let (command, file) = location.prepare(command, number);
+        let source = Source { name: program.name.clone(), node: location.node() };
         let began = self.recorder.now();
         self.collector.watch(file.clone(), source.clone());
         let output = command.attempt_logged(is_over, &|bytes| self.log(program, number, bytes));
-        let ending = ending(&output, site.finish(number, output.is_cancelled()));
+        let ending = ending(&output, location.finish(number, output.is_cancelled()));
         self.collector
             .finish_program(&file, matches!(ending, Ending::Passed | Ending::Failed { .. }));
         let run = ProgramRun { role: program.role, began, ending: ending.clone() };

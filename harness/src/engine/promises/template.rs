@@ -4,7 +4,7 @@
 //! and the other drivers.
 
 use super::runner::Program;
-use crate::deployment::launcher::Site;
+use crate::deployment::launcher::Location;
 use crate::records::ProgramRole;
 use crate::systems::compose::TEMPLATES;
 use rand_chacha::ChaCha8Rng;
@@ -26,7 +26,7 @@ const PREFIXES: [(&str, ProgramRole); 7] = [
 
 /// A file in a template.
 pub(super) struct TemplateFile {
-    pub(super) service: Option<Arc<dyn Site>>,
+    pub(super) service: Option<Arc<dyn Location>>,
     pub(super) path: PathBuf,
     pub(super) is_executable: bool,
 }
@@ -57,7 +57,7 @@ pub(super) fn listing_line() -> String {
 }
 
 pub(super) fn files_in_listing(
-    service: Option<&Arc<dyn Site>>,
+    service: Option<&Arc<dyn Location>>,
     listing: &str,
 ) -> Vec<TemplateFile> {
     let file = |line: &str| {

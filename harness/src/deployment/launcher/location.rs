@@ -7,7 +7,7 @@ use history::NodeId;
 use std::path::PathBuf;
 
 /// A place in which programs run. Each execution has a number that is unique in the run.
-pub(crate) trait Site: Send + Sync {
+pub(crate) trait Location: Send + Sync {
     /// Returns the node that runs here, if any.
     fn node(&self) -> Option<NodeId> {
         None
@@ -28,7 +28,7 @@ pub(crate) struct ClientsHost {
     pub(crate) folder: RunFolder,
 }
 
-impl Site for ClientsHost {
+impl Location for ClientsHost {
     fn prepare(&self, mut command: NodeCommand, execution: u64) -> (RetriedCommand, PathBuf) {
         let file = self.folder.program_assertions(execution);
         let file = std::path::absolute(&file).unwrap_or(file);
