@@ -60,6 +60,19 @@ pub struct Receipt {
 }
 
 impl Receipt {
+    pub(crate) const NOTHING_CROSSED: &str = "nothing tried to cross a held link";
+    pub(crate) const NO_CONNECTION: &str = "no connection attempt was observed";
+    pub(crate) const NO_PACKET: &str = "no packet was sent over these links";
+
+    /// Returns whether `reason` is that of a network fault that found no traffic to act on. Files store these reasons,
+    /// so their wording is a part of the format.
+    #[must_use]
+    pub fn is_lack_of_traffic(reason: &str) -> bool {
+        [Self::NOTHING_CROSSED, Self::NO_CONNECTION, Self::NO_PACKET]
+            .iter()
+            .any(|text| reason.contains(text))
+    }
+
     /// Creates the receipt of an entry that is about to be injected.
     #[must_use]
     pub fn begin(entry: &Entry, injected: Nanos) -> Self {

@@ -166,7 +166,7 @@ impl RustClient {
 
     /// Reports a mistake of the client itself. The run can then not be valid.
     fn finding(&self, code: &'static str, what: String, op: &Invocation) -> ClientError {
-        let text = format!("{what}; it was asked `{}`", op.fields());
+        let text = format!("{what}{}`{}`", crate::records::WHEN_ASKED, op.fields());
         let (node, stderr_lines) = (self.asked, Vec::new());
         self.notes.finding(Finding {
             node,

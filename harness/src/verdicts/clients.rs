@@ -41,7 +41,7 @@ pub fn clients(facts: &Facts<'_>) -> Check {
 /// Shortens a finding to `room` characters. It omits the request that the client got, and quotes
 /// only the beginning of the client's output. The facts of the check contain the full text.
 fn shorten(finding: &str, room: usize) -> String {
-    let complaint = finding.split("; it was asked `").next().unwrap_or(finding);
+    let complaint = finding.split(crate::records::WHEN_ASKED).next().unwrap_or(finding);
     let pieces = complaint.split('`').enumerate().map(|(number, piece)| {
         // Every second piece is a quotation.
         if number % 2 == 1 { truncate(piece, QUOTE_LIMIT) } else { piece.to_owned() }

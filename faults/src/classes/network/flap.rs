@@ -7,6 +7,7 @@
 
 use crate::classes::traffic::{self, TrafficDelta};
 use crate::entry::Entry;
+use crate::environment::Receipt;
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::network::link::{Heal, Link, LinkRule};
@@ -131,7 +132,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
     } else if holds < 2 {
         (false, format!("a link was held {holds} times only"))
     } else if held == 0 && hung == 0 {
-        (false, "nothing tried to cross a held link".to_owned())
+        (false, Receipt::NOTHING_CROSSED.to_owned())
     } else {
         (
             true,

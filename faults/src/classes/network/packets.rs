@@ -6,6 +6,7 @@
 
 use crate::classes::traffic::links_touching;
 use crate::entry::Entry;
+use crate::environment::Receipt;
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
 use crate::packets::{Disturbance, Packets};
@@ -189,7 +190,7 @@ fn end(context: &Context<'_>, fate: &str) -> Evidence {
     let affected: u64 = counts.values().map(|counts| counts.affected).sum();
     let reason = match sent {
         _ if counts.is_empty() => "it never took effect".to_owned(),
-        0 => "no packet was sent over these links".to_owned(),
+        0 => Receipt::NO_PACKET.to_owned(),
         _ => format!("{affected} of {sent} packets {fate}"),
     };
     let link = |(link, counts)| json!({"link": link, "counts": counts});

@@ -13,6 +13,7 @@
 
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
+use crate::environment::Receipt;
 use crate::environment::{Environment, Shards};
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
@@ -316,7 +317,7 @@ pub(crate) fn prove(deltas: &[TrafficDelta]) -> Evidence {
     let (effective, reason) = match links.iter().find(|link| link.leaked()) {
         _ if links.is_empty() => (false, "it never took effect".to_owned()),
         Some(leak) => (false, format!("{} bytes crossed {}", leak.forwarded_bytes, leak.link)),
-        None if tried == 0 => (false, "nothing tried to cross a held link".to_owned()),
+        None if tried == 0 => (false, Receipt::NOTHING_CROSSED.to_owned()),
         None => (
             true,
             format!("nothing crossed {} held links; {tried} of them were tried", links.len()),

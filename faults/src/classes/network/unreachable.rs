@@ -14,6 +14,7 @@
 
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
+use crate::environment::Receipt;
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault};
 use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
@@ -194,7 +195,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
                 "each port refused a call at both ends, {reset} connections had been reset, none got through"
             ),
         ),
-        _ => (false, "no connection attempt was observed".to_owned()),
+        _ => (false, Receipt::NO_CONNECTION.to_owned()),
     };
     Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
 }

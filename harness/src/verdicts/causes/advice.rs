@@ -3,12 +3,10 @@
 use crate::records::event::Phase;
 use crate::records::{NO_PEER_TRAFFIC, Observation, Observed};
 use crate::verdicts::{Coverage, Facts, FaultCoverage, Injection};
+use faults::Receipt;
 
 /// After this many faults of a class without a result, more of them are unlikely to give one.
 const ENOUGH_FAULTS: u64 = 4;
-
-/// Parts of the reasons that network faults give if there was no traffic to act on.
-const NO_TRAFFIC: [&str; 3] = ["nothing tried to cross", "no connection attempt", "no packet"];
 
 const LONGER: &str = "a longer `--time` gives every class of fault more chances";
 const NO_PEERS: &str = "the nodes sent each other nothing during these faults; if they never talk to each other, as \
@@ -34,11 +32,8 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
 }
 
 fn had_no_traffic(class: &FaultCoverage) -> bool {
-    !class.ineffective.is_empty() && class.ineffective.iter().all(|reason| is_idle(reason))
-}
-
-fn is_idle(reason: &str) -> bool {
-    NO_TRAFFIC.iter().any(|part| reason.contains(part))
+    !class.ineffective.is_empty()
+        && class.ineffective.iter().all(|reason| Receipt::is_lack_of_traffic(reason))
 }
 
 /// Returns whether faults of `class` were in place, and found no traffic because the nodes never talk to each other. No
@@ -48,8 +43,9 @@ pub(in crate::verdicts) fn cannot_matter(
     injections: &[Injection],
     observations: &[Observation],
 ) -> bool {
-    let found_no_traffic =
-        |one: &Injection| one.fault == class && one.ineffective.as_deref().is_some_and(is_idle);
+    let found_no_traffic = |one: &Injection| {
+        one.fault == class && one.ineffective.as_deref().is_some_and(Receipt::is_lack_of_traffic)
+    };
     let is_proof =
         |one: &Observation| matches!(&one.what, Observed::Note { text } if text == NO_PEER_TRAFFIC);
     injections.iter().any(found_no_traffic) && observations.iter().any(is_proof)

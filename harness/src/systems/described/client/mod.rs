@@ -157,7 +157,7 @@ impl ChildClient {
             text.push_str(&format!(", and said last {} to standard error", quoted(last.trim())));
         }
         if let Some(asked) = asked {
-            text.push_str(&format!("; it was asked {}", quoted(asked)));
+            text.push_str(&format!("{}{}", crate::records::WHEN_ASKED, quoted(asked)));
         }
         Finding { node: self.pinned.or(self.answered), what, text, stderr_lines, is_late: false }
     }
