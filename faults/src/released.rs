@@ -150,3 +150,8 @@ impl Namespaces {
         self.handle(node)
     }
 }
+
+// These types were released as unwind safe, which a lock without poisoning is not by itself.
+impl std::panic::RefUnwindSafe for crate::clock::ClockPage {}
+impl std::panic::RefUnwindSafe for Namespaces {}
+impl std::panic::UnwindSafe for Namespaces {}

@@ -46,7 +46,7 @@ impl Subject {
         let known = self.loaded.as_ref().filter(|(asked, kind, system)| {
             // A plan names the default isolation level too.
             let isolation = system.profile().clients.isolation;
-            *kind == client
+            (*kind == client || client == ClientKind::Unused)
                 && (*asked == selection || Selection { isolation, ..asked.clone() } == selection)
         });
         if let Some(system) = self.system.as_ref().or(known.map(|(.., system)| system)) {

@@ -34,6 +34,14 @@ macro_rules! predecessor {
     };
 }
 
+// These types were released as unwind safe, which a lock without poisoning is not by itself.
+impl std::panic::RefUnwindSafe for crate::records::recorder::Recorder {}
+impl std::panic::RefUnwindSafe for crate::records::recorder::JsonLines {}
+impl std::panic::RefUnwindSafe for crate::engine::worker::Pace {}
+impl std::panic::RefUnwindSafe for crate::output::terminal::Terminal {}
+impl std::panic::RefUnwindSafe for crate::deployment::supervisor::Supervisor {}
+impl std::panic::UnwindSafe for crate::deployment::supervisor::Supervisor {}
+
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts::judging`")]
 pub mod check;

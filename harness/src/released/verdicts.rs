@@ -8,18 +8,30 @@ use workloads::Rule;
 impl VerdictDocument {
     /// Adds the reasons that a document from a file may lack.
     pub(crate) fn upgraded(mut self) -> Self {
-        let lacks_reason =
-            |check: &&mut Check| check.verdict != Verdict::Valid && check.code().is_none();
-        for check in self.checks.iter_mut().filter(lacks_reason) {
-            check.set_reason(reason(check));
-            for warning in std::mem::take(&mut check.warnings) {
+        self.checks.iter_mut().for_each(Check::upgrade);
+        self
+    }
+}
+
+impl Check {
+    /// Returns the reason, also of a check that a program of an earlier release has built.
+    pub(crate) fn released_reason(&self) -> Option<Reason> {
+        self.reason().or_else(|| reason(self))
+    }
+
+    fn upgrade(&mut self) {
+        if self.verdict == Verdict::Valid || self.code().is_some() {
+            return;
+        }
+        self.set_reason(reason(self));
+        if self.other_warnings().count() == self.warnings.len() {
+            for warning in std::mem::take(&mut self.warnings) {
                 match warning.contains("`--time`") {
-                    true => check.warn_of_time(warning),
-                    false => check.warnings.push(warning),
+                    true => self.warn_of_time(warning),
+                    false => self.warnings.push(warning),
                 }
             }
         }
-        self
     }
 }
 

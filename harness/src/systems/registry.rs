@@ -114,7 +114,11 @@ impl SharedSystem {
         } else {
             find(name)?(selection)?
         };
-        if selection.isolation.is_some() && system.profile().clients.isolation.is_none() {
+        let has_own_client = client == ClientKind::Program || !is_file(name);
+        if has_own_client
+            && selection.isolation.is_some()
+            && system.profile().clients.isolation.is_none()
+        {
             let message = format!("`--isolation`: system `{name}` does not support this option");
             return Err(Failure::usage(message)
                 .hint("`--consistency LEVEL` names the level by which a run is judged"));

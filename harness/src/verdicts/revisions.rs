@@ -79,7 +79,7 @@ pub fn name_known_bug(
 /// Adds `bug`, a known bug of the tested version, to the message of a check that found a lease or lock ending early.
 pub fn name_lease_bug(checks: &mut [Check], bug: &str) {
     let early = Some(Reason::Broken(Rule::LeaseEndedEarly));
-    for check in checks.iter_mut().filter(|check| check.reason() == early) {
+    for check in checks.iter_mut().filter(|check| check.released_reason() == early) {
         check.message.push_str(&format!("; probably a known bug: {bug}"));
     }
 }

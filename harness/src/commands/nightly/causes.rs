@@ -118,7 +118,7 @@ pub(super) fn group<'a>(runs: &'a [RunRecord], earlier: &'a [NightJournal]) -> V
 }
 
 fn commonest<'a>(runs: &[&'a RunRecord]) -> Option<Cause<'a>> {
-    let key = |one: &'a Symptom| (&one.check, &one.kind);
+    let key = |one: &'a Symptom| (&one.check, one.reason.as_ref().unwrap_or(&one.kind));
     let mut by_symptom: std::collections::BTreeMap<_, Vec<&RunRecord>> = [].into();
     for run in runs {
         run.symptoms
