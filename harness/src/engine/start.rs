@@ -12,7 +12,7 @@ use super::signals::Signals;
 use super::{Host, NewClient, Options};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::{Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings};
-use crate::engine::observer::Observer;
+use crate::engine::observer::{ClusterView, Observer};
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::plans::Plan;
 use crate::records::event::{Event, Phase, Sink};
@@ -52,8 +52,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         .workload()
         .ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))?;
     let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
-    let mut settings = settings(plan, folder, &nodes)?;
-    settings.capture = options.capture.then(|| folder.capture());
+    let mut settings = settings(plan, folder, &nodes, options)?;
     let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let header = header(plan, workload);
@@ -78,8 +77,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let record = record_deployment(plan, folder, &deployment)?;
 
     // If the system has no leaders, no node is asked for its status.
-    let asked =
-        if deployment.tested_system().profile().nodes.has_leaders { &nodes[..] } else { &[] };
+    let asked = if plan.system().profile().nodes.has_leaders { &nodes[..] } else { &[] };
     let observer = Observer::start(asked, Arc::new(deployment.clone()), Arc::clone(&journal));
     let view = observer.view();
     let clients = plan.clients.total();
@@ -87,11 +85,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let observers = ClientObservers { notes: notes.clone(), revisions: revisions.clone() };
     let worker_context =
         worker_context(host, plan, workload, &deployment, Arc::clone(&recorder), observers);
-    let focus = plan.seed.derive("focus");
-    let groups: Arc<dyn Groups> = match deployment.tested_system().profile().shards {
-        Some(calls) => ShardObserver::start(calls, &deployment, folder, &view, &recorder, focus)?,
-        None => Arc::new(OneGroup),
-    };
+    let groups = groups(plan, &deployment, folder, &view, &recorder)?;
     let nemesis_hooks =
         NemesisHooks::new(recorder, Arc::clone(&view), groups, receipts, Arc::clone(&sink));
     let audits = Audits::start(deployment.clone(), Arc::clone(&journal), nemesis_hooks.healed());
@@ -124,6 +118,18 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let links = run.nodes.len() * run.nodes.len().saturating_sub(1);
     run.emit(Event::Deployed { nodes: run.nodes.clone(), links });
     Ok(run)
+}
+
+/// Starts to observe the shards, if the cluster has any.
+fn groups(
+    plan: &Plan,
+    deployment: &Deployment,
+    folder: &RunFolder,
+    view: &Arc<ClusterView>,
+    recorder: &Arc<Recorder>,
+) -> Result<Arc<dyn Groups>, Failure> {
+    let Some(calls) = plan.system().profile().shards else { return Ok(Arc::new(OneGroup)) };
+    Ok(ShardObserver::start(calls, deployment, folder, view, recorder, plan.seed.derive("focus"))?)
 }
 
 /// Starts to stamp the logs, except those that the launcher stamps.
@@ -247,7 +253,12 @@ fn worker_context(
     WorkerContext { workload, recorder, clients, deadline: plan.deadline }
 }
 
-fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<StartSettings, Failure> {
+fn settings(
+    plan: &Plan,
+    folder: &RunFolder,
+    nodes: &[NodeId],
+    options: &Options,
+) -> Result<StartSettings, Failure> {
     let system = plan.system().clone();
     let lost = |e| Failure::environment(format!("the working directory is gone: {e}"));
     let shim = std::path::absolute(folder.clock_shim()).map_err(lost)?;
@@ -280,7 +291,7 @@ fn settings(plan: &Plan, folder: &RunFolder, nodes: &[NodeId]) -> Result<StartSe
         shared_network: plan.shared_network.is_some(),
         has_proxies_in_namespaces: false,
         folder: Some(folder.clone()),
-        capture: None,
+        capture: options.capture.then(|| folder.capture()),
         hosts: plan.host_setup(),
         has_disks: plan.has_disk_faults(),
         recovery_limit: plan.recovery_limit,
@@ -341,6 +352,7 @@ mod tests {
         let plan = Plan::resolve(&request, Seed(1)).unwrap();
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();
-        assert!(!plan.rounds.is_empty() && settings(&plan, &folder, &[]).unwrap().node.replaceable);
+        let settings = settings(&plan, &folder, &[], &Options::default()).unwrap();
+        assert!(!plan.rounds.is_empty() && settings.node.replaceable);
     }
 }

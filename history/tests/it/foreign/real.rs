@@ -11,7 +11,7 @@ fn folder() -> Option<PathBuf> {
     let folder = std::env::var_os("HISTORIES").filter(|folder| !folder.is_empty());
     if folder.is_none() {
         // `println` does not work here, because its output is hidden if the test passes.
-        writeln!(std::io::stderr(), "skipped [histories]: HISTORIES is not set").unwrap();
+        let _ = writeln!(std::io::stderr(), "skipped [histories]: HISTORIES is not set");
     }
     folder.map(PathBuf::from)
 }
