@@ -14,19 +14,19 @@ const OUTPUT_LIMIT: Duration = Duration::from_secs(5);
 const OUTPUT_LIMIT_BYTES: u64 = 64 << 20;
 
 /// How a program ended, and what it printed.
-pub(crate) struct Printed {
+pub(crate) struct CallOutput {
     pub(crate) status: ExitStatus,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
 /// Runs a command without input, and collects its output. After `limit`, the error is [`io::ErrorKind::TimedOut`].
-pub(crate) fn capture(command: &mut Command, limit: Duration) -> io::Result<Printed> {
+pub(crate) fn capture(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
     run(command.stdout(Stdio::piped()).stderr(Stdio::piped()), limit)
 }
 
 /// Like [`capture`], but collects only the streams that the caller has set to pipes.
-pub(crate) fn run(command: &mut Command, limit: Duration) -> io::Result<Printed> {
+pub(crate) fn run(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
     let end = Instant::now() + limit;
     let mut child = command.stdin(Stdio::null()).spawn()?;
     let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
@@ -35,7 +35,7 @@ pub(crate) fn run(command: &mut Command, limit: Duration) -> io::Result<Printed>
             let stdout = stdout.recv_timeout(OUTPUT_LIMIT);
             let stdout = stdout.map_err(|_| io::Error::other("its output does not end"))?;
             let stderr = stderr.recv_timeout(OUTPUT_LIMIT).unwrap_or_default();
-            return Ok(Printed { status, stdout, stderr });
+            return Ok(CallOutput { status, stdout, stderr });
         }
         std::thread::sleep(POLL_INTERVAL);
     }

@@ -1,6 +1,6 @@
 //! Calls the `docker` program, with a time limit, and reads what it says about containers.
 
-use crate::systems::call::{self, Printed};
+use crate::systems::call::{self, CallOutput};
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io;
@@ -51,7 +51,7 @@ impl Docker {
     fn run(&self, args: &[&str]) -> io::Result<(String, Option<String>)> {
         let mut command = Command::new(&self.program);
         // In a process group of its own, the call survives Ctrl-C, after which the run still has to stop its nodes.
-        let Printed { status, stdout, stderr } =
+        let CallOutput { status, stdout, stderr } =
             call::capture(command.args(args).process_group(0), CALL_LIMIT)?;
         let said = stderr.lines().rfind(|line| !line.trim().is_empty());
         Ok((stdout, (!status.success()).then(|| said.map_or(status.to_string(), str::to_owned))))

@@ -1,7 +1,7 @@
 //! Finds and runs the programs `docker` and Compose.
 
 use super::Compose;
-use crate::systems::call::{self, Printed};
+use crate::systems::call::{self, CallOutput};
 use crate::values::exit::Failure;
 use nix::sys::signal::Signal;
 use std::io;
@@ -108,7 +108,7 @@ fn output(command: &mut Command) -> Result<String, CallError> {
 }
 
 /// Returns the standard output of a call that has succeeded.
-fn success(Printed { status, stdout, stderr }: Printed) -> Result<String, CallError> {
+fn success(CallOutput { status, stdout, stderr }: CallOutput) -> Result<String, CallError> {
     let lines = stderr.lines().filter(|line| !line.trim().is_empty()).map(str::to_owned);
     let mut lines: Vec<String> = lines.collect();
     lines.drain(..lines.len().saturating_sub(QUOTED_LINES));
