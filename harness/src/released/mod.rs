@@ -34,13 +34,19 @@ macro_rules! predecessor {
     };
 }
 
-// These types were released as unwind safe, which a lock without poisoning is not by itself.
-impl std::panic::RefUnwindSafe for crate::records::recorder::Recorder {}
-impl std::panic::RefUnwindSafe for crate::records::recorder::JsonLines {}
-impl std::panic::RefUnwindSafe for crate::engine::worker::Pace {}
-impl std::panic::RefUnwindSafe for crate::output::terminal::Terminal {}
-impl std::panic::RefUnwindSafe for crate::deployment::supervisor::Supervisor {}
-impl std::panic::UnwindSafe for crate::deployment::supervisor::Supervisor {}
+/// These types were released as unwind safe, which a lock without poisoning is not by itself.
+mod unwinding {
+    use crate::deployment::supervisor::Supervisor;
+    use crate::records::recorder::{JsonLines, Recorder};
+    use std::panic::{RefUnwindSafe, UnwindSafe};
+
+    impl RefUnwindSafe for Recorder {}
+    impl RefUnwindSafe for JsonLines {}
+    impl RefUnwindSafe for crate::engine::worker::Pace {}
+    impl RefUnwindSafe for crate::output::terminal::Terminal {}
+    impl RefUnwindSafe for Supervisor {}
+    impl UnwindSafe for Supervisor {}
+}
 
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts::judging`")]
