@@ -32,9 +32,7 @@ impl Subject {
     fn names(&self) -> (Option<&str>, Option<&str>) {
         (self.system.as_ref().map(|system| system.name()), self.workload.map(Workload::name))
     }
-}
 
-impl Subject {
     /// Returns the system that a test has brought, or else the selected one. Programs as the workload need no client.
     pub(super) fn load(
         &mut self,

@@ -9,6 +9,7 @@ use crate::records::event::Phase;
 use crate::records::lost_output::LostOutput;
 use history::{Nanos, NodeId};
 use serde::de::DeserializeOwned;
+use serde::de::value::{Error, StrDeserializer};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -59,26 +60,20 @@ pub enum Role {
 }
 
 impl Role {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Follower => "follower",
-            Self::Candidate => "candidate",
-            Self::Leader => "leader",
-            Self::Running => "running",
-        }
-    }
-
     /// Returns the role of this name. Released types hold roles as text.
     pub(crate) fn named(name: &str) -> Option<Self> {
-        [Self::Follower, Self::Candidate, Self::Leader, Self::Running]
-            .into_iter()
-            .find(|role| role.name() == name)
+        Self::deserialize(StrDeserializer::<Error>::new(name)).ok()
     }
 }
 
 impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
+        f.write_str(match self {
+            Self::Follower => "follower",
+            Self::Candidate => "candidate",
+            Self::Leader => "leader",
+            Self::Running => "running",
+        })
     }
 }
 

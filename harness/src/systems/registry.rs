@@ -108,7 +108,7 @@ impl SharedSystem {
     pub(crate) fn load(selection: &Selection, client: ClientKind) -> Result<Self, Failure> {
         let name = selection.name.as_str();
         let system = if compose::starts_containers(name) {
-            compose::create_for(selection, client)?
+            compose::create_with(&compose::Programs::default(), selection, client)?
         } else if is_file(name) {
             described::create_for(selection, client)?
         } else {

@@ -3,7 +3,6 @@
 use crate::systems::call::{self, CallOutput};
 use serde::Deserialize;
 use std::collections::BTreeMap;
-use std::io;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -24,37 +23,28 @@ impl Default for Docker {
     }
 }
 
-/// What a call has printed.
-pub(super) struct Output {
-    pub(super) text: String,
-    /// Why the call failed, if it did.
-    pub(super) error: Option<String>,
-}
-
 impl Docker {
     /// Runs a command, and returns its standard output. The error is a sentence that quotes the engine.
     pub(super) fn call(&self, args: &[&str]) -> Result<String, String> {
-        let Output { text, error } = self.attempt(args);
+        let (text, error) = self.attempt(args);
         error.map_or(Ok(text), Err)
     }
 
-    /// Like [`call`](Self::call), for a command that prints something useful even if it fails.
-    pub(super) fn attempt(&self, args: &[&str]) -> Output {
+    /// Like [`call`](Self::call), but returns the output beside the error.
+    pub(super) fn attempt(&self, args: &[&str]) -> (String, Option<String>) {
         tracing::debug!(?args, "calling docker");
-        let (text, why) =
-            self.run(args).unwrap_or_else(|error| (String::new(), Some(error.to_string())));
-        let verb = args.first().copied().unwrap_or_default();
-        Output { text, error: why.map(|why| format!("`docker {verb}` failed: {why}")) }
-    }
-
-    /// Returns the standard output, and the last line of the standard error if the command failed.
-    fn run(&self, args: &[&str]) -> io::Result<(String, Option<String>)> {
         let mut command = Command::new(&self.program);
         // In a process group of its own, the call survives Ctrl-C, after which the run still has to stop its nodes.
-        let CallOutput { status, stdout, stderr } =
-            call::capture(command.args(args).process_group(0), CALL_LIMIT)?;
-        let said = stderr.lines().rfind(|line| !line.trim().is_empty());
-        Ok((stdout, (!status.success()).then(|| said.map_or(status.to_string(), str::to_owned))))
+        let (text, why) = match call::capture(command.args(args).process_group(0), CALL_LIMIT) {
+            Ok(CallOutput { status, stdout, .. }) if status.success() => (stdout, None),
+            Ok(CallOutput { status, stdout, stderr }) => {
+                let said = stderr.lines().rfind(|line| !line.trim().is_empty());
+                (stdout, Some(said.map_or(status.to_string(), str::to_owned)))
+            }
+            Err(error) => (String::new(), Some(error.to_string())),
+        };
+        let verb = args.first().copied().unwrap_or_default();
+        (text, why.map(|why| format!("`docker {verb}` failed: {why}")))
     }
 
     /// Returns the state of these containers, in the same order.

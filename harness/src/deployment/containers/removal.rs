@@ -195,7 +195,7 @@ fn disks(docker: &Docker, project: &str) -> Result<Vec<PathBuf>, String> {
     let volumes = Kind::Volume.list(docker, &format!("{}={project}", labels::RUN), "{{.Name}}")?;
     let mut args = vec!["volume", "inspect", "--format", r#"{{index .Options "device"}}"#];
     args.extend(volumes.iter().map(String::as_str));
-    let devices = docker.attempt(&args).text;
+    let (devices, _) = docker.attempt(&args);
     let folders = devices.lines().map(Path::new).filter(|device| device.is_absolute());
     Ok(folders.filter_map(Path::parent).map(Path::to_owned).collect())
 }

@@ -59,7 +59,7 @@ pub(super) fn of_engine(docker: &Docker) -> Result<Vec<(Subnet, String)>, String
     ];
     args.extend(ids.lines());
     // The call fails if another run has just removed its network, and still describes the others.
-    let text = docker.attempt(&args).text;
+    let (text, _) = docker.attempt(&args);
     let networks = text.lines().filter_map(|line| line.split_once(' '));
     let subnets = networks.flat_map(|(name, subnets)| {
         subnets

@@ -29,6 +29,7 @@ mod yaml;
 
 pub(crate) use engine::TEMPLATES;
 pub(crate) use files::{is_compose_file, typed_in};
+pub(super) use programs::Programs;
 pub(crate) use project::{
     Attachment, Compose, Condition, Container, ImageRecord, Mount, MountSource, Network, Project,
     ProjectRecord, Service, Volume,
@@ -40,23 +41,15 @@ use super::{Selection, System, is_file};
 use crate::values::exit::Failure;
 use engine::Images;
 use files::Inputs;
-use programs::Programs;
 use serde_json::Value;
-
-/// Reads the system of a compose file, or of a system file that names one.
-pub(super) fn create_for(
-    selection: &Selection,
-    client: ClientKind,
-) -> Result<Box<dyn System + Send>, Failure> {
-    create_with(&Programs::default(), selection, client)
-}
 
 /// Returns whether `--system` names a compose file, or a system file that names one.
 pub(crate) fn starts_containers(name: &str) -> bool {
     is_compose_file(name) || is_file(name) && files::own_keys(name).is_some()
 }
 
-fn create_with(
+/// Reads the system of a compose file, or of a system file that names one.
+pub(super) fn create_with(
     programs: &Programs,
     selection: &Selection,
     client: ClientKind,

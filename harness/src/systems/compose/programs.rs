@@ -18,7 +18,7 @@ const QUOTED_LINES: usize = 8;
 
 /// The programs to call, each as words.
 #[derive(Clone, Debug)]
-pub(super) struct Programs {
+pub(in crate::systems) struct Programs {
     pub(super) docker: Vec<String>,
     /// The Compose that is used if `docker` has none.
     pub(super) standalone: Vec<String>,

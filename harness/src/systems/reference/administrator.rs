@@ -5,6 +5,7 @@
 //! node and how often it was replaced.
 
 use super::channel;
+use super::client::milliseconds;
 use crate::systems::{Administrator, AdministratorView, Change};
 use cluster::proto::admin_client::AdminClient;
 use cluster::proto::{
@@ -116,10 +117,6 @@ async fn call<T>(
 
 fn outcome(error: Option<Error>) -> Result<(), String> {
     error.map_or(Ok(()), |error| Err(error.message))
-}
-
-fn milliseconds(limit: Duration) -> u32 {
-    u32::try_from(limit.as_millis()).unwrap_or(u32::MAX)
 }
 
 fn view(status: &StatusResponse) -> Option<AdministratorView> {

@@ -434,7 +434,7 @@ fn text(value: i64) -> Bytes {
 
 /// Converts a timeout to milliseconds. Never returns 0, which would select the node's default
 /// timeout.
-fn milliseconds(limit: Duration) -> u32 {
+pub(super) fn milliseconds(limit: Duration) -> u32 {
     u32::try_from(limit.as_millis()).unwrap_or(u32::MAX).max(1)
 }
 
