@@ -71,7 +71,8 @@ fn fits(id: u64, answer: Option<Answer>) -> bool {
 /// Sends the calls to the leader, and to a follower that forwards all of them.
 #[tokio::test]
 async fn a_session_stream_answers_everything_once() {
-    let nodes = Nodes::start(3, Bugs::NONE);
+    // The burst of calls may delay heartbeats, and the test needs one leader throughout.
+    let nodes = Nodes::start_with(3, Bugs::NONE, |config| config.election = Duration::from_secs(1));
     let leader = nodes.leader().await;
     let follower = nodes.ids().find(|id| *id != leader).unwrap();
     let mut first = nodes.client(leader).await;
