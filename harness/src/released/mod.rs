@@ -37,11 +37,9 @@ macro_rules! predecessor {
 /// These types were released as unwind safe, which a lock without poisoning is not by itself.
 mod unwinding {
     use crate::deployment::supervisor::Supervisor;
-    use crate::records::recorder::{JsonLines, Recorder};
     use std::panic::{RefUnwindSafe, UnwindSafe};
 
-    impl RefUnwindSafe for Recorder {}
-    impl RefUnwindSafe for JsonLines {}
+    impl RefUnwindSafe for crate::records::recorder::JsonLines {}
     impl RefUnwindSafe for crate::engine::worker::Pace {}
     impl RefUnwindSafe for crate::output::terminal::Terminal {}
     impl RefUnwindSafe for Supervisor {}

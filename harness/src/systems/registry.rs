@@ -135,8 +135,7 @@ impl SharedSystem {
     }
 }
 
-/// Returns the selected system. Equal selections return the same value until this process ends. A run does not use
-/// this function: its plan owns its system.
+/// Returns the selected system. Equal selections return the same value until this process ends. No run uses this.
 ///
 /// # Errors
 /// The name is unknown, or the system accepts no program, arguments or isolation level.

@@ -35,10 +35,10 @@ pub use revisions::RevisionLog;
 pub(crate) use service::Service;
 
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
-use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 use workloads::{Completion, Invocation, Properties, Workload};
 
@@ -67,6 +67,7 @@ impl From<RecordError> for crate::values::exit::Failure {
 /// The clock and the history of one run, shared by workers, the nemesis and the final phases.
 pub struct Recorder {
     origin: Instant,
+    /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
     state: Mutex<RecorderState>,
 }
 
@@ -156,7 +157,7 @@ impl Recorder {
     /// Keeps all events in memory for [`events_from`](Self::events_from). This must be called before the first event.
     #[must_use]
     pub fn keep_events(self) -> Self {
-        self.state.lock().events.get_or_insert_default();
+        self.lock().events.get_or_insert_default();
         self
     }
 
@@ -170,7 +171,7 @@ impl Recorder {
     /// Allocates a new process number.
     #[must_use]
     pub fn new_process(&self) -> Process {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         let number = state.next_process;
         state.next_process += 1;
         Process::Client(number)
@@ -188,7 +189,7 @@ impl Recorder {
         invocation: &Invocation,
         node: Option<NodeId>,
     ) -> Result<OpenOperation, RecordError> {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         if state.retired.contains(&process) {
             return Err(RecordError::Protocol {
                 process,
@@ -237,7 +238,7 @@ impl Recorder {
             Completion::Fail { error } => (Kind::Fail, operation.value, Some(error.clone())),
             Completion::Info { error } => (Kind::Info, operation.value, Some(error.clone())),
         };
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         if !state.open.remove(&operation.process) {
             let broke = "completed a call that is not open";
             return Err(RecordError::Protocol { process: operation.process, broke });
@@ -277,7 +278,7 @@ impl Recorder {
     /// # Errors
     /// When the line cannot be written.
     pub fn nemesis(&self, f: &str, value: Value) -> Result<Nanos, RecordError> {
-        let mut state = self.state.lock();
+        let mut state = self.lock();
         match (faults::registry::needs(f, faults::Capability::Message), value["phase"] == "start") {
             (true, true) => state.message_faults_started += 1,
             (true, false) => state.message_faults_ended += 1,
@@ -301,14 +302,14 @@ impl Recorder {
 
     /// Returns the number of the period between `message` faults that the run is in, or `None` during such a fault.
     pub(crate) fn period_without_message_faults(&self) -> Option<u64> {
-        let state = self.state.lock();
+        let state = self.lock();
         Some(state.message_faults_started).filter(|started| *started == state.message_faults_ended)
     }
 
     /// Returns the number of events.
     #[must_use]
     pub fn len(&self) -> u64 {
-        self.state.lock().recorded
+        self.lock().recorded
     }
 
     /// Returns whether there are no events yet.
@@ -320,8 +321,7 @@ impl Recorder {
     /// Returns the events from index `from` on, in order. The result is empty if events are not kept.
     #[must_use]
     pub fn events_from(&self, from: usize) -> Vec<Event> {
-        self.state
-            .lock()
+        self.lock()
             .events
             .as_ref()
             .and_then(|events| events.get(from..))
@@ -332,30 +332,35 @@ impl Recorder {
     /// Returns the number of distinct keys.
     #[must_use]
     pub fn keys(&self) -> u64 {
-        self.state.lock().keys.len() as u64
+        self.lock().keys.len() as u64
     }
 
     /// Returns whether the system has given a malformed answer to any operation.
     #[must_use]
     pub fn has_wrong_answer(&self) -> bool {
-        self.state.lock().has_wrong_answer
+        self.lock().has_wrong_answer
     }
 
     /// Returns, for each function, how many operations have ended as ok, fail and info so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
-        self.state.lock().live_counts.counts()
+        self.lock().live_counts.counts()
     }
 
     /// Returns when each node last served clients.
     pub(crate) fn service(&self) -> Service {
-        self.state.lock().service.clone()
+        self.lock().service.clone()
     }
 
     /// Returns the rate and latency since the last call, for the live line.
     #[must_use]
     pub fn take_throughput(&self) -> Throughput {
-        self.state.lock().live_counts.take_throughput()
+        self.lock().live_counts.take_throughput()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, RecorderState> {
+        // A panic in another thread leaves at worst an event that was written but not counted.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

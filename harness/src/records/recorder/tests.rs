@@ -92,7 +92,7 @@ fn events_stay_in_memory_only_where_they_are_wanted() {
     }
     assert_eq!((recorder.len(), recorder.keys()), (6, 1));
     assert!(recorder.events_from(0).is_empty());
-    assert!(recorder.state.lock().events.is_none());
+    assert!(recorder.lock().events.is_none());
 }
 
 #[test]
