@@ -41,6 +41,8 @@ mod unwinding {
 
     impl RefUnwindSafe for crate::records::recorder::JsonLines {}
     impl RefUnwindSafe for crate::engine::worker::Pace {}
+    impl RefUnwindSafe for crate::engine::observer::ClusterView {}
+    impl RefUnwindSafe for crate::engine::observer::Observer {}
     impl RefUnwindSafe for crate::output::terminal::Terminal {}
     impl RefUnwindSafe for Supervisor {}
     impl UnwindSafe for Supervisor {}
