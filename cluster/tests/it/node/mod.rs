@@ -19,7 +19,7 @@ use cluster::bug_counters;
 use cluster::proto::{
     ErrorCode, OpenSessionRequest, ReadKind, Reason, Request, Role, StatusResponse,
 };
-use nodes::{Answer, Nodes, cas, delete, lease_read, read, stale_read, write};
+use nodes::{Answer, ELECTION, Nodes, cas, delete, lease_read, read, stale_read, write};
 
 #[tokio::test]
 async fn a_cluster_serves_redirects_forwards_and_survives_a_restart() {
@@ -136,7 +136,7 @@ async fn a_lease_read_says_so_and_a_lease_ends() {
 
     let others: Vec<u64> = nodes.ids().filter(|id| *id != leader).collect();
     others.iter().for_each(|id| nodes.stop(*id));
-    tokio::time::sleep(Duration::from_millis(150)).await;
+    tokio::time::sleep(ELECTION).await;
     client.deadline_ms = 100;
     let failed = client.execute(lease_read("k")).await;
     assert!(matches!(failed, Answer::Error(..)), "{failed:?}");
@@ -191,10 +191,6 @@ async fn serves_and_counts(bug: Bug) {
     let nodes = Nodes::start_with(3, bug.into(), |config| {
         let of_snapshots = config.bugs.iter().any(|bug| bug.name().starts_with("snapshot-"));
         config.snapshot_entries = u64::from(of_snapshots);
-        // The other nodes are patient, so that a busy machine does not change the leader.
-        if config.id != 1 {
-            config.election = Duration::from_millis(700);
-        }
     });
     let leader = nodes.leader().await;
     let mut client = nodes.client(leader).await;
@@ -219,9 +215,6 @@ async fn a_follower_that_was_down_comes_back_by_snapshot_and_may_lead() {
     let mut nodes = Nodes::start_with(3, Bugs::NONE, |config| {
         config.snapshot_entries = 40;
         config.segment_size = 4096;
-        if config.id != LAGGING {
-            config.election = Duration::from_millis(700);
-        }
     });
     nodes.leader().await;
     nodes.stop(LAGGING);

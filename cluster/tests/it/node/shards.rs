@@ -21,7 +21,7 @@ use cluster::wal::Directory;
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
-use super::nodes::{Answer, Client, Nodes, cas, read, request, write};
+use super::nodes::{Answer, Client, ELECTION, Nodes, cas, read, request, write};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
@@ -189,7 +189,7 @@ async fn a_handover_does_not_begin_with_nodes_that_do_not_answer() {
     Patient::new(&nodes, 1).await.append_to_both("x").await;
     [4, 5].into_iter().for_each(|id| nodes.stop(id));
     // A node counts as silent after two election timeouts.
-    sleep(Duration::from_secs(1)).await;
+    sleep(4 * ELECTION).await;
     eventually("the refusal", async || {
         let split = SplitRequest { at: "b".into(), nodes: vec![1, 4, 5], deadline_ms: 0 };
         let answer = service(&nodes, nodes.leader().await).await.split(split).await.unwrap();

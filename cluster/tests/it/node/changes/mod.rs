@@ -10,7 +10,7 @@ use cluster::proto::change_request::Change;
 use cluster::proto::{AddLearner, ErrorCode, Reason, Role, Voters};
 use tokio::time::sleep;
 
-use crate::node::nodes::{Answer, Nodes, read, write};
+use crate::node::nodes::{Answer, ELECTION, Nodes, read, write};
 
 fn learner(nodes: &Nodes, id: u64) -> Change {
     Change::AddLearner(AddLearner { id, address: nodes.peer_address(id) })
@@ -39,7 +39,7 @@ async fn leadership_moves_on_request_and_writes_go_on() {
 }
 
 /// Shutting a leader down does not cost the cluster an election timeout: another node leads by the
-/// time it has stopped. Without the transfer, there would be no leader for 150 to 300 ms.
+/// time it has stopped. Without the transfer, there would be no leader for that long.
 #[tokio::test]
 async fn a_leader_that_is_stopped_hands_its_leadership_over() {
     let mut nodes = Nodes::start(3, Bugs::NONE);
@@ -137,7 +137,7 @@ async fn a_cluster_grows_shrinks_and_removes_its_leader() {
     assert_eq!(client.execute(read("k")).await, Answer::value("1"));
     let term = nodes.status(leader).await.unwrap().term;
     // The removed node continues to run, and disturbs no other node for several election timeouts.
-    sleep(Duration::from_secs(1)).await;
+    sleep(4 * ELECTION).await;
     let status = nodes.status(leader).await.unwrap();
     assert_eq!((status.term, status.leader, status.members), (term, leader, vec![2, 3]));
 }
@@ -203,7 +203,7 @@ async fn a_wiped_node_elects_nobody() {
             let status = nodes.status(id).await.unwrap();
             assert_ne!(status.role(), Role::Leader, "node {id}");
         }
-        sleep(Duration::from_millis(50)).await;
+        sleep(ELECTION / 6).await;
     }
     nodes.start_again(leader);
     assert!(matches!(nodes.ended(wiped).await, NodeError::Stranger { .. }));

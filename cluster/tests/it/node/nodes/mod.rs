@@ -31,6 +31,8 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// The shortest election timeout. Most tests need one leader throughout, also on a busy machine.
+pub(crate) const ELECTION: Duration = Duration::from_millis(700);
 
 /// A cluster whose nodes run on threads of this process. Dropping it stops all nodes.
 pub(crate) struct Nodes {
@@ -55,6 +57,12 @@ fn own_ip() -> Ipv4Addr {
     static CLUSTERS: AtomicU8 = AtomicU8::new(0);
     let [.., high, low] = std::process::id().to_be_bytes();
     Ipv4Addr::new(127, 1 + CLUSTERS.fetch_add(1, Ordering::Relaxed) % 254, high, low)
+}
+
+/// Returns a temporary folder, in memory if possible. A sync on a disk can wait for the writes of other programs, and a
+/// leader whose disk stalls steps down.
+pub(crate) fn folder_in_memory() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap()
 }
 
 impl Nodes {
@@ -82,7 +90,7 @@ impl Nodes {
         let addresses = listeners.iter().map(|(id, p, c)| (*id, (address(p), address(c))));
         let mut nodes = Nodes {
             addresses: addresses.collect(),
-            directory: tempfile::tempdir().unwrap(),
+            directory: folder_in_memory(),
             running: BTreeMap::new(),
             founders: (1..=count).collect(),
             ip,
@@ -212,7 +220,7 @@ impl Nodes {
         let others = founders.filter(|(other, _)| **other != id && !config.join);
         config.peers = others.map(|(other, (peer, _))| (*other, *peer)).collect();
         config.heartbeat = Duration::from_millis(50);
-        config.election = Duration::from_millis(150);
+        config.election = ELECTION;
         config.segment_size = 64 << 10;
         config.bugs = self.bugs;
         config.marks = Some(self.bug_counters(id));

@@ -18,7 +18,7 @@ use cluster::wal::Directory;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::node::nodes::{Answer, Client, listen_again, register};
+use crate::node::nodes::{Answer, Client, folder_in_memory, listen_again, register};
 
 /// The time limit of every wait.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -54,7 +54,7 @@ impl Testbed {
         let ports: Vec<_> = (1..=5).map(|place| (place, port(), port())).collect();
         let address = |listener: &TcpListener| listener.local_addr().unwrap();
         Testbed {
-            directory: tempfile::tempdir().unwrap(),
+            directory: folder_in_memory(),
             addresses: ports.iter().map(|(at, p, c)| (*at, (address(p), address(c)))).collect(),
             running: BTreeMap::new(),
             snapshot_entries: 0,
