@@ -1,12 +1,27 @@
 //! Decides which services are the nodes.
 
 use super::resolved::refusal;
-use super::{Project, Recognizer, ServiceConfig};
+use super::{MountSource, Project, Recognizer, ServiceConfig};
 use crate::systems::all;
 use crate::values::exit::{Failure, nearest};
 use std::collections::BTreeMap;
 
 const MAX_NODES: u16 = 9;
+/// Words in the name of a service, or in its subcommand, that mark a program which only calls the servers.
+const DRIVER_WORDS: [&str; 9] =
+    ["workload", "driver", "client", "cli", "bench", "benchmark", "load", "loadgen", "tester"];
+/// Programs that stand in front of servers, and often come in their image.
+const PROXIES: [&str; 6] = ["haproxy", "nginx", "envoy", "traefik", "pgbouncer", "proxysql"];
+
+/// What a service seems to be for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    Server,
+    /// It sets the servers up, and ends.
+    Job,
+    /// It keeps running beside the servers: a toolbox, a driver or a proxy.
+    Companion,
+}
 
 /// Returns the built-in system that recognises a service as its server.
 pub(super) fn recognize(service: &ServiceConfig) -> Option<(&'static str, Recognizer)> {
@@ -77,11 +92,11 @@ fn guess<'a>(
 ) -> Result<Vec<&'a ServiceConfig>, Failure> {
     let mut groups: BTreeMap<&str, Vec<&ServiceConfig>> = BTreeMap::new();
     for service in services {
-        if obstacle(service, client).is_none() && !is_tool(service, services) {
+        if obstacle(service, client).is_none() && role(service, services) == Role::Server {
             groups.entry(&service.origin).or_default().push(service);
         }
     }
-    let mut groups: Vec<_> = groups.into_values().collect();
+    let mut groups: Vec<_> = groups.into_values().flat_map(split_by_system).collect();
     for group in &mut groups {
         // `db2` comes before `db10`.
         group.sort_by_key(|one| {
@@ -105,6 +120,13 @@ fn guess<'a>(
         .hint(format!("name them at the end of the command, as in `-- nodes={example}`")))
 }
 
+/// Splits the services of an image that runs a cluster of a known system beside a cluster of another one, as the image
+/// of Patroni does with etcd.
+fn split_by_system(group: Vec<&ServiceConfig>) -> Vec<Vec<&ServiceConfig>> {
+    let (known, others): (Vec<_>, Vec<_>) = group.iter().partition(|one| recognize(one).is_some());
+    if count(&known) > 1 && count(&others) > 1 { vec![known, others] } else { vec![group] }
+}
+
 /// Returns the services that look like set-up jobs.
 pub(super) fn jobs(
     services: &[ServiceConfig],
@@ -113,7 +135,7 @@ pub(super) fn jobs(
 ) -> Vec<String> {
     let is_job = |one: &&ServiceConfig| {
         let has_role = client == Some(&one.name) || nodes.iter().any(|node| node.name == one.name);
-        is_tool(one, services) && !(has_role || is_idle(one) || one.service.has_health_check)
+        role(one, services) == Role::Job && !(has_role || one.service.has_health_check)
     };
     services.iter().filter(is_job).map(|one| one.name.clone()).collect()
 }
@@ -123,18 +145,52 @@ fn is_idle(config: &ServiceConfig) -> bool {
     programs.len() == 1 && (programs.contains("sleep") || programs.contains("tail"))
 }
 
-/// Returns whether a service looks like a set-up job or a toolbox: it only sleeps, or it waits for other services, runs
-/// another program than they do, and shows no sign of a server.
-fn is_tool(config: &ServiceConfig, services: &[ServiceConfig]) -> bool {
-    let (service, programs) = (&config.service, config.programs());
-    let awaited = services.iter().filter(|other| service.depends_on.contains_key(&other.name));
-    let peers: Vec<_> = awaited.filter(|other| other.origin == config.origin).collect();
-    let is_like = |peer: &&ServiceConfig| {
-        let theirs = peer.programs();
-        theirs == programs || !theirs.is_disjoint(&programs)
+/// Guesses what a service is for, by comparing it with the other services of its image.
+fn role(config: &ServiceConfig, services: &[ServiceConfig]) -> Role {
+    let service = &config.service;
+    let siblings = services.iter().filter(|one| one.origin == config.origin);
+    let siblings: Vec<_> =
+        siblings.filter(|one| one.name != config.name && !is_idle(one)).collect();
+    let awaited = siblings.iter().copied().filter(|one| service.depends_on.contains_key(&one.name));
+    let awaited: Vec<_> = awaited.collect();
+    let keeps_data = service.mounts.iter().any(|one| matches!(one.source, MountSource::Volume(_)));
+    let is_known = recognize(config).is_some();
+    let may_be_job = !(awaited.is_empty() || is_known || keeps_data || service.replicas > 1);
+    let has_servers = siblings.iter().any(|one| !is_marked(one) && !one.service.is_one_shot);
+    if is_idle(config) {
+        Role::Companion
+    } else if may_be_job && !awaited.iter().any(|one| shares_program(config, one)) {
+        Role::Job
+    } else if !is_known && is_marked(config) && has_servers {
+        Role::Companion
+    } else if may_be_job && count(&awaited) > 1 && is_only_caller(config, &siblings) {
+        Role::Job
+    } else {
+        Role::Server
+    }
+}
+
+fn shares_program(one: &ServiceConfig, other: &ServiceConfig) -> bool {
+    let (own, theirs) = (one.programs(), other.programs());
+    own == theirs || !own.is_disjoint(&theirs)
+}
+
+/// Returns whether the name or the command of a service says that it is a driver or a proxy.
+fn is_marked(config: &ServiceConfig) -> bool {
+    // A folder such as `/opt/client` says nothing about the program in it.
+    let texts = config.subcommand().iter().filter_map(|word| word.rsplit('/').next());
+    let texts = texts.chain([config.name.as_str()]);
+    let mut words = texts.flat_map(|text| text.split(|c: char| !c.is_ascii_alphabetic()));
+    words.any(|word| DRIVER_WORDS.contains(&word.to_ascii_lowercase().as_str()))
+        || PROXIES.iter().any(|proxy| config.programs().contains(proxy))
+}
+
+/// Returns whether a service has a subcommand of its own, while two of its siblings have the same, and shows no sign of
+/// a server.
+fn is_only_caller(config: &ServiceConfig, siblings: &[&ServiceConfig]) -> bool {
+    let alike = |to: &ServiceConfig| {
+        let alike = siblings.iter().copied().filter(|one| one.subcommand() == to.subcommand());
+        count(&Vec::from_iter(alike))
     };
-    let keeps_data =
-        service.mounts.iter().any(|one| matches!(one.source, super::MountSource::Volume(_)));
-    let is_server = recognize(config).is_some() || service.replicas > 1 || keeps_data;
-    is_idle(config) || !(peers.is_empty() || peers.iter().any(is_like) || is_server)
+    !config.is_declared_server && alike(config) == 0 && siblings.iter().any(|one| alike(one) > 1)
 }

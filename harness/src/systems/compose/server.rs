@@ -1,5 +1,6 @@
 //! How a built-in system recognises its own servers among the services, and lends them its client.
 
+use super::resolved::has_health_check;
 use super::yaml::{entries, items, text, texts};
 use super::{MountSource, Service};
 use crate::systems::{Selection, System, Timing};
@@ -55,6 +56,8 @@ pub(crate) struct ServiceConfig {
     has_own_program: bool,
     /// The TCP ports that the file publishes or exposes, or else those of the image.
     pub(super) ports: BTreeSet<u16>,
+    /// Whether the file gives the service a port or a health check. Those of the image say nothing about one service.
+    pub(super) is_declared_server: bool,
     /// The same for all services that run the same image, also if each builds it under its own name.
     pub(super) origin: String,
     /// The path on this machine of each secret and bind mount, by its path in the container.
@@ -84,6 +87,7 @@ impl ServiceConfig {
         let own = own.filter_map(|(name, value)| Some((name.clone(), text(value)?)));
         let mut ports: BTreeSet<u16> =
             items(&keys["ports"]).chain(items(&keys["expose"])).filter_map(tcp_port).collect();
+        let is_declared_server = !ports.is_empty() || has_health_check(keys, &Value::Null);
         if ports.is_empty() {
             let exposed = entries(&defaults["ExposedPorts"]);
             ports.extend(exposed.filter_map(|(port, _)| tcp_port(&port.as_str().into())));
@@ -95,6 +99,7 @@ impl ServiceConfig {
             environment: inherited.chain(own).collect(),
             has_own_program,
             ports,
+            is_declared_server,
             origin: text(&keys["image"]).unwrap_or_else(|| keys["build"].to_string()),
             files: files(service, keys, resolved),
         }
@@ -127,6 +132,21 @@ impl ServiceConfig {
             None
         };
         self.words.split(|word| word == ";").filter_map(of).collect()
+    }
+
+    /// Returns the program with its script and subcommand: the words before the first option, address or number.
+    pub(super) fn subcommand(&self) -> &[String] {
+        let is_wrapper = |word: &&String| {
+            let name = word.rsplit('/').next().unwrap_or_default();
+            WRAPPERS.contains(&name) || name.contains("entrypoint") || name.starts_with('-')
+        };
+        let words = &self.words[self.words.iter().take_while(is_wrapper).count()..];
+        let is_argument = |word: &String| {
+            word.starts_with('-')
+                || word.contains(|c: char| c.is_ascii_digit() || ":=,;".contains(c))
+        };
+        let end = words.iter().skip(1).position(is_argument).map_or(words.len(), |at| at + 1);
+        &words[..end]
     }
 
     /// Returns a variable that is not empty. `NAME_FILE` may name a secret that holds it, as in many images.

@@ -206,6 +206,31 @@ fn nodes_are_guessed_only_if_one_choice_stands_out() {
 }
 
 #[test]
+fn a_driver_or_a_proxy_in_the_image_of_the_servers_is_no_node() {
+    let machine = |others: &str| {
+        let servers = "a: {command: kv serve 1}, b: {command: kv serve 2}";
+        Machine::new(&format!("{OWN_CLIENT}services: {{{servers}, {others}}}"))
+    };
+    let after = "depends_on: {a: {}, b: {}}";
+    for (other, nodes, jobs) in [
+        (format!("c: {{command: kv join a b, {after}}}"), "a b", "c"),
+        (format!("c: {{command: sh -c 'exec kv workload', {after}}}"), "a b", ""),
+        ("load-2: {command: kv serve, scale: 2}".to_owned(), "a b", ""),
+        ("c: {command: haproxy -f /conf}".to_owned(), "a b", ""),
+        (format!("c: {{command: kv serve 3 --join a, {after}}}"), "a b c", ""),
+        (format!("c: {{command: kv follow, expose: [1], {after}}}"), "a b c", ""),
+        ("c: {command: kv follow, depends_on: {a: {}}}".to_owned(), "a b c", ""),
+        (format!("c: {{command: kv follow, {after}}}, d: {{command: kv follow}}"), "a b c d", ""),
+    ] {
+        let project = project(machine(&other).system(""));
+        let found = [&project.record.nodes, &project.jobs].map(|names| names.join(" "));
+        assert_eq!(found, [nodes, jobs], "{other}");
+    }
+    let two_clusters = machine("e1: {command: etcd}, e2: {command: etcd}").refusal("");
+    assert_has(&two_clusters, "cannot tell which services are the nodes\ne1,e2: ");
+}
+
+#[test]
 fn a_wrong_key_is_named_with_its_own_line() {
     for (key, wanted) in [
         ("start: go", "line 5: `start` does not apply to containers"),
