@@ -5,6 +5,7 @@ use crate::plans::Request;
 use crate::values::seed::Seed;
 use clap::Parser;
 use serde_json::json;
+use std::io::Write;
 
 #[derive(Parser)]
 struct Words {
@@ -111,6 +112,9 @@ fn a_run_of_all_with_time_for_many_elections_has_rounds_that_can_be_replayed() {
 fn nodes_turn_to_new_files_every_second_or_so_under_faults_of_the_disk() {
     let segment = |words: &str| resolve(words).unwrap().segment_bytes;
     assert_eq!(segment("--faults kill"), 4 << 20);
+    if let Err(why) = faults::disk::namespace::probe() {
+        return writeln!(std::io::stderr(), "skipped [root]: {why}").unwrap();
+    }
     for class in ["disk-full", "disk-error", "bit-flip", "kill,power-loss"] {
         assert_eq!(segment(&format!("--faults {class}")), 8 << 10, "{class}");
     }
