@@ -41,7 +41,7 @@ pub use analysis::coverage::{
 };
 pub use analysis::judge::{counterexample_header, judge};
 pub use analysis::mistakes::{explain, explain_mistakes};
-pub use analysis::notation::{Notation, misspelled_mismatches, notation};
+pub use analysis::notation::{Notation, client_notation, misspelled_mismatches, notation};
 pub use analysis::observations::{
     UnsuccessfulFunction, unsuccessful_functions, why_nothing_observed_with,
 };

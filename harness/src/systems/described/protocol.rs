@@ -27,7 +27,7 @@
 //! An answer in any other form proves nothing, even if parts of it can be understood.
 
 use super::request::Request;
-use history::NodeId;
+use history::{NodeId, parse_value, value_text};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +71,7 @@ pub(super) fn init(
 pub(super) fn request(id: u64, operation: &impl Request) -> String {
     let mut fields = operation.fields();
     fields["id"] = json!(id);
-    fields.to_string()
+    value_text(&fields)
 }
 
 /// The line by which a process says that it is ready.
@@ -125,7 +125,8 @@ pub(super) fn answer<R: Request>(
     operation: &R,
     nodes: &BTreeSet<NodeId>,
 ) -> Result<Answer<R::Output>, String> {
-    let value: Value = serde_json::from_str(line).map_err(|_| "is not JSON".to_owned())?;
+    // An id may have more than 64 bits, and must keep all its digits.
+    let value = parse_value(line).map_err(|_| "is not JSON".to_owned())?;
     let Value::Object(fields) = value else { return Err("is not a JSON object".to_owned()) };
     match fields.get("id") {
         Some(answered_id) if answered_id.as_u64() == Some(id) => {}
@@ -290,6 +291,17 @@ mod tests {
         }
         let named = heard(r#"{"id":7,"type":"ok","node":"n2"}"#, &write()).unwrap();
         assert_eq!(named.node, Some(NodeId(2)));
+    }
+
+    #[test]
+    fn a_long_id_returns_to_the_client_with_all_its_digits() {
+        let id = "340282366920938463463374607431768211455";
+        let invoke = |f, value| workloads::Invocation { f, key: None, value };
+        let line = format!(r#"{{"id":7,"type":"ok","value":{id}}}"#);
+        let lease =
+            answer(&line, 7, &invoke("grant", Value::Null), &BTreeSet::new()).unwrap().outcome;
+        let renewal = request(8, &invoke("renew", json!({"lease": lease.unwrap()})));
+        assert_eq!(renewal, format!(r#"{{"f":"renew","id":8,"value":{{"lease":{id}}}}}"#));
     }
 
     /// A wrong answer in the history counts as a violation by the system, so a client must not be

@@ -2,7 +2,6 @@
 
 use super::bridge::TOPOLOGY_REQUEST;
 use super::line::{Line, LineSplitter};
-use serde::Deserialize;
 use serde_json::Value;
 use std::collections::VecDeque;
 use std::io;
@@ -20,11 +19,6 @@ pub(super) struct Connection {
     stream: TcpStream,
     splitter: LineSplitter,
     lines: VecDeque<Vec<u8>>,
-}
-
-#[derive(Deserialize)]
-struct Answer {
-    body: Value,
 }
 
 impl Connection {
@@ -63,9 +57,12 @@ impl Connection {
         self.stream.write_all(format!("{body}\n").as_bytes()).await?;
         loop {
             let line = self.line().await?;
-            let Ok(Answer { body }) = serde_json::from_slice(&line) else { continue };
-            if body.get("in_reply_to").and_then(Value::as_u64) == Some(asked) {
-                return Ok(body);
+            // An id may have more than 64 bits, and must keep all its digits.
+            let Ok(Ok(mut message)) = str::from_utf8(&line).map(history::parse_value) else {
+                continue;
+            };
+            if message["body"]["in_reply_to"] == asked {
+                return Ok(message["body"].take());
             }
         }
     }

@@ -71,6 +71,9 @@ fn judge_with_notation(
             return Ok(hidden.map_or(judged, Judged::Undecided));
         }
         Some(checker::Verdict::Valid | checker::Verdict::Unknown) => None,
+        Some(checker::Verdict::Invalid) | None if facts.nodes > 0 && !facts.own_clients => {
+            workloads::client_notation(workload, history)
+        }
         Some(checker::Verdict::Invalid) | None => workloads::notation(workload, history),
     };
     let Some(notation) = notation else { return Ok(judged) };

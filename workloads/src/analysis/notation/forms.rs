@@ -4,7 +4,7 @@
 //! That is for the workload to judge.
 
 use crate::Workload;
-use crate::builtin::{bank, kafka};
+use crate::builtin::{bank, kafka, lock};
 use crate::decode::{Response, acknowledged, answer};
 use crate::promise::answer_field;
 use history::{History, Operation, value_text};
@@ -45,6 +45,7 @@ impl Form {
 pub(super) struct ExpectedForms {
     workload: &'static str,
     has_transactions: bool,
+    has_leases: bool,
     /// The forms of the values that clients wrote, and of the initial value.
     written: BTreeSet<Form>,
 }
@@ -76,7 +77,8 @@ impl ExpectedForms {
         if written.is_empty() {
             written.insert(Form::Integer);
         }
-        Self { workload: workload.name(), has_transactions, written }
+        let has_leases = history.operations.iter().any(|operation| operation.f == "grant");
+        Self { workload: workload.name(), has_transactions, has_leases, written }
     }
 
     pub(super) fn has_transactions(&self) -> bool {
@@ -106,7 +108,22 @@ impl ExpectedForms {
                 Some(!matches!(acknowledged(operation, ()), Ok(Response::Impossible(_))))
             }
             ("watch", "write") => Some(answer.is_u64()),
-            ("watch", "watch") => Some(answer["changes"].is_array()),
+            ("watch", "watch") => match answer["changes"].as_array() {
+                Some(changes) if answer["through"].is_u64() => changes
+                    .iter()
+                    .map(|one| {
+                        one[0].is_u64()
+                            && one[1].is_string()
+                            && self.is_written(&one[2]) != Some(false)
+                    })
+                    .max(),
+                _ => Some(false),
+            },
+            ("counter" | "g-counter" | "pn-counter", "read") => {
+                let sum = answer_field(answer, "value");
+                Form::of(sum).map(|form| matches!(form, Form::Integer | Form::Decimal))
+            }
+            ("lock", _) if self.has_leases => lock::has_expected_form(operation),
             (_, "contains") => {
                 Form::of(answer).map(|form| form == Form::Boolean || *answer == 0 || *answer == 1)
             }
@@ -124,9 +141,15 @@ impl ExpectedForms {
     pub(super) fn describe(&self, f: &str) -> &'static str {
         match (self.workload, f) {
             ("kafka", "send") => "an offset",
+            ("kafka", "list_committed_offsets") => "a map from logs to offsets",
             ("kafka", _) => "a map from logs to their offsets and messages",
             ("bank", _) => "a map from accounts to whole numbers",
-            ("watch", _) => "a revision, or a list of changes",
+            ("watch", "write") => "a revision, as a whole number",
+            ("watch", _) => r#"{"through": revision, "changes": [[revision, key, value]]}"#,
+            ("counter" | "g-counter" | "pn-counter", _) => "a whole number",
+            ("lock", "grant") => "the id of a lease",
+            ("lock", "read") => r#"{"token": 7, "value": 3}, with whole numbers or null"#,
+            ("lock", "renew" | "write" | "release") => "true or false",
             ("append", _) => "its micro-operations with lists of values like those appended",
             (_, "txn") => "its micro-operations with values like those written",
             ("set" | "g-set" | "broadcast", "read") | (_, "drain") => {

@@ -3,7 +3,8 @@
 //! A file of another tool does not name its workload, so the workload is guessed from the functions. If one answer has
 //! the wrong form, such as a string among numbers, the system gave a wrong answer. If *every* answer of a function has
 //! the wrong form, the recorder more likely writes answers in its own way, or the guess is wrong. Such answers prove
-//! nothing until the caller names the workload.
+//! nothing until the caller names the workload. In a run, a client program writes the answers, and can make the same
+//! mistake.
 //!
 //! `forms` says which form each workload expects. `mismatch` handles the opposite risk, a spelling that hides a
 //! violation.
@@ -62,15 +63,33 @@ pub fn notation(workload: &dyn Workload, history: &History) -> Option<Notation> 
     let message = format!(
         "{what}; that may be the notation of the recorder, and the workload `{name}` is only a guess"
     );
-    let answered = answer(example).map(|value| format!(" → {}", shortened(value)));
-    let conflict = format!(
-        "for example, operation {} is {} {}{}",
-        example.index,
-        example.f,
-        shortened(&example.input),
-        answered.unwrap_or_default()
-    );
+    let conflict = quote(example);
     Some(Notation { alternatives: Alternatives { message, hints, conflict }, remainder })
+}
+
+/// Looks for a function that the client program of a run always answers in a wrong form.
+#[must_use]
+pub fn client_notation(workload: &dyn Workload, history: &History) -> Option<Notation> {
+    let expected = ExpectedForms::new(workload, history);
+    let Finding { what, example, remainder } =
+        for_nothing(history).or_else(|| in_answers(history, &expected))?;
+    let message = format!("the client program is probably wrong: {what}");
+    let hints = vec![format!(
+        "convert the answers in the client program; `harness help histories` shows their forms for `{}`",
+        workload.name()
+    )];
+    let conflict = quote(example);
+    Some(Notation { alternatives: Alternatives { message, hints, conflict }, remainder })
+}
+
+fn quote(example: &Operation) -> String {
+    let answered = answer(example).map(|value| format!(" → {}", shortened(value)));
+    let Operation { index, f, input, .. } = example;
+    format!(
+        "for example, operation {index} is {f} {}{}",
+        shortened(input),
+        answered.unwrap_or_default()
+    )
 }
 
 struct Finding<'a> {

@@ -1,6 +1,6 @@
 //! For each workload, answers in another notation, and one wrong answer among usual ones.
 
-use super::{Notation, misspelled_mismatches, notation};
+use super::{Notation, client_notation, misspelled_mismatches, notation};
 use crate::promise::tests::{Line, Line::*, history};
 use crate::{JudgeOptions, by_name};
 use checker::{Limits, Verdict};
@@ -20,6 +20,8 @@ fn guessed(workload: &str, lines: &[Line]) -> Option<Notation> {
 fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess() {
     let (write, add) = (Ok("write", "1", "1"), Ok("add", "1", "1"));
     let (enqueue, send) = (Ok("enqueue", "1", "1"), Ok("send", "1", "0"));
+    let (grant, changes) =
+        (Ok("grant", r#"{"ttl_ms":9}"#, "1"), r#"{"through":1,"changes":[[1,"",1]]}"#);
     let transfer = Ok("transfer", r#"{"from":1,"to":2,"amount":5}"#, "null");
     let (append, put) =
         (Ok("txn", r#"[["append",1,1]]"#, "null"), Ok("txn", r#"[["w",1,1]]"#, "null"));
@@ -46,6 +48,12 @@ fn a_form_is_a_notation_only_if_every_answer_has_it_and_the_workload_is_a_guess(
         ("queue", enqueue, "dequeue", "null", r#"{"body":1}"#, "1"),
         ("queue", enqueue, "drain", "null", "1", "[1]"),
         ("lock", Ok("release", "null", "null"), "acquire", "null", r#""3""#, "3"),
+        ("lock", grant, "acquire", r#"{"lease":1}"#, r#""3""#, "3"),
+        ("lock", grant, "renew", r#"{"lease":1}"#, "1", "false"),
+        ("lock", grant, "read", "null", r#"{"token":3,"value":"1"}"#, r#"{"token":3,"value":1}"#),
+        ("counter", add, "read", "null", r#""1""#, "7"),
+        ("kafka", send, "list_committed_offsets", r#"[""]"#, r#"{"":"0"}"#, r#"{"":0}"#),
+        ("watch", write, "watch", r#"{"from":1}"#, r#"{"through":1,"changes":[{}]}"#, changes),
         ("bank", transfer, "read", "null", r#"{"1":"5"}"#, r#"{"1":5}"#),
         ("bank", transfer, "read", "null", r#"[{"id":1,"balance":5}]"#, "[5]"),
         ("kafka", send, "poll", r#"{"":0}"#, r#"{"":[1]}"#, r#"{"":[[0,1]]}"#),
@@ -133,4 +141,18 @@ fn a_misspelled_mismatch_matters_only_if_it_hides_a_violation() {
         assert!(hidden("[3,5]", spelling) && !hidden("[4,5]", spelling), "{spelling}");
     }
     assert!(!hidden("[3,5]", "overloaded"));
+}
+
+#[test]
+fn a_client_program_is_blamed_only_for_a_form_that_every_answer_has() {
+    let blamed = |reads: [&'static str; 2]| {
+        let lines =
+            [Ok("add", "1", "1"), Ok("read", "null", reads[0]), Ok("read", "null", reads[1])];
+        let found =
+            client_notation(by_name("counter").expect("listed"), &history("counter", &lines));
+        found.map(|found| found.alternatives.message)
+    };
+    let expected = "the client program is probably wrong: no answer of `read` has the expected form, a whole number";
+    assert_eq!(blamed([r#""1""#, r#""1""#]).as_deref(), Some(expected));
+    assert_eq!(blamed([r#""1""#, "1"]), None);
 }

@@ -109,6 +109,10 @@ pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
             let filled = logs.values().filter(|pairs| **pairs != json!([]));
             filled.map(|pairs| decode::placements(pairs, operation).is_some()).max()
         }
+        ("list_committed_offsets", None) => Some(false),
+        ("list_committed_offsets", Some(logs)) => {
+            logs.values().filter(|offset| !offset.is_null()).map(Value::is_i64).max()
+        }
         _ => None,
     }
 }

@@ -3,6 +3,7 @@
 //! A client gets a lease, acquires a lock and writes a few times. Then it releases the lock, revokes the lease, or lets
 //! the lease expire. Later it sometimes uses the old token again, as a paused client would.
 
+use super::operation::is_lease_id;
 use crate::generator::keys::ActiveKeys;
 use crate::generator::random::{Random, WorkerStreams};
 use crate::{Caller, Completion, Generator, Invocation, Settings};
@@ -25,7 +26,7 @@ pub(super) fn read(lock: &str) -> Invocation {
 /// The lease and the lock that a client believes it holds.
 #[derive(Debug, Default)]
 struct LockClient {
-    lease: Option<u64>,
+    lease: Option<Value>,
     /// The lock that the client holds, with the token.
     held: Option<(String, u64)>,
     /// The lock that the client held before, with the token.
@@ -42,7 +43,7 @@ impl LockClient {
         excluded: &[String],
     ) -> (&'static str, Option<&(String, u64)>) {
         let uses_stale = self.stale.is_some() && random.below(6) == 0;
-        let (mix, lock): (&[(&str, u64)], _) = match (&self.held, self.lease) {
+        let (mix, lock): (&[(&str, u64)], _) = match (&self.held, &self.lease) {
             _ if uses_stale => (&[("write", 2), ("release", 1)], &self.stale),
             (_, None) => return ("grant", None),
             (None, _) => (&[("acquire", 5), ("renew", 1)], &None),
@@ -110,7 +111,9 @@ impl Generator for LockGenerator {
         let used = invocation.value["token"].as_u64().map(|token| (lock.to_owned(), token));
         let is_current = used == client.held;
         match (invocation.f, completion) {
-            ("grant", Completion::Ok(lease)) => client.lease = lease.as_u64(),
+            ("grant", Completion::Ok(lease)) => {
+                client.lease = Some(lease.clone()).filter(is_lease_id)
+            }
             ("acquire", Completion::Ok(token)) => {
                 client.held = token.as_u64().map(|token| (lock.to_owned(), token));
                 client.awaits_expiry =

@@ -25,7 +25,7 @@ use crate::{DecodeError, Generator, Invocation, JudgeOptions, Rule, Settings, Wo
 use checker::specs::lock::Lock;
 use checker::{CheckResult, Verdict};
 use history::{History, NodeId, Operation};
-use operation::LockOperation;
+use operation::{LockFunction, LockOperation};
 
 /// The workload `lock`.
 pub(crate) struct Locks;
@@ -97,6 +97,23 @@ impl Workload for Locks {
             Ok(decoded) => decoded.to_string(),
             Err(_) => decode::describe(&LockDecoder, operation),
         }
+    }
+}
+
+/// Returns whether the answer of an operation on a leased lock has the form of its function. Returns `None` for another
+/// operation, and for an answer that would look the same in any notation.
+pub(crate) fn has_expected_form(operation: &Operation) -> Option<bool> {
+    let decoded = LockOperation::decode(operation).ok()?;
+    let answer = decoded.answer?;
+    let is_whole = |field: &str| (!answer[field].is_null()).then(|| answer[field].is_u64());
+    match decoded.function {
+        _ if decoded.why_impossible().is_some() => Some(false),
+        LockFunction::Acquire { .. } => answer.is_u64().then_some(true),
+        LockFunction::Read => match (is_whole("token"), is_whole("value")) {
+            (_, Some(false)) => Some(false),
+            (token, value) => token.and(value),
+        },
+        _ => Some(true),
     }
 }
 

@@ -4,24 +4,25 @@ use crate::client::store::{self, Guard, Store, StoreStep};
 use crate::decode::{answer, unknown_function};
 use crate::promise::{PromiseViolation, process_and_node, shortened};
 use crate::{ClientError, DecodeError, Invocation, Rule};
-use history::{Operation, Outcome};
+use history::{Operation, Outcome, value_text};
 use serde_json::{Value, json};
 use std::fmt;
 
 pub(super) const FUNCTIONS: &[&str] =
     &["grant", "renew", "revoke", "acquire", "write", "release", "read"];
 
-/// A function with its arguments. The key of an operation is the name of the lock.
+/// A function with its arguments. The key of an operation is the name of the lock. The system chooses the id of a
+/// lease, which may be any value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LockFunction {
+pub(super) enum LockFunction<'a> {
     /// Returns the id of a new lease.
     Grant { ttl_ms: u64 },
     /// Returns whether the lease still existed.
-    Renew { lease: u64 },
+    Renew { lease: &'a Value },
     /// Ends a lease.
-    Revoke { lease: u64 },
+    Revoke { lease: &'a Value },
     /// Returns the token, or null if the lock is held.
-    Acquire { lease: u64 },
+    Acquire { lease: &'a Value },
     /// Writes the guarded value if the lock is held with the token. Returns whether the write was accepted.
     Write { token: u64, value: u64 },
     /// Frees the lock if it is held with the token. Returns whether the release was accepted.
@@ -30,8 +31,12 @@ pub(super) enum LockFunction {
     Read,
 }
 
-impl LockFunction {
-    fn parse(f: &str, input: &Value) -> Result<Self, String> {
+impl<'a> LockFunction<'a> {
+    fn parse(f: &str, input: &'a Value) -> Result<Self, String> {
+        let lease = || {
+            let missing = || format!("`{f}` needs {{\"lease\": id}}, not {}", shortened(input));
+            Some(&input["lease"]).filter(|id| is_lease_id(id)).ok_or_else(missing)
+        };
         let field = |name: &str| {
             let missing =
                 || format!("`{f}` needs {{\"{name}\": number}}, not {}", shortened(input));
@@ -39,14 +44,19 @@ impl LockFunction {
         };
         Ok(match f {
             "grant" => Self::Grant { ttl_ms: field("ttl_ms")? },
-            "renew" => Self::Renew { lease: field("lease")? },
-            "revoke" => Self::Revoke { lease: field("lease")? },
-            "acquire" => Self::Acquire { lease: field("lease")? },
+            "renew" => Self::Renew { lease: lease()? },
+            "revoke" => Self::Revoke { lease: lease()? },
+            "acquire" => Self::Acquire { lease: lease()? },
             "write" => Self::Write { token: field("token")?, value: field("value")? },
             "release" => Self::Release { token: field("token")? },
             _ => Self::Read,
         })
     }
+}
+
+/// Returns whether a value can name a lease.
+pub(super) fn is_lease_id(value: &Value) -> bool {
+    !value.is_null() && !value.is_boolean()
 }
 
 /// Returns whether the history uses leased locks. The argument of an acquire is not enough to tell,
@@ -61,7 +71,7 @@ pub(super) fn have_leases(operations: &[Operation]) -> bool {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LockOperation<'a> {
     pub(super) recorded: &'a Operation,
-    pub(super) function: LockFunction,
+    pub(super) function: LockFunction<'a>,
     /// `None` unless the operation is `ok`.
     pub(super) answer: Option<&'a Value>,
 }
@@ -105,8 +115,10 @@ impl<'a> LockOperation<'a> {
         let is_token = |value: &Value| value.is_null() || value.is_u64();
         let (fits, why) = match self.function {
             LockFunction::Revoke { .. } => return None,
-            LockFunction::Grant { .. } => (answer.is_u64(), "is not the id of a lease"),
-            LockFunction::Acquire { .. } => (is_token(answer), "is not a token"),
+            LockFunction::Grant { .. } => (is_lease_id(answer), "is not the id of a lease"),
+            LockFunction::Acquire { .. } => {
+                (is_token(answer) || *answer == false, "is not a token")
+            }
             LockFunction::Read => (answer.get("token").is_some_and(is_token), "has no token"),
             _ => (answer.is_boolean(), "is neither true nor false"),
         };
@@ -134,9 +146,9 @@ impl fmt::Display for LockOperation<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.function {
             LockFunction::Grant { ttl_ms } => write!(f, "grant {ttl_ms} ms"),
-            LockFunction::Renew { lease } => write!(f, "renew lease {lease}"),
-            LockFunction::Revoke { lease } => write!(f, "revoke lease {lease}"),
-            LockFunction::Acquire { lease } => write!(f, "acquire with lease {lease}"),
+            LockFunction::Renew { lease } => write!(f, "renew lease {}", shortened(lease)),
+            LockFunction::Revoke { lease } => write!(f, "revoke lease {}", shortened(lease)),
+            LockFunction::Acquire { lease } => write!(f, "acquire with lease {}", shortened(lease)),
             LockFunction::Write { token, value } => write!(f, "write {value} with token {token}"),
             LockFunction::Release { token } => write!(f, "release token {token}"),
             LockFunction::Read => write!(f, "read"),
@@ -185,13 +197,19 @@ pub(super) async fn perform(
     let function = LockFunction::parse(invocation.f, &invocation.value);
     let lock = invocation.key_text().to_owned();
     let guarded = format!("{lock}/value");
+    let number = |lease: &Value| {
+        let problem = || format!("the store gave no lease {}", value_text(lease));
+        lease.as_u64().ok_or_else(|| ClientError::definite("malformed", problem()))
+    };
     Ok(match function.map_err(|problem| ClientError::definite("malformed", problem))? {
         LockFunction::Grant { ttl_ms } => {
             json!(store.grant(ttl_ms.try_into().unwrap_or(u32::MAX)).await?)
         }
-        LockFunction::Renew { lease } => json!(store.renew(lease).await?),
-        LockFunction::Revoke { lease } => store.revoke(lease).await.map(|()| Value::Null)?,
-        LockFunction::Acquire { lease } => json!(store.acquire(lock, lease).await?),
+        LockFunction::Renew { lease } => json!(store.renew(number(lease)?).await?),
+        LockFunction::Revoke { lease } => {
+            store.revoke(number(lease)?).await.map(|()| Value::Null)?
+        }
+        LockFunction::Acquire { lease } => json!(store.acquire(lock, number(lease)?).await?),
         LockFunction::Release { token } => json!(store.release(lock, token).await?),
         LockFunction::Write { token, value } => {
             let write = StoreStep::Write(guarded, value.to_string());

@@ -19,7 +19,7 @@ use crate::Rule;
 use crate::promise::{
     ImpossibleAnswers, PromiseViolation, WorkloadVerdict, failed, pluralized, precedes,
 };
-use history::Outcome;
+use history::{Outcome, value_text};
 use std::collections::BTreeMap;
 
 /// The percentage of its TTL that a lease must last, measured on the clients' clock. The remainder
@@ -113,7 +113,7 @@ impl<'a> LockHistory<'a> {
     /// as evidence that a tenure was over.
     fn resolve(
         &self,
-        leases: &BTreeMap<u64, Lifetime<'a>>,
+        leases: &BTreeMap<String, Lifetime<'a>>,
     ) -> Vec<(u64, Lifetime<'a>, Lifetime<'a>)> {
         let mut successor = None;
         let mut resolved = Vec::new();
@@ -122,7 +122,7 @@ impl<'a> LockHistory<'a> {
         {
             let lease = match tenure.creation.map(|acquire| acquire.function) {
                 Some(LockFunction::Acquire { lease }) => {
-                    leases.get(&lease).copied().unwrap_or_default()
+                    leases.get(&value_text(lease)).copied().unwrap_or_default()
                 }
                 _ => Lifetime::default(),
             };
@@ -141,7 +141,8 @@ impl<'a> LockHistory<'a> {
 
 #[derive(Default)]
 struct Lifetimes<'a> {
-    leases: BTreeMap<u64, Lifetime<'a>>,
+    /// The leases by their ids, as JSON text.
+    leases: BTreeMap<String, Lifetime<'a>>,
     locks: BTreeMap<&'a str, LockHistory<'a>>,
 }
 
@@ -154,7 +155,7 @@ impl<'a> Lifetimes<'a> {
         match operation.function {
             LockFunction::Grant { .. } => {
                 twin = leases
-                    .entry(operation.answer?.as_u64()?)
+                    .entry(value_text(operation.answer?))
                     .or_default()
                     .record_creation(operation)
             }
@@ -166,9 +167,11 @@ impl<'a> Lifetimes<'a> {
                 // A system may give the holder its own token again.
                 twin = earlier.filter(|earlier| earlier.function != operation.function);
             }
-            LockFunction::Renew { lease } => leases.entry(lease).or_default().record_use(operation),
+            LockFunction::Renew { lease } => {
+                leases.entry(value_text(lease)).or_default().record_use(operation)
+            }
             LockFunction::Revoke { lease } => {
-                leases.entry(lease).or_default().record_ending(operation)
+                leases.entry(value_text(lease)).or_default().record_ending(operation)
             }
             LockFunction::Write { token, .. } => {
                 tenures.entry(token).or_default().record_use(operation)

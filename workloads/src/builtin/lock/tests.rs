@@ -75,6 +75,19 @@ fn an_old_token_is_fenced_off() {
 }
 
 #[test]
+fn the_id_of_a_lease_may_be_any_value() {
+    let with = |id, lease, renewed| {
+        let lines = [("grant", GRANT, id), ("acquire", lease, "5"), ("renew", lease, renewed)];
+        let at = |(ms, (f, input, answer))| (ms, f, input, answer, 2 * ms * MS, (2 * ms + 1) * MS);
+        judge_at("lock", &(0..).zip(lines).map(at).collect::<Vec<At>>())
+    };
+    for (id, lease) in [(r#""a-1""#, r#"{"lease":"a-1"}"#), ("-7", r#"{"lease":-7}"#)] {
+        assert_starts(&with(id, lease, "true"), "unknown: no lock changed hands");
+        assert_starts(&with(id, lease, "false"), &format!("invalid: lease {id} ended before"));
+    }
+}
+
+#[test]
 fn tokens_grow() {
     assert_starts(&after_acquire(&[(200, "acquire", LEASE_2, "4")]), "invalid: token 4");
     assert_starts(
