@@ -435,7 +435,7 @@ fn rounds_that_stop_early_are_no_pass() {
 fn a_node_must_answer_but_may_refuse() {
     let settle = [seen(10, Observed::Phase { phase: Phase::Settle })];
     // n1 serves everything. n2 is asked to read before the last heal, and to write and read after it.
-    let judge = |[early, write, read]: [Kind; 3], why: &str| {
+    let judge_with = |[early, write, read]: [Kind; 3], why: &str, own_clients| {
         let n2 = [("read", 2, 3, 4, early), ("write", 2, 11, 12, write), ("read", 2, 13, 14, read)];
         let mut history = history(&[&SERVED[..4], &n2].concat());
         for operation in &mut history.operations {
@@ -445,10 +445,17 @@ fn a_node_must_answer_but_may_refuse() {
                 *error = Some(why.to_owned().into());
             }
         }
-        let check = power(&facts(&history, &[], &settle, &[]), 0);
+        let check = power(&Facts { own_clients, ..facts(&history, &[], &settle, &[]) }, 0);
         (check.verdict != Verdict::Valid).then_some(check.message)
     };
+    let judge = |kinds, why| judge_with(kinds, why, true);
     let mute = Some("n2 never answered a client".to_owned());
+    for of_driver in ["OperationalError", "Unavailable", "EOF", "leader election timed out"] {
+        assert_eq!(judge_with([Kind::Fail; 3], of_driver, false), mute, "{of_driver}");
+    }
+    for refusal in ["rejected", "NotWritablePrimary", "no-quorum"] {
+        assert_eq!(judge_with([Kind::Fail; 3], refusal, false), None, "{refusal}");
+    }
     assert_eq!(judge([Kind::Info; 3], "timeout"), mute);
     assert_eq!(judge([Kind::Fail; 3], "unreached"), mute);
     assert_eq!(judge([Kind::Fail; 3], "ConnectionRefusedError"), mute);

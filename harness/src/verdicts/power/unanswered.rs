@@ -3,6 +3,9 @@
 //! A refusal is an answer: the followers of a correct system may refuse every request. During the work, faults may keep
 //! a node from answering. After the last heal, each node is asked again and again, and must answer every function.
 //! If a client program follows a redirect, both nodes have answered.
+//!
+//! Drivers have countless names for a node that they cannot reach, such as `OperationalError`. So the error of a client
+//! program is a refusal only if it says so.
 
 use crate::records::UNKNOWN_ERROR;
 use crate::records::event::Phase;
@@ -13,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The advice for a run with such a node.
 pub(super) const HINT: &str = "the node's log may say why; a node that cannot serve a request should refuse it, \
-    and its client should report `fail`";
+    and its client should report `fail` with the error `redirect` or `rejected`";
 
 /// Parts of errors that a client reports without having heard from a node, in lower case.
 const NOT_FROM_NODE: [&str; 12] = [
@@ -31,6 +34,20 @@ const NOT_FROM_NODE: [&str; 12] = [
     "client-",
 ];
 
+/// Parts of the errors by which a client program reports a refusal, in lower case. Redirects are refusals too.
+const REFUSALS: [&str; 10] = [
+    "reject",
+    workloads::MISMATCH,
+    workloads::CONFLICT,
+    "leader",
+    "quorum",
+    "replica",
+    "backup",
+    "loading",
+    "starting",
+    "busy",
+];
+
 /// Names the nodes that answered nothing at all, or else those that left a function unanswered after the last heal.
 /// Returns `None` if there are none, or if the run ended before every node was asked.
 pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
@@ -40,7 +57,7 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     for operation in &facts.history.operations {
         let node = if facts.own_clients { operation.node } else { asked(operation) };
         let Some(node) = node else { continue };
-        let is_answered = is_answer(&operation.outcome);
+        let is_answered = is_answer(&operation.outcome, facts.own_clients);
         heard.extend([Some(node), operation.node].into_iter().flatten().filter(|_| is_answered));
         if operation.invoked >= settle {
             *at_end.entry((&operation.f, node)).or_default() |= is_answered;
@@ -57,12 +74,13 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
 }
 
 /// Returns whether the outcome shows that the node answered.
-fn is_answer(outcome: &Outcome) -> bool {
+fn is_answer(outcome: &Outcome, own_clients: bool) -> bool {
     match outcome {
         Outcome::Ok { .. } => true,
         Outcome::Fail { error, .. } => {
             let error = error.as_deref().unwrap_or_default().to_lowercase();
-            is_redirect(&error) || !NOT_FROM_NODE.iter().any(|part| error.contains(part))
+            let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
+            is_redirect(&error) || !has(&NOT_FROM_NODE) && (own_clients || has(&REFUSALS))
         }
         // Nodes may refuse with error codes of their own, which are indefinite.
         Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN_ERROR),
