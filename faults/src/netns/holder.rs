@@ -9,6 +9,7 @@
 //! accepting connections after the proxy had closed it.
 
 use super::NamespaceError;
+use super::descriptors::close_all_but;
 use super::rights::{self, MAX_DESCRIPTORS};
 use crate::disk::namespace::{IdMaps, set};
 use nix::errno::Errno;
@@ -222,7 +223,8 @@ fn create_namespaces(
     // These two calls are optional, and neither can fail in a freshly forked process.
     let _ = (setsid(), set_name(c"hub-sockets"));
     let _ = sigprocmask(SigmaskHow::SIG_BLOCK, Some(&SigSet::all()), None);
-    close_all_but(pair.as_raw_fd()).map_err(|error| (0, error))?;
+    // SAFETY: this process uses no other descriptor that it has inherited.
+    unsafe { close_all_but(Some(pair.as_raw_fd())) }.map_err(|error| (0, error))?;
     let mut user = None;
     for _ in 0..count {
         let in_user = id_maps.unshare(CloneFlags::CLONE_NEWNET).map_err(|error| (1, error))?;
@@ -302,16 +304,4 @@ fn send_reply(
     text[..4].copy_from_slice(&(step as i32).to_ne_bytes());
     text[4..].copy_from_slice(&error.to_ne_bytes());
     rights::send(pair.as_fd(), &text, rights)
-}
-
-fn close_all_but(kept: RawFd) -> nix::Result<()> {
-    let kept = kept as libc::c_uint;
-    let ranges = [(0, kept.checked_sub(1)), (kept + 1, Some(libc::c_uint::MAX))];
-    for (first, last) in ranges {
-        let Some(last) = last else { continue };
-        // SAFETY: the arguments are plain numbers, and this process uses no descriptor except `kept`.
-        let closed = unsafe { libc::syscall(libc::SYS_close_range, first, last, 0) };
-        Errno::result(closed)?;
-    }
-    Ok(())
 }

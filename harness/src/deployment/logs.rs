@@ -2,6 +2,7 @@
 //! that affect the verdict.
 
 use super::Deployment;
+use super::supervisor::LEFT_PROCESSES;
 use crate::records::ExitCause;
 use crate::records::fatal_error::{self, is_rust_panic};
 use crate::records::lost_output::{LostOutput, OutputTotals};
@@ -108,6 +109,11 @@ pub(super) fn exit_lines(output: ProcessOutput<'_>, count: usize) -> Vec<String>
 /// Returns the lines of a whole log that best explain a failure.
 pub(super) fn last_lines(log: &Path) -> Vec<String> {
     exit_lines(ProcessOutput { log, start: 0, token: "" }, super::LOG_LINES)
+}
+
+/// Returns whether the supervisor has marked the log after `start` with [`LEFT_PROCESSES`].
+pub(super) fn has_left_processes(log: &Path, start: u64) -> bool {
+    tail(log, start).is_ok_and(|text| text.contains(LEFT_PROCESSES))
 }
 
 /// Reads the tail of a file, starting no earlier than `start`.

@@ -4,7 +4,7 @@
 use super::Clock;
 use super::launcher::{ExitStatus, ProcessExit};
 use super::leak::NodeProcess;
-use super::logs::{ProcessOutput, exit_lines};
+use super::logs::{ProcessOutput, exit_lines, has_left_processes};
 use crate::records::ExitCause;
 use crate::systems::NodeAddresses;
 use history::{Nanos, NodeId};
@@ -106,6 +106,8 @@ pub(super) struct ProcessLog {
     damaged: BTreeSet<NodeId>,
     /// The ways in which a process on damaged files may end.
     refusals: &'static [Intent],
+    /// The first node whose command succeeded and left processes behind.
+    in_background: Option<NodeId>,
     clock: Clock,
 }
 
@@ -121,6 +123,7 @@ impl ProcessLog {
             early_exits: BTreeMap::new(),
             damaged: BTreeSet::new(),
             refusals: &[Intent::PermitExit],
+            in_background: None,
             clock,
         }
     }
@@ -256,12 +259,21 @@ impl ProcessLog {
         let cause = cause(&state.intents, status);
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
         *state = NodeState::default();
+        if (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
+            && self.outputs.get(&node).is_some_and(|(log, start)| has_left_processes(log, *start))
+        {
+            self.in_background.get_or_insert(node);
+        }
         let log = match cause {
             ExitCause::Unexplained | ExitCause::Permitted => self.exit_lines(node, LOG_LINES),
             ExitCause::Fault | ExitCause::Stop | ExitCause::NotReady => Vec::new(),
         };
         self.push(NodeEvent::Exit(NodeExit { node, pid, at, status, cause, log }));
         true
+    }
+
+    pub(super) fn in_background(&self) -> Option<NodeId> {
+        self.in_background
     }
 
     pub(super) fn pid(&self, node: NodeId) -> Option<i32> {

@@ -230,7 +230,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let grace = if complete { STOP_GRACE } else { EARLY_STOP_GRACE };
     let stopped = stop::stop(&mut run, grace).await;
     let mut ended = ended.and_then(|ending| stopped.map(|()| ending));
-    if let Some(loss) = run.deployment.host_loss() {
+    if let Some(loss) = run.deployment.host_loss().or_else(|| run.deployment.background_failure()) {
         run.audits.forbid_judging(&loss);
         ended = Err(loss);
     }

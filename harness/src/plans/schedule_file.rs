@@ -21,7 +21,7 @@
 //! fits the system, its budget and the length of the run. The plan checks that for every schedule.
 
 use crate::values::duration;
-use crate::values::settings_file::{line_of, read_settings};
+use crate::values::settings_file::{line_of, read_settings, toml_error};
 use faults::{Entry, Heal, PartitionShape, Schedule, Target, Trigger, registry};
 use serde::Deserialize;
 use std::path::Path;
@@ -116,8 +116,8 @@ fn is_shrunk(path: &Path) -> bool {
 /// The error names the line, and the number of the entry if there is one.
 pub(super) fn parse(text: &str) -> Result<WrittenSchedule, String> {
     let file: ScheduleFile = toml::from_str(text).map_err(|error| {
-        let line = error.span().map_or(1, |span| line_of(text, span.start));
-        format!("line {line}: {}", error.message())
+        let (at, why) = toml_error(text, &error);
+        format!("line {}: {why}", line_of(text, at))
     })?;
     if let Some(faults) = &file.faults
         && (faults.get_ref() != "none" || !file.entry.is_empty())

@@ -2,6 +2,7 @@
 //!
 //! Nothing here knows what a run is.
 
+pub(crate) mod characters;
 pub mod duration;
 pub mod exit;
 pub(crate) mod exit_status;

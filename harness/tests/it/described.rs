@@ -74,9 +74,10 @@ fn nodes_share_a_network_if_their_file_says_that_they_can() {
         return writeln!(std::io::stderr().lock(), "skipped: no python3: {why}").unwrap();
     }
     let place = with_examples();
-    let words = "run --system tiny.toml --nodes 3 --faults partition --time 4s --rate 100 --seed 3";
+    let words =
+        "run --system tiny.toml --nodes 3 --faults partition --time 4s --rate 100 --seed 3 -q";
     let left = place.valid_by("results", || place.harness_without_namespaces(words));
-    assert!(left.stderr.contains("Sharing"), "{}", left.stderr);
+    assert!(left.stderr.contains("not confined"), "{}", left.stderr);
     assert!(left_behind(&place).is_empty(), "{:?}", left_behind(&place));
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     assert_eq!(check(&verdict, "linearizable")["verdict"], "valid", "{verdict:#}");

@@ -116,7 +116,7 @@ fn etcd_survives_where_namespaces_are_forbidden() {
     }
     let why = plan["shared_network"].as_str().unwrap();
     assert!(why.contains(" is not possible here ("), "{why}");
-    let told = format!("Sharing this machine's network; callers are looked up (sock_diag): {why}");
+    let told = format!("are not confined, and can reach whatever the machine can: {why}");
     assert!(left.stderr.contains(&told), "{}", left.stderr);
     assert!(place.read("results/latest/report.html").contains("shared by the nodes: "));
     // All callers of a member share one proxy, and the member listens at another address.

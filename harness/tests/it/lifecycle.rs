@@ -151,6 +151,18 @@ fn a_step_that_fails_is_told_with_its_reason() {
 }
 
 #[test]
+fn a_command_that_goes_into_the_background_is_no_crash() {
+    for keys in
+        ["start = 'setsid sleep 1000 &'", "start = 'SERVE'\nrestart = '(SERVE) & sleep 0.2'"]
+    {
+        let Some((_place, left)) = run(keys, "--time 1s --schedule kill.toml") else { return };
+        assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
+        let is_told = |part| left.stderr.contains(part);
+        assert!(is_told("went into the background") && is_told("foreground"), "{}", left.stderr);
+    }
+}
+
+#[test]
 fn a_restart_that_never_ends_breaks_only_a_limit_that_is_claimed() {
     let stuck = "start = 'SERVE'\nrestart = 'exec sleep 1000'\n";
     let words = "--time 2s --schedule kill.toml";

@@ -8,7 +8,7 @@ use crate::commands::batch::RunCommand;
 use crate::commands::cli::RunArgs;
 use crate::values::duration;
 use crate::values::exit::Failure;
-use crate::values::settings_file::{line_of, read_settings};
+use crate::values::settings_file::{line_of, read_settings, toml_error};
 use clap::{Args, Command};
 use std::path::Path;
 use toml::{Table, Value};
@@ -31,8 +31,8 @@ pub(super) fn read(path: &Path) -> Result<NightPlan, Failure> {
 
 pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
     let mut defaults: Table = toml::from_str(text).map_err(|error| {
-        let line = error.span().map_or(1, |span| line_of(text, span.start));
-        Failure::usage(format!("line {line}: {}", error.message()))
+        let (at, why) = toml_error(text, &error);
+        Failure::usage(format!("line {}: {why}", line_of(text, at)))
     })?;
     let budget = defaults.remove("budget").map(|value| {
         duration::parse(&scalar("budget", &value)?)

@@ -38,6 +38,7 @@ mod names;
 mod paths;
 mod protocol;
 mod ssh;
+mod ssh_options;
 mod survey;
 
 pub(crate) use names::{names, placement};

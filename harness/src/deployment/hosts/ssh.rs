@@ -5,6 +5,7 @@
 
 use super::archive::Bundle;
 use super::protocol::{MARK, Pipe};
+use super::ssh_options;
 use crate::systems::OWN_PROGRAM;
 use crate::values::exit::Failure;
 use parking_lot::Mutex;
@@ -18,17 +19,6 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
-/// Options that override the user's. A prompt cannot be answered, and `ssh` must end by itself if it outlives both the
-/// harness and its host.
-const OPTIONS: [&str; 7] = [
-    "-T",
-    "-oBatchMode=yes",
-    "-oClearAllForwardings=yes",
-    "-oRemoteCommand=none",
-    "-oConnectTimeout=10",
-    "-oServerAliveInterval=3",
-    "-oServerAliveCountMax=3",
-];
 /// How long a host may be silent until its agent runs.
 const START_LIMIT: Duration = Duration::from_secs(30);
 /// How long `ssh` may take to end after a start has failed.
@@ -95,7 +85,7 @@ impl Ssh {
 
     fn spawn(host: &str, script: &str) -> io::Result<(Self, Pipe, BufReader<Pipe>)> {
         let mut command = Command::new("ssh");
-        command.args(OPTIONS).args(["--", host, &format!("exec sh -c '{script}'")]);
+        command.args(ssh_options::arguments(host)).arg(format!("exec sh -c '{script}'"));
         // In a group of its own, the connection survives Ctrl-C, and the run can still stop its nodes.
         command
             .stdin(Stdio::piped())
@@ -168,9 +158,7 @@ impl Ssh {
 
 /// Returns the address that the user's configuration gives a host. Behind a NAT, the host does not know it itself.
 pub(super) fn configured_address(host: &str) -> Option<IpAddr> {
-    let mut command = Command::new("ssh");
-    let printed = command.args(["-G", "--", host]).stdin(Stdio::null()).output().ok()?.stdout;
-    let printed = String::from_utf8(printed).ok()?;
+    let printed = ssh_options::configuration(&["--", host].map(str::to_owned))?;
     let name = printed.lines().find_map(|line| line.strip_prefix("hostname "))?;
     // Behind a jump host, such an address means another machine than here.
     let is_direct = !printed

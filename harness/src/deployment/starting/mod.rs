@@ -5,8 +5,10 @@
 //! |---|---|
 //! | `preparation` | what happens before a node's first start: its folder, its files, a command |
 //! | `readiness` | when a node with fixed addresses is ready; any other node reports its addresses in a ready line |
+//! | `background` | a command that leaves its server behind and ends |
 //! | `restart` | later starts, and how long they may take |
 
+mod background;
 mod choice;
 mod preparation;
 mod readiness;
@@ -175,7 +177,12 @@ impl Inner {
         tracing::debug!(%node, %reason, "a node is not ready");
         let log = self.log(node).map(Path::to_owned).unwrap_or_default();
         let log_lines = self.process_log.lock().exit_lines(node, LOG_LINES);
-        let advice = self.traffic.listen_advice(node, &log_lines);
+        let is_in_background = self.process_log.lock().in_background() == Some(node);
+        let (reason, advice) = if is_in_background && self.settings.system.lifecycle().is_some() {
+            (background::REASON.to_owned(), Some(background::ADVICE.to_owned()))
+        } else {
+            (reason, self.traffic.listen_advice(node, &log_lines))
+        };
         DeployError::NotReady { node, reason, log_lines, log, advice }
     }
 

@@ -35,6 +35,7 @@ pub(super) struct Child {
     pub(super) stop_schedule: Option<StopSchedule>,
     /// What identifies processes of this child after they have left it.
     pub(super) marks: NodeMarks,
+    pub(super) log: File,
     ready: Option<File>,
     ready_text: Vec<u8>,
 }
@@ -80,7 +81,7 @@ pub(super) fn start(spawn: &Spawn, surroundings: Surroundings) -> Result<(i32, C
         std::os::unix::fs::fchown(&log, Some(account.uid), None)
             .map_err(|error| format!("give its log to `{}`: {error}", account.name))?;
     }
-    let second = log.try_clone().map_err(|error| format!("share its log: {error}"))?;
+    let share = || log.try_clone().map_err(|error| format!("share its log: {error}"));
     let (ready, write) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
         .map_err(|errno| format!("make its ready pipe: {errno}"))?;
     let mut command = Command::new(&spawn.program);
@@ -89,8 +90,8 @@ pub(super) fn start(spawn: &Spawn, surroundings: Surroundings) -> Result<(i32, C
         .envs(spawn.env.iter().map(|(name, value)| (name, value)))
         .env(NODE_VARIABLE, spawn.node.to_string())
         .stdin(Stdio::null())
-        .stdout(log)
-        .stderr(second)
+        .stdout(share()?)
+        .stderr(share()?)
         .process_group(0);
     if spawn.program == Path::new(OWN_PROGRAM) {
         command.arg0(own_name());
@@ -106,7 +107,7 @@ pub(super) fn start(spawn: &Spawn, surroundings: Surroundings) -> Result<(i32, C
     let pid = i32::try_from(process.id()).map_err(|error| error.to_string())?;
     let ready = Some(File::from(ready));
     let child =
-        Child { node: spawn.node, stop_schedule: None, marks, ready, ready_text: Vec::new() };
+        Child { node: spawn.node, stop_schedule: None, marks, log, ready, ready_text: Vec::new() };
     Ok((pid, child))
 }
 

@@ -65,6 +65,11 @@ pub(crate) const EMBEDDED_NAME: &str = "harness-embedded";
 /// The `argv[0]` of helper processes otherwise.
 const PROGRAM_NAME: &str = "harness";
 
+/// The line that the supervisor adds to the log of a child that ended with exit code 0 and left processes behind. The log
+/// also arrives from other hosts.
+pub(super) const LEFT_PROCESSES: &str =
+    "harness: the command has ended, so the processes that it left were killed\n";
+
 /// The timeout for starting the supervisor.
 const START_LIMIT: Duration = Duration::from_secs(10);
 /// The timeout for a request to the supervisor.
@@ -151,21 +156,14 @@ pub fn execute(args: Args) -> Result<Exit, Failure> {
         // used nowhere else.
         Some(fd) => Some(unsafe { OwnedFd::from_raw_fd(fd) }),
     };
-    close_inherited_on_exec();
+    // An inherited socket would be open in every node and look like a connection between nodes. The call needs only
+    // `/proc`, which `is_socket` has just read.
+    let _ = faults::netns::descriptors::close_on_exec();
     if process::serve(socket, disks) {
         Ok(Exit::Valid)
     } else {
         Err(Failure::environment("a process of the run could not be ended"))
     }
-}
-
-/// Sets close-on-exec on all inherited descriptors, so that they do not leak into the nodes. An
-/// inherited socket would otherwise be open in every node and look like a connection between nodes.
-/// Kernels before Linux 5.11 do not support this call; the nodes then inherit the descriptors.
-fn close_inherited_on_exec() {
-    let (first, last, how) = (3, libc::c_uint::MAX, libc::CLOSE_RANGE_CLOEXEC);
-    // SAFETY: the call sets a flag on descriptors of this process, and accesses no memory.
-    let _ = unsafe { libc::syscall(libc::SYS_close_range, first, last, how) };
 }
 
 /// Returns whether a descriptor is a socket, and not one of the standard streams.

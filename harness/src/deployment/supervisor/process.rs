@@ -9,7 +9,7 @@ use super::child::{self, Child};
 use super::message::{self, LineBuffer, NodeSignal, Notice, Request};
 use super::stop_schedule::StopSchedule;
 use super::tree::{self, NodeMarks, NodeTree};
-use super::{ExitStatus, LAST_COMMAND_LIMIT};
+use super::{ExitStatus, LAST_COMMAND_LIMIT, LEFT_PROCESSES};
 use faults::CpuShare;
 use faults::disk::namespace::IdMaps;
 use history::NodeId;
@@ -192,8 +192,12 @@ impl SupervisorProcess {
             if self.disks == Some(pid.as_raw()) {
                 return Err(StopReason::Disks(format!("their process ended ({status})")));
             }
-            if let Some(child) = self.children.remove(&pid.as_raw()) {
-                self.tree(pid.as_raw(), &child.marks).kill_orphans();
+            if let Some(mut child) = self.children.remove(&pid.as_raw()) {
+                let has_orphans = self.tree(pid.as_raw(), &child.marks).kill_orphans();
+                if has_orphans && status == ExitStatus::Code(0) {
+                    // If the log cannot be written, the exit counts like any other.
+                    let _ = child.log.write_all(LEFT_PROCESSES.as_bytes());
+                }
                 self.send(&Notice::Exited { node: child.node, pid: pid.as_raw(), status })?;
             }
         }

@@ -77,9 +77,11 @@ impl NodeTree<'_> {
         }
     }
 
-    /// Kills a node's remaining processes after its main process has ended.
-    pub(super) fn kill_orphans(&self) {
-        self.orphans(stop).into_iter().for_each(|pid| send(pid, Signal::SIGKILL));
+    /// Kills a node's remaining processes after its main process has ended. Returns whether there were any.
+    pub(super) fn kill_orphans(&self) -> bool {
+        let orphans = self.orphans(stop);
+        orphans.iter().for_each(|pid| send(*pid, Signal::SIGKILL));
+        !orphans.is_empty()
     }
 
     /// Returns the node's orphans with their descendants. Calls `visit` on each before its children are listed.

@@ -33,7 +33,9 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
         let images = plan.containers.iter().flat_map(|containers| &containers.images);
         facts.extend(images.map(|(name, image)| fact("image", format!("{name} ({})", image.id))));
         let shared = plan.shared_network.iter();
-        facts.extend(shared.map(|why| fact("network", format!("shared by the nodes: {why}"))));
+        facts.extend(shared.map(|why| {
+            fact("network", format!("shared by the nodes: {why}; nothing was confined"))
+        }));
         facts.push(fact("clients", plan.clients.total()));
         facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
         facts.push(fact("work", format!("{} s", plan.time.as_secs_f64())));

@@ -23,6 +23,7 @@ mod wrap;
 mod tests;
 
 use crate::records::event::{Event, Sink};
+use crate::values::characters::Lookalike;
 use crate::values::exit::{Exit, Failure};
 use parking_lot::Mutex;
 use std::backtrace::Backtrace;
@@ -105,7 +106,8 @@ impl Terminal {
 
 impl Sink for Terminal {
     fn emit(&self, at: Duration, event: Event) {
-        if self.quiet {
+        // The user must learn that nodes can reach real services.
+        if self.quiet && !matches!(event, Event::SharedNetwork(_)) {
             return;
         }
         let mut state = self.state.lock();
@@ -150,13 +152,23 @@ fn render_failure(failure: &Failure, style: &Style) -> String {
     for line in detail_lines(failure) {
         text.push_str(&paragraph("  ", &style.dim(&line)));
     }
-    if !failure.hints.is_empty() {
+    let hints = Vec::from_iter(lookalike_hint(failure).into_iter().chain(failure.hints.clone()));
+    if !hints.is_empty() {
         text.push('\n');
     }
-    for hint in &failure.hints {
+    for hint in &hints {
         text.push_str(&paragraph(&format!("  {} ", style.path("hint:")), hint));
     }
     text
+}
+
+/// Names a character that makes a wrong word in the error look right.
+fn lookalike_hint(failure: &Failure) -> Option<String> {
+    let mut lines = std::iter::once(&failure.message).chain(&failure.details);
+    let found = Lookalike::quoted_in(&failure.message);
+    let found = found.or_else(|| lines.find_map(|line| Lookalike::hidden_in(line)))?;
+    let (name, remedy) = (found.name(), found.remedy());
+    Some(format!("the text above has {name}; if it comes from your file or command, {remedy}"))
 }
 
 /// Returns the details of an error line by line. Stack traces in logs are often indented with tabs.

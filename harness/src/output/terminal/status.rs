@@ -34,7 +34,9 @@ pub fn line(event: &Event, at: Duration) -> Option<String> {
         }
         Event::SharedNetwork(why) => (
             "Sharing",
-            format!("this machine's network; callers are looked up (sock_diag): {why}"),
+            format!(
+                "this machine's network, so nodes and clients are not confined, and can reach whatever the machine can: {why}"
+            ),
             false,
         ),
         Event::NodeNames(how) => ("Naming", how.clone(), false),

@@ -85,11 +85,10 @@ fn check_parent(parent: Pid) -> io::Result<()> {
 fn watch(program: Pid) -> ! {
     // Close all pipes, because the harness and the readers of the program's output wait until every
     // copy is closed.
-    // SAFETY: the call only takes integers, and nothing in this process uses the closed
-    // descriptors.
-    let closed = unsafe { libc::syscall(libc::SYS_close_range, 0, libc::c_uint::MAX, 0) };
+    // SAFETY: nothing in this process uses the closed descriptors.
+    let closed = unsafe { faults::netns::descriptors::close_all_but(None) };
     let _ = set_name(c"subreaper");
-    let ended = if closed == 0 { await_end(program) } else { None };
+    let ended = if closed.is_ok() { await_end(program) } else { None };
     if ended.is_none() {
         // The program has not been reaped, so its process ID and group ID are not reused.
         let _ = killpg(program, Signal::SIGKILL);

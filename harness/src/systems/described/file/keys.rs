@@ -5,8 +5,9 @@
 
 use super::{ClientKind, claims, failover, lifecycle, network, programs};
 use crate::values::exit::nearest;
+use crate::values::settings_file::toml_error;
 use serde::de::DeserializeOwned;
-use toml::de::{DeTable, Error};
+use toml::de::{DeTable, DeValue, Error};
 
 /// The byte offset of an error in the file, and its description.
 pub(super) type FileError = (usize, String);
@@ -79,17 +80,33 @@ pub(super) fn check(text: &str, client: ClientKind) -> Result<(), FileError> {
     }
 }
 
-/// Finds a key of the file that stands below `[variables]` or `[files]`, where TOML makes it a part of that table.
+/// Finds a key of the file that stands below a heading such as `[ports]`, where TOML makes it a part of that table.
 fn check_misplaced(file: &DeTable<'_>) -> Result<(), FileError> {
-    for name in ["variables", "files"] {
-        let table = file.get(name).and_then(|value| value.get_ref().as_table());
-        let mut words = table.into_iter().flat_map(|table| table.keys());
-        if let Some(word) = words.find(|word| example(word.get_ref()).is_some()) {
-            let why = format!(
-                "`{}` is a key of the file, but stands in `[{name}]`; move it above the first table, or choose another name",
-                word.get_ref()
-            );
-            return Err((word.span().start, why));
+    let is_missing = |word: &str| {
+        KEYS[..REQUIRED_KEYS].iter().any(|(key, _)| *key == word) && !file.contains_key(word)
+    };
+    let nodes = file.get("node").and_then(|value| value.get_ref().as_table()).into_iter().flatten();
+    let nodes = nodes.map(|(name, value)| (format!("node.{}", name.get_ref()), value));
+    let tables = file.iter().map(|(name, value)| (name.get_ref().to_string(), value)).chain(nodes);
+    for (name, table) in tables {
+        for (key, value) in table.get_ref().as_table().into_iter().flatten() {
+            let (word, value) = (key.get_ref().as_ref(), value.get_ref());
+            let is_misplaced = match name.split('.').next().unwrap_or_default() {
+                "variables" | "files" | "programs" => true,
+                // The user chooses the names in these tables.
+                "environment" | "needs" => !value.is_str() || is_missing(word) && word != "client",
+                "ports" => word != "client" || value.is_array() && is_missing(word),
+                "node" => !["start", "restart", "prepare", "variables"].contains(&word),
+                _ => false,
+            };
+            if is_misplaced && example(word).is_some() {
+                let is_free = ["variables", "files"].contains(&name.as_str());
+                let other = if is_free { ", or choose another name" } else { "" };
+                let why = format!(
+                    "`{word}` is a key of the file, but stands in `[{name}]`; move it above the first table{other}"
+                );
+                return Err((key.span().start, why));
+            }
         }
     }
     Ok(())
@@ -102,22 +119,34 @@ pub(super) fn read<T: DeserializeOwned>(text: &str) -> Result<T, FileError> {
 
 /// Converts a parser error, adding the affected key and an example.
 fn explain(text: &str, error: &Error) -> FileError {
-    let at = error.span().map_or(0, |span| span.start);
-    let mut why = error.message().to_owned();
+    let (at, mut why) = toml_error(text, error);
     for (theirs, ours) in PARSER_PHRASES {
         why = why.replace(theirs, ours);
     }
-    let table = DeTable::parse(text).ok();
-    let word = table.as_ref().and_then(|table| {
-        // The error belongs to the last key that begins before it.
-        let before = table.get_ref().keys().filter(|word| word.span().start <= at);
-        before.max_by_key(|word| word.span().start)
+    let Ok(table) = DeTable::parse(text) else {
+        // The usual second `client` is the command, below the heading `[ports]`.
+        let is_client = error.span().and_then(|span| text.get(span)) == Some("client");
+        let remedy = "; the command `client` must stand above the first table";
+        return (at, if is_client { why + remedy } else { why });
+    };
+    // The error belongs to the last key that begins before it. The parts of a table may be spread over the file.
+    let starts = table.get_ref().iter().filter_map(|(word, value)| {
+        let own = Some(word.span().start).filter(|start| *start <= at);
+        Some((own.max(last_start(value.get_ref(), value.span().start, at))?, word.get_ref()))
     });
-    let known = word.and_then(|word| Some((word.get_ref(), example(word.get_ref())?)));
-    match known {
+    match starts.max().and_then(|(_, word)| Some((word, example(word)?))) {
         Some((word, example)) => (at, format!("`{word}`: {why}; write it like {example}")),
         None => (at, why),
     }
+}
+
+/// Returns the last offset up to `limit` at which a value, or a key or value within it, begins. A table begins at the
+/// bracket of its heading.
+fn last_start(value: &DeValue<'_>, start: usize, limit: usize) -> Option<usize> {
+    let inner = value.as_table().into_iter().flatten().flat_map(|(key, value)| {
+        [Some(key.span().start), last_start(value.get_ref(), value.span().start, limit)]
+    });
+    inner.flatten().chain([start]).filter(|start| *start <= limit).max()
 }
 
 fn example(word: &str) -> Option<&'static str> {

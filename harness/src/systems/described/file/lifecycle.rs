@@ -250,17 +250,18 @@ fn node(
         .iter()
         .try_for_each(|word| check_word(word, reader.names(Scope::Node)))
         .map_err(wrong)?;
+    let variables = table.variables.into_iter().map(variable).collect::<Result<_, _>>();
     let variables: BTreeMap<_, _> =
-        table.variables.into_iter().map(variable).collect::<Result<_, _>>()?;
+        variables.map_err(|(at, why)| (at, format!("`node.{node}`: {why}")))?;
     if let Some(unknown) = variables.keys().find(|name| !declared.contains_key(*name)) {
         return Err(wrong(format!(
             "`{unknown}` needs a default for the other nodes, in `[variables]`"
         )));
     }
     let keys = NodeKeys {
-        start: reader.optional("start", table.start, Scope::Node)?,
-        restart: reader.optional("restart", table.restart, Scope::Node)?,
-        prepare: reader.optional("prepare", table.prepare, Scope::Node)?,
+        start: reader.optional(&format!("node.{node}.start"), table.start, Scope::Node)?,
+        restart: reader.optional(&format!("node.{node}.restart"), table.restart, Scope::Node)?,
+        prepare: reader.optional(&format!("node.{node}.prepare"), table.prepare, Scope::Node)?,
         first_args,
         variables,
     };

@@ -97,7 +97,7 @@ pub(in crate::systems) struct Description {
     /// The folder that contains the file.
     pub(super) here: PathBuf,
     /// The nodes whose addresses the commands use, each with the line and the key of the command.
-    named: Vec<(usize, &'static str, NodeId)>,
+    named: Vec<(usize, String, NodeId)>,
     /// The line of the key `survives`; 0 if it is missing.
     survives_line: usize,
 }
@@ -389,7 +389,7 @@ struct CommandReader<'a> {
     /// The names of the file's variables.
     variables: &'a [&'a str],
     /// See [`Description::named`].
-    named: Vec<(usize, &'static str, NodeId)>,
+    named: Vec<(usize, String, NodeId)>,
 }
 
 impl<'a> CommandReader<'a> {
@@ -397,18 +397,13 @@ impl<'a> CommandReader<'a> {
         Names { scope, variables: self.variables }
     }
 
-    fn note_nodes(
-        &mut self,
-        key: &'static str,
-        offset: usize,
-        nodes: impl Iterator<Item = NodeId>,
-    ) {
-        self.named.extend(nodes.map(|node| (line_of(self.text, offset), key, node)));
+    fn note_nodes(&mut self, key: &str, offset: usize, nodes: impl Iterator<Item = NodeId>) {
+        self.named.extend(nodes.map(|node| (line_of(self.text, offset), key.to_owned(), node)));
     }
 
     fn command(
         &mut self,
-        key: &'static str,
+        key: &str,
         value: Spanned<CommandText>,
         scope: Scope,
     ) -> Result<Command, FileError> {
@@ -421,7 +416,7 @@ impl<'a> CommandReader<'a> {
 
     fn optional(
         &mut self,
-        key: &'static str,
+        key: &str,
         value: Option<Spanned<CommandText>>,
         scope: Scope,
     ) -> Result<Option<Command>, FileError> {

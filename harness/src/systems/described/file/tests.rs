@@ -164,6 +164,29 @@ fn every_mistake_is_told_with_its_line_and_what_was_expected() {
     assert!(told == expected, "testdata is not what is told now:\n{told}");
 }
 
+#[test]
+fn a_mistake_in_a_table_blames_its_own_key() {
+    let (others, _) = LEAST.split_at(LEAST.find("ports").unwrap());
+    for (lines, told) in [
+        ("ports.client = 1\nnodes = 3\nports.peers = 2", "line 7: `ports`: "),
+        ("nodes = 3\n[ports]\npeers = [2]", "line 6: `ports`: there is no `client`"),
+        ("ports.client = 1\n[[environment]]\nA = 'b'", "line 6: `environment`: "),
+        ("[node.n1]\n[ports]\nclient = 1\n[node.n2]\nfirst_args = 1", "line 9: `node`: "),
+        ("ports.client = 1\nnode.n2.start = ['{dat}']", "line 6: `node.n2.start`: "),
+        (
+            "[ports]\nclient = 1\nnodes = 3",
+            "line 7: `nodes` is a key of the file, but stands in `[ports]`",
+        ),
+        ("ports.client = 1\n[needs]\ndurable = true", "line 7: `durable` is a key of the file"),
+        ("ports.client = 1\n[node.n1]\nready = 1", "line 7: `ready` is a key of the file"),
+        ("[ports]\nclient = 1\nclient = ['c']", "line 7: duplicate key; the command `client`"),
+    ] {
+        let error = read(&format!("{others}{lines}")).unwrap_err();
+        assert!(error.starts_with(told), "{lines}: {error}");
+    }
+    assert!(read(&format!("{LEAST}[environment]\nname = 'a'\nuser = 'b'")).is_ok());
+}
+
 /// Checks the errors that depend on the number of nodes.
 #[test]
 fn what_so_few_nodes_cannot_be_is_told_with_its_line() {
