@@ -10,9 +10,9 @@ use crate::records::Observed;
 use crate::records::recorder::Journal;
 use crate::systems::{ClientNotes, Finding};
 use crate::values::exit::Failure;
+use crate::values::secrets::MaskedWriter;
 use parking_lot::Mutex;
 use std::fs::File;
-use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -54,7 +54,7 @@ pub(super) struct RunNotes {
 /// A log file, created lazily on the first write.
 struct Log {
     path: PathBuf,
-    file: Option<File>,
+    file: Option<MaskedWriter<File>>,
     left: usize,
 }
 
@@ -161,14 +161,14 @@ impl ClientNotes for RunNotes {
             return;
         }
         if log.file.is_none() {
-            log.file = File::options().append(true).create(true).open(&log.path).ok();
+            let file = File::options().append(true).create(true).open(&log.path).ok();
+            log.file = file.map(|file| MaskedWriter::new(file, self.journal.secrets().clone()));
         }
         log.left -= bytes.len();
         let full = log.left == 0;
         if let Some(file) = &mut log.file {
-            let _ = file
-                .write_all(bytes)
-                .and_then(|()| file.write_all(if full { LOG_IS_FULL } else { b"" }));
+            let _ =
+                file.append(bytes).and_then(|()| file.append(if full { LOG_IS_FULL } else { b"" }));
         }
     }
 }

@@ -68,7 +68,8 @@ impl RunContext<'_> {
     }
 
     /// Warns that the run is a weaker test than it looks, on the terminal and in `cluster.jsonl`.
-    pub(super) fn warn(&self, text: String) {
+    pub(super) fn warn(&self, mut text: String) {
+        self.journal.secrets().mask(&mut text);
         self.journal.observe(Observed::Note { text: text.clone() });
         self.emit(Event::Warning(text));
     }

@@ -48,8 +48,9 @@ use crate::engine::observer::Nodes;
 use crate::plans::Plan;
 use crate::records::event::{Event, NullSink, Phase, Sink};
 use crate::records::{RunFolder, write_json};
-use crate::systems::{ClientObservers, ClientSettings};
+use crate::systems::{ClientObservers, ClientSettings, System};
 use crate::values::exit::{Exit, Failure};
+use crate::values::secrets::Secrets;
 use crate::verdicts::VerdictDocument;
 use crate::verdicts::judging::{self, CheckOptions};
 use context::RunContext;
@@ -181,7 +182,9 @@ fn execute_in(
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref()).filter(|_| plan.has_disk_faults());
+    let secrets = secrets(&*system);
     let supervisor = Supervisor::start_own(host.is_test(), mounts)
+        .and_then(|supervisor| supervisor.mask(&secrets).map(|()| supervisor))
         .map_err(|e| Failure::environment(e.to_string()))
         .inspect_err(|failure| write_error(folder, failure))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -192,7 +195,8 @@ fn execute_in(
     let ended = runtime.block_on(async {
         let twice = signals.reached(2);
         let signals = signals.clone();
-        let setup = RunSetup { host, plan, folder, options, sink, supervisor, signals, origin };
+        let setup =
+            RunSetup { host, plan, folder, options, sink, supervisor, signals, origin, secrets };
         tokio::select! {
             biased;
             () = twice => Ok(interrupted(folder)),
@@ -205,10 +209,21 @@ fn execute_in(
     ended
 }
 
+/// Returns what must not be written to the run folder. A part of a crash mark is left out, because masking it would
+/// hide a crash.
+fn secrets(system: &dyn System) -> Secrets {
+    let nodes = &system.profile().nodes;
+    let all = nodes.containers.iter().flat_map(|project| &project.secrets);
+    let is_mark = |value: &str| nodes.crash_marks.iter().any(|mark| mark.contains(value));
+    Secrets::new(all.filter(|secret| !is_mark(&secret.value)).cloned().collect())
+}
+
 /// Runs all phases in order.
 async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
     let (folder, sink, origin) = (setup.folder, Arc::clone(&setup.sink), setup.origin);
     let early = setup.signals.reached(1);
+    let secrets = setup.secrets.clone();
+    let mask = |failure| secrets.mask_failure(failure);
     let mut run = tokio::select! {
         biased;
         () = early => {
@@ -216,7 +231,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
             sink.emit(origin.elapsed(), Event::Stopping);
             return Ok(interrupted(folder));
         }
-        started = start::start(setup) => started.inspect_err(|e| write_error(folder, e))?,
+        started = start::start(setup) => started.map_err(mask).inspect_err(|e| write_error(folder, e))?,
     };
     let host_loss = signals::first_failure(run.deployment.launcher().loss());
     let ended = tokio::select! {
@@ -235,7 +250,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         ended = Err(loss);
     }
     let ended = ended.and_then(|ending| run.check_files().map(|()| ending));
-    judge::judge(&mut run, ended).await
+    judge::judge(&mut run, ended.map_err(mask)).await
 }
 
 /// Audits the nodes' sockets one last time, even after a failure. If a connection bypasses the proxies, no part of

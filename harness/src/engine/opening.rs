@@ -14,10 +14,10 @@ use crate::engine::worker::Session;
 use crate::records::event::{Event, Phase, Sink};
 use crate::systems::{RetriedCommand, SetUp};
 use crate::values::exit::Failure;
+use crate::values::secrets::{MaskedWriter, Secrets};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -115,8 +115,9 @@ async fn set_up(
     // The command is ended when the receiver is dropped, however this function ends.
     let (sender, result) = tokio::sync::oneshot::channel();
     let (path, failure) = (log.clone(), Arc::clone(&last));
+    let secrets = run.journal.secrets().clone();
     tokio::task::spawn_blocking(move || {
-        let is_done = repeat_setup(&command, &path, &failure, &|| sender.is_closed());
+        let is_done = repeat_setup(&command, &path, secrets, &failure, &|| sender.is_closed());
         let _ = sender.send(is_done);
     });
     let last_failure = || last.lock().clone();
@@ -143,14 +144,16 @@ async fn set_up(
 fn repeat_setup(
     command: &RetriedCommand,
     log: &Path,
+    secrets: Secrets,
     failure: &Mutex<Option<String>>,
     is_over: &dyn Fn() -> bool,
 ) -> bool {
     // Write errors are ignored: the log is for the user, and no check reads it.
-    let (file, written) = (std::fs::File::create(log).ok(), std::cell::Cell::new(0));
+    let file = std::fs::File::create(log).map(|file| Mutex::new(MaskedWriter::new(file, secrets)));
+    let written = std::cell::Cell::new(0);
     let write = |bytes: &[u8]| {
         written.set(written.get() + bytes.len() as u64);
-        let _ = file.as_ref().map(|mut file| file.write_all(bytes));
+        let _ = file.as_ref().map(|file| file.lock().append(bytes));
     };
     let is_full = || written.get() >= SETUP_LOG_LIMIT_BYTES;
     let log = |bytes: &[u8]| {

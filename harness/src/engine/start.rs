@@ -21,6 +21,7 @@ use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog};
 use crate::records::{Observed, RunFolder, start_file, write_json};
 use crate::systems::{ClientObservers, ClientSettings, Companion, NodeSettings, Route, System};
 use crate::values::exit::Failure;
+use crate::values::secrets::Secrets;
 use crate::values::seed::Seed;
 use faults::Capability;
 use history::{Header, NodeId};
@@ -43,11 +44,13 @@ pub(super) struct RunSetup<'a> {
     pub(super) supervisor: Supervisor,
     pub(super) signals: Signals,
     pub(super) origin: Instant,
+    pub(super) secrets: Secrets,
 }
 
 /// Starts everything that the phases need. All nodes serve requests when this returns.
 pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
-    let RunSetup { host, plan, folder, options, sink, supervisor, signals, origin } = setup;
+    let RunSetup { host, plan, folder, options, sink, supervisor, signals, origin, secrets } =
+        setup;
     let workload = plan
         .workload()
         .ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))?;
@@ -56,12 +59,14 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let header = header(plan, workload);
-    let recorder = Recorder::start_at(origin, start_file(&folder.history(), Ok)?, &header)?;
+    let recorder =
+        Recorder::start_at(origin, start_file(&folder.history(), Ok)?, &header)?.masking(secrets);
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
     let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(&recorder), file));
     let (journal, version) = (Arc::new(journal?), json!({"faults": 1}));
-    let receipts = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?;
+    let receipts = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?
+        .masking(recorder.secrets());
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let sampler = Sampler::start(Arc::clone(&journal)).map_err(no_thread)?;

@@ -7,6 +7,7 @@ pub mod duration;
 pub mod exit;
 pub(crate) mod exit_status;
 pub(crate) mod histogram;
+pub(crate) mod secrets;
 pub mod seed;
 pub(crate) mod settings_file;
 pub(crate) mod text;

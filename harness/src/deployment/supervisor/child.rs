@@ -5,11 +5,13 @@
 //! it, the child reports that it is ready by writing one line to a pipe. A child may live in a
 //! network namespace, which it enters first.
 
+use super::log::ChildLog;
 use super::message::{NamespacePaths, Spawn, Surroundings};
 use super::stop_schedule::StopSchedule;
 use super::tree::{NODE_VARIABLE, NodeMarks};
 use super::workplace;
 use crate::systems::{OWN_PROGRAM, READY_FD, Workplace};
+use crate::values::secrets::Secrets;
 use faults::netns::NamespaceHandle;
 use history::NodeId;
 use nix::fcntl::OFlag;
@@ -28,14 +30,13 @@ use std::time::{Duration, Instant};
 const READY_LINE_LIMIT_BYTES: usize = 4096;
 
 /// A running child.
-#[derive(Debug)]
 pub(super) struct Child {
     pub(super) node: NodeId,
     /// When to stop and resume the child, if its CPU is throttled.
     pub(super) stop_schedule: Option<StopSchedule>,
     /// What identifies processes of this child after they have left it.
     pub(super) marks: NodeMarks,
-    pub(super) log: File,
+    pub(super) log: ChildLog,
     ready: Option<File>,
     ready_text: Vec<u8>,
 }
@@ -69,7 +70,11 @@ impl Child {
 }
 
 /// Starts a child. The error is a sentence fragment.
-pub(super) fn start(spawn: &Spawn, surroundings: Surroundings) -> Result<(i32, Child), String> {
+pub(super) fn start(
+    spawn: &Spawn,
+    surroundings: Surroundings,
+    secrets: Secrets,
+) -> Result<(i32, Child), String> {
     let log = OpenOptions::new()
         .create(true)
         .append(true)
@@ -81,7 +86,8 @@ pub(super) fn start(spawn: &Spawn, surroundings: Surroundings) -> Result<(i32, C
         std::os::unix::fs::fchown(&log, Some(account.uid), None)
             .map_err(|error| format!("give its log to `{}`: {error}", account.name))?;
     }
-    let share = || log.try_clone().map_err(|error| format!("share its log: {error}"));
+    let unshared = |error| format!("share its log: {error}");
+    let (log, output) = ChildLog::new(log, secrets).map_err(unshared)?;
     let (ready, write) = nix::unistd::pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)
         .map_err(|errno| format!("make its ready pipe: {errno}"))?;
     let mut command = Command::new(&spawn.program);
@@ -90,8 +96,8 @@ pub(super) fn start(spawn: &Spawn, surroundings: Surroundings) -> Result<(i32, C
         .envs(spawn.env.iter().map(|(name, value)| (name, value)))
         .env(NODE_VARIABLE, spawn.node.to_string())
         .stdin(Stdio::null())
-        .stdout(share()?)
-        .stderr(share()?)
+        .stdout(output.try_clone().map_err(unshared)?)
+        .stderr(output)
         .process_group(0);
     if spawn.program == Path::new(OWN_PROGRAM) {
         command.arg0(own_name());

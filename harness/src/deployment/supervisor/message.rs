@@ -3,6 +3,7 @@
 
 use crate::systems::Workplace;
 use crate::values::exit_status::ExitStatus;
+use crate::values::secrets::Secret;
 use faults::CpuShare;
 use faults::netns::HostNames;
 use history::NodeId;
@@ -111,6 +112,13 @@ pub(super) enum Request {
         id: u64,
         /// The arguments, without the program's name.
         args: Vec<String>,
+    },
+    /// Mask this secret too in the logs of later children.
+    Mask {
+        /// The ID of the request.
+        id: u64,
+        /// The secret.
+        secret: Secret,
     },
     /// Start the process that serves the disks.
     Disks {

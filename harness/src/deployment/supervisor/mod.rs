@@ -32,6 +32,7 @@
 
 mod child;
 pub mod evidence;
+mod log;
 mod message;
 mod process;
 mod stop_schedule;
@@ -44,6 +45,7 @@ pub use message::{NamespacePaths, NodeSignal, Spawn};
 
 use crate::systems::OWN_PROGRAM;
 use crate::values::exit::{Exit, Failure};
+use crate::values::secrets::Secrets;
 use faults::CpuShare;
 use history::NodeId;
 use message::{LineBuffer, Notice, Request};
@@ -331,6 +333,12 @@ impl Supervisor {
     pub(crate) fn run_at_end(&self, args: Vec<String>) -> Result<(), SupervisorError> {
         self.has_last_command.store(true, Ordering::Relaxed);
         self.request(|id| Request::RunAtEnd { id, args }).map(drop)
+    }
+
+    /// Masks these secrets in the logs of all later processes. Each has its own request, because requests are short.
+    pub(crate) fn mask(&self, secrets: &Secrets) -> Result<(), SupervisorError> {
+        let mut all = secrets.all().iter().cloned();
+        all.try_for_each(|secret| self.request(|id| Request::Mask { id, secret }).map(drop))
     }
 
     /// Waits for the line that a node writes when it is ready.

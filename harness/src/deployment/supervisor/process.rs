@@ -2,7 +2,7 @@
 //!
 //! It runs as `harness supervisor --socket-fd N`, which only [`super::Supervisor::start`] uses. When
 //! the harness is gone, the supervisor kills and reaps all its descendants and exits. It does not
-//! restart nodes, judge exits or write files. It only opens the logs that the nodes write to, and
+//! restart nodes, judge exits or write files. It only opens or masks the logs of the nodes, and
 //! at the end removes the files and runs the command that it was told to.
 
 use super::child::{self, Child};
@@ -10,6 +10,7 @@ use super::message::{self, LineBuffer, NodeSignal, Notice, Request};
 use super::stop_schedule::StopSchedule;
 use super::tree::{self, NodeMarks, NodeTree};
 use super::{ExitStatus, LAST_COMMAND_LIMIT, LEFT_PROCESSES};
+use crate::values::secrets::{Secret, Secrets};
 use faults::CpuShare;
 use faults::disk::namespace::IdMaps;
 use history::NodeId;
@@ -65,6 +66,7 @@ pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
         disks_socket: disks,
         files_to_remove: Vec::new(),
         last_command: None,
+        secrets: Vec::new(),
     };
     let ending = match supervisor.prepare() {
         Ok(signals) => supervisor.run(&signals),
@@ -76,6 +78,7 @@ pub(super) fn serve(socket: UnixStream, disks: Option<OwnedFd>) -> bool {
     let _ = supervisor.flush();
     supervisor.kill_all();
     let nothing_left = supervisor.reap_all();
+    supervisor.children.clear();
     supervisor.remove_files();
     let last = supervisor.last_command;
     last.is_none_or(|args| child::run_own(&args, LAST_COMMAND_LIMIT)) && nothing_left
@@ -95,6 +98,8 @@ struct SupervisorProcess {
     files_to_remove: Vec<PathBuf>,
     /// The arguments of the command to run at the end.
     last_command: Option<Vec<String>>,
+    /// What is masked in the logs of new children.
+    secrets: Vec<Secret>,
 }
 
 impl SupervisorProcess {
@@ -142,6 +147,7 @@ impl SupervisorProcess {
         while matches!(signals.read_signal(), Ok(Some(_))) {}
         self.apply_stop_schedules();
         self.forward_ready_lines()?;
+        self.children.values_mut().for_each(|child| child.log.copy());
         self.reap()?;
         self.read_requests()?;
         self.flush()
@@ -155,9 +161,8 @@ impl SupervisorProcess {
             PollFd::new(signals.as_fd(), PollFlags::POLLIN),
         ];
         for child in self.children.values() {
-            if let Some(ready) = child.ready_fd() {
-                watched.push(PollFd::new(ready, PollFlags::POLLIN));
-            }
+            let pipes = child.ready_fd().into_iter().chain(child.log.fd());
+            watched.extend(pipes.map(|pipe| PollFd::new(pipe, PollFlags::POLLIN)));
         }
         match poll(&mut watched, PollTimeout::from(self.tick_ms())) {
             Ok(_) | Err(Errno::EINTR) => Ok(()),
@@ -195,9 +200,10 @@ impl SupervisorProcess {
             if let Some(mut child) = self.children.remove(&pid.as_raw()) {
                 let has_orphans = self.tree(pid.as_raw(), &child.marks).kill_orphans();
                 if has_orphans && status == ExitStatus::Code(0) {
-                    // If the log cannot be written, the exit counts like any other.
-                    let _ = child.log.write_all(LEFT_PROCESSES.as_bytes());
+                    child.log.append(LEFT_PROCESSES.as_bytes());
                 }
+                // The log must be complete when the harness hears of the exit.
+                drop(child.log);
                 self.send(&Notice::Exited { node: child.node, pid: pid.as_raw(), status })?;
             }
         }
@@ -247,6 +253,10 @@ impl SupervisorProcess {
                 self.last_command = Some(args);
                 Notice::Done { id, pid: 0 }
             }
+            Request::Mask { id, secret } => {
+                self.secrets.push(secret);
+                Notice::Done { id, pid: 0 }
+            }
             Request::Disks { id, is_private } => {
                 self.start_disks(is_private)?;
                 Notice::Done { id, pid: 0 }
@@ -275,7 +285,7 @@ impl SupervisorProcess {
         if self.child_of(spawn.node).is_some() {
             return Err(format!("{} is running already", spawn.node));
         }
-        let (pid, child) = child::start(spawn, surroundings)?;
+        let (pid, child) = child::start(spawn, surroundings, Secrets::new(self.secrets.clone()))?;
         self.children.insert(pid, child);
         Ok(pid)
     }

@@ -191,6 +191,7 @@ impl Output {
         let lines = self.lines.get_or_insert_with(|| {
             let header = serde_json::json!({"assertions": 1});
             let started = File::create(&self.path).and_then(|file| JsonLines::start(file, &header));
+            let started = started.map(|lines| lines.masking(self.recorder.secrets()));
             started.map_err(|error| format!("{}: {error}", self.path.display()))
         });
         let Source { name, node } = source.clone();

@@ -3,6 +3,7 @@
 
 use super::{JsonLines, Recorder};
 use crate::records::{Observation, ObservationHeader, Observed};
+use crate::values::secrets::Secrets;
 use history::Nanos;
 use std::fs::File;
 use std::io;
@@ -21,8 +22,13 @@ impl Journal {
     /// # Errors
     /// When the header cannot be written.
     pub fn start(recorder: Arc<Recorder>, file: File) -> io::Result<Self> {
-        let lines = JsonLines::start(file, &ObservationHeader::CURRENT)?;
+        let lines =
+            JsonLines::start(file, &ObservationHeader::CURRENT)?.masking(recorder.secrets());
         Ok(Self { recorder, lines })
+    }
+
+    pub(crate) fn secrets(&self) -> &Secrets {
+        self.recorder.secrets()
     }
 
     /// Appends an observation made now.

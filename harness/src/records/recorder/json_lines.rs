@@ -6,6 +6,7 @@
 //! it before judging, because the missing line could be the record of a crash that explains what
 //! the clients saw.
 
+use crate::values::secrets::Secrets;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::fs::File;
@@ -14,6 +15,7 @@ use std::io::{self, Write};
 /// A shared file of JSON values, one per line.
 pub struct JsonLines {
     state: Mutex<WriterState>,
+    secrets: Secrets,
 }
 
 struct WriterState {
@@ -27,12 +29,18 @@ impl JsonLines {
     /// # Errors
     /// When the header cannot be written.
     pub fn start(file: File, header: &impl Serialize) -> io::Result<Self> {
-        let lines = Self { state: Mutex::new(WriterState { file, failure: None }) };
+        let state = Mutex::new(WriterState { file, failure: None });
+        let lines = Self { state, secrets: Secrets::default() };
         lines.append(header);
         match lines.failure() {
             None => Ok(lines),
             Some(failure) => Err(io::Error::other(failure)),
         }
+    }
+
+    /// Masks these secrets in all further values.
+    pub(crate) fn masking(self, secrets: &Secrets) -> Self {
+        Self { secrets: secrets.clone(), ..self }
     }
 
     /// Appends one value. After the first write error this does nothing.
@@ -41,11 +49,20 @@ impl JsonLines {
         if state.failure.is_some() {
             return;
         }
-        let written = serde_json::to_vec(value).map_err(io::Error::from).and_then(|mut line| {
+        let written = self.encode(value).map_err(io::Error::from).and_then(|mut line| {
             line.push(b'\n');
             state.file.write_all(&line)
         });
         state.failure = written.err().map(|error| error.to_string());
+    }
+
+    fn encode(&self, value: &impl Serialize) -> serde_json::Result<Vec<u8>> {
+        if self.secrets.is_empty() {
+            return serde_json::to_vec(value);
+        }
+        let mut record = serde_json::to_value(value)?;
+        self.secrets.mask_record(&mut record);
+        serde_json::to_vec(&record)
     }
 
     /// Returns the first write error, if any. Lines after it are missing.

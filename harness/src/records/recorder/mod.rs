@@ -34,6 +34,7 @@ pub use live_counts::{Count, Counts, LiveCounts, Throughput};
 pub use revisions::RevisionLog;
 pub(crate) use service::Service;
 
+use crate::values::secrets::Secrets;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -67,6 +68,7 @@ impl From<RecordError> for crate::values::exit::Failure {
 /// The clock and the history of one run, shared by workers, the nemesis and the final phases.
 pub struct Recorder {
     origin: Instant,
+    secrets: Secrets,
     /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
     state: Mutex<RecorderState>,
 }
@@ -135,6 +137,7 @@ impl Recorder {
             workloads::by_name(&header.workload).map_or(Properties::DEFAULT, Workload::properties);
         Ok(Self {
             origin,
+            secrets: Secrets::default(),
             state: Mutex::new(RecorderState {
                 writer,
                 last: None,
@@ -152,6 +155,15 @@ impl Recorder {
                 broken: None,
             }),
         })
+    }
+
+    /// Masks these secrets in the history, and in the other records that use this clock.
+    pub(crate) fn masking(self, secrets: Secrets) -> Self {
+        Self { secrets, ..self }
+    }
+
+    pub(crate) fn secrets(&self) -> &Secrets {
+        &self.secrets
     }
 
     /// Keeps all events in memory for [`events_from`](Self::events_from). This must be called before the first event.
@@ -233,11 +245,15 @@ impl Recorder {
         completion: &Completion,
         node: Option<NodeId>,
     ) -> Result<Completed, RecordError> {
-        let (kind, value, error) = match completion {
+        let (kind, mut value, mut error) = match completion {
             Completion::Ok(value) => (Kind::Ok, value.clone(), None),
             Completion::Fail { error } => (Kind::Fail, operation.value, Some(error.clone())),
             Completion::Info { error } => (Kind::Info, operation.value, Some(error.clone())),
         };
+        match &mut error {
+            Some(error) => self.secrets.mask_error(error),
+            None => self.secrets.mask_answer(&mut value),
+        }
         let mut state = self.lock();
         if !state.open.remove(&operation.process) {
             let broke = "completed a call that is not open";

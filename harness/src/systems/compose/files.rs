@@ -3,6 +3,7 @@
 use super::keys::{EXTENSION, Keys};
 use super::yaml::{self, Document};
 use crate::values::exit::Failure;
+use crate::values::secrets::Secret;
 use crate::values::settings_file::read_settings;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
@@ -161,6 +162,18 @@ impl Inputs {
             )
         };
         self.files.iter().flat_map(of).collect()
+    }
+
+    /// Returns the values that must not appear in a run folder.
+    pub(super) fn secrets(&self, resolved: &serde_json::Value) -> Vec<Secret> {
+        let written = Vec::from_iter(self.files.iter().map(|(_, file)| &file.value));
+        let named = std::env::var("COMPOSE_ENV_FILES").unwrap_or_default();
+        let usual = named.split(',').map(PathBuf::from).chain([self.folder().join(".env")]);
+        super::secrets::find(
+            resolved,
+            &written,
+            &Vec::from_iter(usual.chain(self.env_files.clone())),
+        )
     }
 
     /// Returns the `version` of the first file.

@@ -10,10 +10,11 @@
 //! | `programs`, `engine` | the calls of Compose and Docker |
 //! | `yaml`, `resolved` | reading their answers |
 //! | `nodes`, `data` | which services are nodes, and where their data lies |
+//! | `secrets` | which values must not appear in a run folder |
 //! | `server` | how a built-in system recognises its servers |
 //! | `system` | the [`System`] that results |
 //!
-//! The resolved file holds passwords. It stays in memory, and only a client's login is kept of it.
+//! The resolved file holds passwords. It stays in memory, and only a client's login and the secrets to mask are kept of it.
 
 mod data;
 mod engine;
@@ -23,6 +24,7 @@ mod nodes;
 mod programs;
 mod project;
 mod resolved;
+mod secrets;
 mod server;
 mod system;
 mod yaml;
@@ -66,6 +68,7 @@ pub(super) fn create_with(
     let is_built = |name: &str| !resolved["services"][name]["build"].is_null();
     let images = engine::fetch(programs, &project, is_built)?;
     project.record.engine = engine;
+    project.secrets = inputs.secrets(&resolved);
     let services = configure(&mut project, &resolved, &images);
     system::create(selection, inputs, project, &services, client, &|project| {
         engine::has_templates(programs, project)

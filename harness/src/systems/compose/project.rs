@@ -30,6 +30,8 @@ pub(crate) struct Project {
     /// The service in which the client program runs.
     pub(crate) client_service: Option<String>,
     pub(crate) record: ProjectRecord,
+    /// The values that are masked in the run folder.
+    pub(crate) secrets: Vec<crate::values::secrets::Secret>,
     /// The file and line of each key, such as `compose.yaml:12`, by its path.
     pub(super) lines: BTreeMap<Vec<String>, String>,
     /// The engine's ID of each container of the current run.

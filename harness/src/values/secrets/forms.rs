@@ -1,0 +1,79 @@
+//! The spellings of a secret: as it is, escaped as in JSON or in a string literal, and encoded as in a URL or in HTML.
+//!
+//! Encoders differ in which characters they change, so each character is compared by itself. None changes a letter or
+//! a digit of ASCII.
+
+const ENTITIES: [(char, &str); 6] = [
+    ('&', "&amp;"),
+    ('<', "&lt;"),
+    ('>', "&gt;"),
+    ('"', "&quot;"),
+    ('\'', "&#39;"),
+    ('\'', "&#x27;"),
+];
+
+/// Returns the bytes with which a spelling of a character may begin, given the character's own first byte.
+pub(super) fn first_bytes(own: u8) -> impl Iterator<Item = u8> {
+    let others = b"\\%&+".iter().copied();
+    others.filter(move |byte| !own.is_ascii_alphanumeric() && *byte != own).chain([own])
+}
+
+/// Returns how many bytes at the start of `value` the `text` begins with, and their length there.
+pub(super) fn common_start(value: &str, text: &[u8]) -> (usize, usize) {
+    if text.starts_with(value.as_bytes()) && !value.ends_with('\\') {
+        return (value.len(), value.len());
+    }
+    let mut length = 0;
+    for (offset, character) in value.char_indices() {
+        match spelling(character, &text[length..]) {
+            Some(bytes) => length += bytes,
+            // The backslash before this one has taken all that were there.
+            None if character == '\\' && value[..offset].ends_with('\\') => {}
+            None => return (offset, length),
+        }
+    }
+    (value.len(), length)
+}
+
+/// Returns the length of the spelling of a character with which a text begins.
+fn spelling(character: char, text: &[u8]) -> Option<usize> {
+    let mut buffer = [0; 4];
+    let own = character.encode_utf8(&mut buffer).as_bytes();
+    let plain = |text: &[u8]| text.starts_with(own).then_some(own.len());
+    if character.is_ascii_alphanumeric() {
+        return plain(text);
+    }
+    let mut units = [0; 2];
+    let units = character.encode_utf16(&mut units).iter().copied();
+    let bytes = || own.iter().copied().map(u16::from);
+    // Text that was escaped twice has more backslashes.
+    let slashes = text.iter().take(16).take_while(|byte| **byte == b'\\').count();
+    let entity =
+        ENTITIES.iter().find(|(one, name)| *one == character && text.starts_with(name.as_bytes()));
+    let short = match (character, &text[slashes..]) {
+        ('\\', _) if slashes > 0 => Some(slashes),
+        ('\t', [b't', ..]) if slashes > 0 => Some(slashes + 1),
+        (' ', [b'+', ..]) => Some(slashes + 1),
+        (_, rest) => plain(rest).map(|length| slashes + length),
+    };
+    hexadecimal(bytes(), b'%', 2, text)
+        .or_else(|| hexadecimal(bytes(), b'x', 2, text))
+        .or_else(|| hexadecimal(units, b'u', 4, text))
+        .or(entity.map(|(_, name)| name.len()))
+        .or(short)
+}
+
+/// Returns the length of these numbers at the start of a text, each written as in `%2F`, `\x2f` or `\u002f`.
+fn hexadecimal(
+    mut numbers: impl Iterator<Item = u16>,
+    mark: u8,
+    digits: usize,
+    text: &[u8],
+) -> Option<usize> {
+    numbers.try_fold(0, |from, number| {
+        let at = from + text[from..].iter().take(16).take_while(|byte| **byte == b'\\').count();
+        let (first, written) = text.get(at..=at + digits)?.split_first()?;
+        let written = u16::from_str_radix(str::from_utf8(written).ok()?, 16).ok()?;
+        (*first == mark && written == number).then_some(at + 1 + digits)
+    })
+}
