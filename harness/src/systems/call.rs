@@ -2,7 +2,7 @@
 //!
 //! The commands of a system's file run under a subreaper instead (`described`), because they may leave processes behind.
 
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -27,8 +27,39 @@ pub(crate) fn capture(command: &mut Command, limit: Duration) -> io::Result<Call
 
 /// Like [`capture`], but collects only the streams that the caller has set to pipes.
 pub(crate) fn run(command: &mut Command, limit: Duration) -> io::Result<CallOutput> {
+    run_with_input(command, None, limit)
+}
+
+/// Like [`capture`], but the command reads `input`.
+pub(crate) fn feed(
+    command: &mut Command,
+    input: Vec<u8>,
+    limit: Duration,
+) -> io::Result<CallOutput> {
+    run_with_input(command.stdout(Stdio::piped()).stderr(Stdio::piped()), Some(input), limit)
+}
+
+/// Like [`run`], but the command reads `input`.
+pub(crate) fn run_with_input(
+    command: &mut Command,
+    input: Option<Vec<u8>>,
+    limit: Duration,
+) -> io::Result<CallOutput> {
     let end = Instant::now() + limit;
-    let mut child = command.stdin(Stdio::null()).spawn()?;
+    let stdin = match input {
+        Some(input) => {
+            let (reader, mut writer) = io::pipe()?;
+            std::thread::Builder::new()
+                .name("input".to_owned())
+                .spawn(move || writer.write_all(&input))?;
+            reader.into()
+        }
+        None => Stdio::null(),
+    };
+    let child = command.stdin(stdin).spawn();
+    // The writer learns that the program has ended only if no reader is left here.
+    command.stdin(Stdio::null());
+    let mut child = child?;
     let (stdout, stderr) = (read(child.stdout.take()), read(child.stderr.take()));
     while Instant::now() < end {
         if let Some(status) = child.try_wait()? {

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// `first` keeps the data. It needs the file from the image in its volume, and the file that `init` writes.
+/// `init` needs a default route, a name with that of its network, a config, and the user's folder to be read-only.
 const COMPOSE: &str = r#"
 x-common: &common
   image: IMAGE
@@ -14,8 +15,9 @@ x-common: &common
 services:
   init:
     <<: *common
-    command: sh -c 'echo done | tee /shared/done'
-    volumes: [/usr:/usr:ro, shared:/shared, /anonymous]
+    command: sh -c 'grep -q "^eth0.00000000" /proc/net/route && getent hosts init.shop && ! touch /app/x && cp /word /shared/done'
+    volumes: [/usr:/usr:ro, shared:/shared, /anonymous, ./app:/app]
+    configs: [word]
   first:
     <<: *common
     container_name: IMAGE-first
@@ -24,6 +26,10 @@ services:
     volumes: [/usr:/usr:ro, ./app:/app:ro, data:/data, shared:/shared:ro]
     depends_on: { init: { condition: service_completed_successfully } }
   OTHERS
+configs:
+  word: { file: ./word }
+networks:
+  default: { name: shop }
 volumes:
   shared:
   data: { name: IMAGE }
@@ -79,6 +85,7 @@ impl Fixture {
             COMPOSE.replace("IMAGE", &name).replace("OTHERS", others).replace("NODES", nodes),
         );
         place.file("image/data/seed", "seed\n");
+        place.file("word", "done\n");
         let fixture = Self { place, name };
         let script = "ln -s usr/bin usr/lib usr/lib64 . && tar c . | docker import - $0 && docker volume create $0";
         let mut import = Command::new("sh");
@@ -151,7 +158,7 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
         [1, 2].map(|replica| read(&format!("assertions/other-{replica}/starts"))),
         ["up\n", "up\nup\n"]
     );
-    assert_eq!(read("containers/init-1.log"), "done\n");
+    assert!(read("containers/init-1.log").contains("Read-only file system"));
     assert!(!read("containers/override.json").contains("hunter2"));
     assert_eq!(fixture.left_behind(), "");
     let folder =

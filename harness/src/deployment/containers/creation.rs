@@ -3,7 +3,7 @@
 use super::docker::{Docker, Inspected};
 use super::labels;
 use super::launcher::Guardian;
-use super::layout::{Layout, aliases};
+use super::layout::Layout;
 use crate::deployment::launcher::{LaunchError, OnWait};
 use crate::deployment::logs::last_lines;
 use crate::deployment::supervisor::Spawn;
@@ -142,12 +142,16 @@ pub(super) fn adjust(
     let replicas =
         found.iter().filter(|(container, _)| project.services[&container.service].replicas > 1);
     let connect = |(container, inspected): (&Container, &Inspected)| {
-        layout.addresses[container].iter().try_for_each(|(key, address)| {
-            let (network, address) = (layout.name_of(key), address.to_string());
+        layout.addresses[container].keys().try_for_each(|key| {
+            let network = layout.name_of(key);
             docker.call(&["network", "disconnect", &network, &inspected.id])?;
-            let aliases = aliases(project, container, key);
-            let mut args = vec!["network", "connect", "--ip", &address];
-            args.extend(aliases.iter().flat_map(|alias| ["--alias", alias.as_str()]));
+            let endpoint =
+                inspected.network_settings.networks.as_ref().and_then(|all| all.get(&network));
+            let links = endpoint.into_iter().flat_map(|one| one.links.iter().flatten());
+            let mut args = vec!["network", "connect"];
+            args.extend(links.flat_map(|link| ["--link", link]));
+            let options = layout.endpoint_options(project, container, key, "--alias");
+            args.extend(options.iter().map(String::as_str));
             docker.call(&[&args[..], &[&network, &inspected.id]].concat()).map(drop)
         })
     };

@@ -33,9 +33,29 @@ impl Docker {
     /// Like [`call`](Self::call), but returns the output beside the error.
     pub(super) fn attempt(&self, args: &[&str]) -> (String, Option<String>) {
         tracing::debug!(?args, "calling docker");
+        self.exchange(args, |command| call::capture(command, CALL_LIMIT))
+    }
+
+    /// Like [`call`](Self::call), with an input and further variables. Nothing is logged, because of passwords.
+    pub(super) fn feed(
+        &self,
+        args: &[&str],
+        input: Vec<u8>,
+        env: &[(String, String)],
+    ) -> Result<String, String> {
+        let run = |command: &mut Command| call::feed(command.envs(env.to_vec()), input, CALL_LIMIT);
+        let (text, error) = self.exchange(args, run);
+        error.map_or(Ok(text), Err)
+    }
+
+    fn exchange(
+        &self,
+        args: &[&str],
+        run: impl FnOnce(&mut Command) -> std::io::Result<CallOutput>,
+    ) -> (String, Option<String>) {
         let mut command = Command::new(&self.program);
         // In a process group of its own, the call survives Ctrl-C, after which the run still has to stop its nodes.
-        let (text, why) = match call::capture(command.args(args).process_group(0), CALL_LIMIT) {
+        let (text, why) = match run(command.args(args).process_group(0)) {
             Ok(CallOutput { status, stdout, .. }) if status.success() => (stdout, None),
             Ok(CallOutput { status, stdout, stderr }) => {
                 let said = stderr.lines().rfind(|line| !line.trim().is_empty());
@@ -118,6 +138,8 @@ pub(super) struct Config {
 #[serde(default, rename_all = "PascalCase")]
 pub(super) struct HostConfig {
     pub(super) restart_policy: RestartPolicy,
+    /// The name of the first network, `none`, or `container:ID`.
+    pub(super) network_mode: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -151,4 +173,7 @@ pub(super) struct Endpoint {
     /// Empty unless the container is running.
     #[serde(rename = "IPAddress")]
     pub(super) address: String,
+    /// Each is `CONTAINER:ALIAS`.
+    #[serde(rename = "Links")]
+    pub(super) links: Option<Vec<String>>,
 }

@@ -6,6 +6,7 @@
 
 use super::container::Container;
 use super::docker::{ContainerState, Docker, Inspected};
+use super::hooks::{Hooks, Task};
 use super::removal::Removal;
 use crate::deployment::launcher::{
     DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, Location, NodeDisks, NodeSignal,
@@ -19,10 +20,10 @@ use faults::{CpuShare, ProcessState, ProcessUsage};
 use history::NodeId;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
 /// How long the engine may take to start a container.
@@ -40,6 +41,7 @@ pub(super) struct LaunchDetails {
     /// The link that all replicas of the service mount, because they cannot mount different paths. The engine follows
     /// it at each start, so it points to the folder of the replica that holds the lock.
     pub(super) link: Option<Arc<Mutex<PathBuf>>>,
+    pub(super) hooks: Arc<Hooks>,
 }
 
 /// The supervisor of a project, which removes the project when it is dropped.
@@ -77,6 +79,10 @@ pub(super) struct ContainerLauncher {
     guardian: Guardian,
     wiring: Vec<LaunchDetails>,
     exits: Arc<Exits>,
+    /// The `post_start` hooks of every start so far, each with the index of its container.
+    tasks: Mutex<Vec<(usize, Task)>>,
+    /// Runs the `pre_stop` hooks of the containers that are no nodes.
+    services_stop: Once,
     /// What the user should know about the containers that are no nodes.
     pub(super) warnings: Mutex<BTreeSet<String>>,
 }
@@ -124,7 +130,8 @@ impl ContainerLauncher {
             Arc::new(Exits { docker: guardian.docker.clone(), containers, lives, ended, hook });
         let heard = Arc::clone(&exits);
         guardian.supervisor.on_exit(Box::new(move |exit| heard.record(exit)));
-        Self { disks, guardian, wiring, exits, warnings: Mutex::default() }
+        let (tasks, warnings) = Default::default();
+        Self { disks, guardian, wiring, exits, tasks, services_stop: Once::new(), warnings }
     }
 
     pub(super) fn containers(&self) -> &[Container] {
@@ -135,7 +142,41 @@ impl ContainerLauncher {
         &self.guardian.docker
     }
 
-    /// Starts a container, and returns once it runs or has ended.
+    pub(super) fn hooks(&self, index: usize) -> &Arc<Hooks> {
+        &self.wiring[index].hooks
+    }
+
+    /// Returns the `post_start` hooks of a container's latest start.
+    pub(super) fn latest_task(&self, index: usize) -> Option<Task> {
+        self.tasks.lock().iter().rfind(|(one, _)| *one == index).map(|(_, task)| task.clone())
+    }
+
+    /// Begins the `post_start` hooks of a container. A hook that ends with its container has not failed.
+    fn begin_post_start(&self, index: usize, pid: i32) {
+        let (hooks, exits) = (Arc::clone(self.hooks(index)), Arc::clone(&self.exits));
+        if hooks.provisions.post_start.is_empty() {
+            return;
+        }
+        let task = Task::spawn(move || {
+            hooks.post_start().or_else(|why| {
+                let is_running = exits.docker.state(&hooks.id).is_ok_and(|state| state.running);
+                let life = exits.lives.lock().get(&index).copied();
+                let is_same = life.is_some_and(|life| life.pid == pid && !life.is_killed);
+                if is_running && is_same { Err(why) } else { Ok(()) }
+            })
+        });
+        self.tasks.lock().push((index, task));
+    }
+
+    /// Runs the `pre_stop` hooks of a container, if it is running. The test is over, so a failure changes nothing.
+    fn run_pre_stop(&self, index: usize, limit: Duration) {
+        if matches!(self.phase(index), Phase::Up(_)) {
+            let result = self.hooks(index).pre_stop(limit);
+            tracing::debug!(index, ?result, "ran the hooks of pre_stop");
+        }
+    }
+
+    /// Starts a container, and returns once it runs or has ended. Its `post_start` hooks may still be running then.
     pub(super) fn start_container(&self, index: usize) -> Result<i32, LaunchError> {
         let container = &self.exits.containers[index];
         let link = self.wiring[index].link.as_deref().map(Mutex::lock);
@@ -162,6 +203,7 @@ impl ContainerLauncher {
                     if !self.state_of(index).is_ok_and(|state| state.running) => {}
                 Ok(_) | Err(LaunchError::Timeout { .. }) => {
                     self.update(index, |life| life.is_up = true);
+                    self.begin_post_start(index, pid);
                     return Ok(pid);
                 }
                 Err(error) => return Err(error),
@@ -304,6 +346,25 @@ impl Launcher for Arc<ContainerLauncher> {
         Err(LaunchError::Refused("is a container, which cannot write a ready line".to_owned()))
     }
 
+    /// As in Compose, the services that call the nodes come first.
+    fn prepare_stop(
+        &self,
+        _: &dyn System,
+        spec: &NodeSpec,
+        _: SocketAddr,
+        _: i32,
+        limit: Duration,
+    ) {
+        self.services_stop.call_once(|| {
+            let others =
+                (0..self.wiring.len()).filter(|one| self.containers()[*one].node.is_none());
+            super::side_by_side(others, |index| self.run_pre_stop(index, limit));
+        });
+        if let Ok(index) = self.index(spec.node) {
+            self.run_pre_stop(index, limit);
+        }
+    }
+
     fn signal(&self, node: NodeId, signal: NodeSignal) -> Result<i32, LaunchError> {
         let index = self.index(node)?;
         let life = self.update(index, |life| life.is_killed |= signal == NodeSignal::Kill);
@@ -402,7 +463,17 @@ impl Launcher for Arc<ContainerLauncher> {
     }
 
     fn warnings(&self) -> Vec<String> {
-        self.warnings.lock().iter().cloned().collect()
+        let mut warnings = self.warnings.lock().clone();
+        for (index, task) in &*self.tasks.lock() {
+            if let Some(Err(why)) = task.result() {
+                let (name, log) =
+                    (&self.containers()[*index].name, self.hooks(*index).log.display());
+                warnings.insert(format!(
+                    "the container {name} {why} after a restart; the output is in {log}"
+                ));
+            }
+        }
+        warnings.into_iter().collect()
     }
 
     fn owner_pid(&self) -> Option<u32> {

@@ -22,7 +22,7 @@ pub(super) struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Network {
     pub(super) subnet: Subnet,
-    /// The address that the engine sets aside for a gateway. Nothing answers there.
+    /// Where the default route leads. The switch refuses all that is sent to it or through it.
     pub(super) gateway: Ipv4Addr,
 }
 
@@ -57,7 +57,10 @@ impl Layout {
     fn add_network(&mut self, project: &Project, key: &str, subnet: Subnet) -> Result<(), Failure> {
         let attachments = project.services.values().filter_map(|service| service.networks.get(key));
         let fixed: BTreeSet<Ipv4Addr> = attachments.filter_map(|one| one.address).collect();
-        let mut free = subnet.addresses().filter(|address| !fixed.contains(address));
+        let gateway =
+            project.networks[key].gateways.iter().copied().find(|one| subnet.contains(*one));
+        let mut free =
+            subnet.addresses().filter(|one| !fixed.contains(one) && Some(*one) != gateway);
         let mut next = || {
             free.next().ok_or_else(|| {
                 Failure::environment(format!(
@@ -66,7 +69,8 @@ impl Layout {
                 .hint("give the network a larger `subnet`")
             })
         };
-        self.networks.insert(key.to_owned(), Network { subnet, gateway: next()? });
+        let gateway = gateway.map_or_else(&mut next, Ok)?;
+        self.networks.insert(key.to_owned(), Network { subnet, gateway });
         for (container, addresses) in &mut self.addresses {
             if let Some(attachment) = project.services[&container.service].networks.get(key) {
                 addresses.insert(key.to_owned(), attachment.address.map_or_else(&mut next, Ok)?);
@@ -78,6 +82,26 @@ impl Layout {
     /// Returns the engine's name of a network or a volume of the file.
     pub(super) fn name_of(&self, key: &str) -> String {
         format!("{}_{key}", self.name)
+    }
+
+    /// Returns the options of `docker` that give a container its address and names in a network. The option for a name
+    /// differs between commands.
+    pub(super) fn endpoint_options(
+        &self,
+        project: &Project,
+        container: &Container,
+        key: &str,
+        alias_option: &str,
+    ) -> Vec<String> {
+        let names = aliases(project, container, key).into_iter();
+        let address = format!("--ip={}", self.addresses[container][key]);
+        names.map(|name| format!("{alias_option}={name}")).chain([address]).collect()
+    }
+
+    /// Returns the address of a container's name server, at which nothing answers. The engine answers for the names of
+    /// containers. Without this, it would pass other names on to the machine's own resolver, outside the test's network.
+    pub(super) fn name_server(&self, container: &Container) -> Option<Ipv4Addr> {
+        Some(self.networks[self.addresses.get(container)?.keys().next()?].gateway)
     }
 
     /// Returns the engine's name of a container. Both versions of Compose number the replicas in this way.
@@ -96,7 +120,10 @@ pub(super) fn aliases(project: &Project, container: &Container, network: &str) -
     let given = service.networks.get(network).into_iter().flat_map(|one| one.aliases.clone());
     let all = [name.clone()].into_iter().chain(own).chain(service.hostname.clone()).chain(given);
     let mut seen = BTreeSet::new();
-    all.filter(|name| seen.insert(name.clone())).collect()
+    let names = Vec::from_iter(all.filter(|name| seen.insert(name.clone())));
+    // The engine resolves `NAME.NETWORK` too, but a run's networks have other names.
+    let qualified = names.iter().map(|name| format!("{name}.{}", project.networks[network].name));
+    names.iter().cloned().chain(qualified.filter(|name| !seen.contains(name))).collect()
 }
 
 fn choose_subnets<'a>(

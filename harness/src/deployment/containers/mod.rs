@@ -6,6 +6,7 @@
 //! | `layout`, `subnets`, `volumes` | where the containers and their data are |
 //! | `override_file`, `creation` | how Compose is told, and what is changed afterwards |
 //! | `startup` | the first start, in the order of `depends_on` |
+//! | `hooks` | the files and hooks that Compose provides at a start |
 //! | `launcher` | later starts, signals and exits |
 //! | `container` | how the user's programs run in a container |
 //! | `upkeep` | what happens to the containers that are no nodes |
@@ -18,6 +19,7 @@
 mod container;
 mod creation;
 mod docker;
+mod hooks;
 mod labels;
 mod launcher;
 mod layout;
@@ -47,7 +49,7 @@ use std::time::Duration;
 
 /// The name by which the supervisor knows the process of Compose. No node has it.
 const COMPOSE_KEY: NodeId = NodeId(u16::MAX);
-/// How long a health check or a one-shot container may take at least.
+/// How long a health check, a one-shot container or the hooks of a start may take at least.
 const STEP_LIMIT: Duration = Duration::from_secs(300);
 
 /// Creates and starts the containers of a project, and returns once every node is ready.
@@ -58,10 +60,11 @@ pub(super) fn start(
     clock: Clock,
     on_wait: OnWait<'_>,
 ) -> Result<Deployment, Failure> {
+    let limit = settings.system.profile().nodes.ready_limit.unwrap_or_default().max(STEP_LIMIT);
     let mut created = None;
     let inner = Inner::new(settings, clock, |settings, _| {
         let setup::Created { launcher, traffic, policies } =
-            setup::create(project, supervisor, settings, on_wait)?;
+            setup::create(project, supervisor, settings, limit, on_wait)?;
         let launcher = Arc::new(launcher);
         created = Some((Arc::clone(&launcher), policies));
         Ok::<_, Failure>((Box::new(launcher), traffic))
@@ -69,7 +72,6 @@ pub(super) fn start(
     let mut processes = Vec::new();
     if let Some((launcher, policies)) = created {
         let startup = Startup::new(project, launcher.containers(), &policies);
-        let limit = inner.ready_limit().max(STEP_LIMIT);
         processes = startup.run(&launcher, &|node| inner.spawn_first(node), limit, on_wait)?;
         upkeep::start(&launcher, project, policies).map_err(|error| {
             Failure::environment(format!("a thread cannot be started: {error}"))

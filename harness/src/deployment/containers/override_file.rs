@@ -1,7 +1,7 @@
 //! The file that is passed to Compose after the user's own. It is JSON, which is valid YAML.
 //!
-//! The file leads every network to the harness, fixes the addresses, sets the labels, and replaces each name that would
-//! be the same in another project. It holds no variable and no command of the user.
+//! The file leads every network to the harness, fixes the addresses, sets the labels, makes the user's files read-only,
+//! and replaces each name that would be the same in another project. It holds no variable and no command of the user.
 //!
 //! Compose 1 replaces the whole definition of a network or a volume, where later versions merge the two.
 
@@ -51,6 +51,14 @@ impl Override<'_> {
 
     fn service(&self, name: &str, service: &Service) -> Value {
         let shared = self.shared.get(name).map(|path| path.to_string_lossy());
+        let mut volumes = vec![json!({"type": "bind", "source": shared, "target": SHARED_FOLDER})];
+        // An entry replaces the one with the same target.
+        volumes.extend(
+            service
+                .protected
+                .iter()
+                .map(|(source, target)| json!(format!("{}:{target}:ro", source.display()))),
+        );
         let mut entry = json!({
             "image": service.image,
             "labels": self.labels(),
@@ -58,11 +66,21 @@ impl Override<'_> {
                 ASSERTIONS_VARIABLE: format!("{SHARED_FOLDER}/{}", container::Container::ASSERTIONS),
                 "ANTITHESIS_OUTPUT_DIR": SHARED_FOLDER,
             },
-            "volumes": [{"type": "bind", "source": shared, "target": SHARED_FOLDER}],
+            "volumes": volumes,
         });
         let first = Container { service: name.to_owned(), replica: 1 };
         if service.container_name.is_some() {
             entry["container_name"] = json!(self.layout.container_name(self.project, &first));
+        }
+        if let Some(address) = self.layout.name_server(&first) {
+            entry["dns"] = json!([address]);
+        }
+        // The images have been fetched and recorded.
+        if service.pull_policy.is_some() {
+            entry["pull_policy"] = json!("never");
+        }
+        if service.has_log_server {
+            entry["logging"] = json!({"driver": "json-file"});
         }
         // Compose 1 would wait for a condition even though it starts nothing.
         for other in service.depends_on.keys().filter(|_| self.project.compose.is_legacy) {
@@ -91,7 +109,7 @@ impl Override<'_> {
                 "labels": self.labels(),
                 "driver": "macvlan",
                 "driver_opts": {"parent": device, "macvlan_mode": "vepa"},
-                "internal": true,
+                "internal": self.project.networks[key].is_internal,
                 "enable_ipv6": false,
             });
             let subnet = network.subnet.to_string();

@@ -2,6 +2,7 @@
 
 use super::container;
 use super::docker::{Docker, Inspected, RestartPolicy};
+use super::hooks::Hooks;
 use super::labels::{self, Owner};
 use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
 use super::layout::{Layout, Neighbours, aliases};
@@ -25,6 +26,7 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A project whose containers exist, and have not been started.
 pub(super) struct Created {
@@ -41,6 +43,8 @@ struct Setup<'a> {
     folder: RunFolder,
     owner: Owner,
     layout: Layout,
+    /// How long the hooks of one start may take.
+    hook_limit: Duration,
 }
 
 /// Creates the project.
@@ -48,6 +52,7 @@ pub(super) fn create(
     project: &Project,
     supervisor: Supervisor,
     settings: &StartSettings,
+    hook_limit: Duration,
     on_wait: OnWait<'_>,
 ) -> Result<Created, Failure> {
     let docker = Docker::default();
@@ -68,12 +73,12 @@ pub(super) fn create(
     let removal = Removal { project: Some(layout.name.clone()), is_unsettled: true, disks };
     supervisor.run_at_end(removal.arguments()).map_err(DeployError::from)?;
     let guardian = Guardian { supervisor, docker, removal, reservations: Mutex::new(reservations) };
-    Setup { project, settings, folder, owner, layout }.create(guardian, on_wait)
+    Setup { project, settings, folder, owner, layout, hook_limit }.create(guardian, on_wait)
 }
 
 impl Setup<'_> {
     fn create(&self, mut guardian: Guardian, on_wait: OnWait<'_>) -> Result<Created, Failure> {
-        let Self { project, settings, folder, owner, layout } = self;
+        let Self { project, settings, folder, owner, layout, .. } = self;
         let disks = DiskSet::new(&guardian.supervisor, &*settings.system, &settings.nodes)
             .map_err(DeployError::Disk)?;
         let uplinks = self.uplinks(&guardian.docker)?;
@@ -93,7 +98,16 @@ impl Setup<'_> {
         let policies = found.values().map(|one| one.host_config.restart_policy.clone()).collect();
         let containers =
             found.iter().map(|(container, one)| self.container(container, one)).collect();
-        let launcher = ContainerLauncher::new(guardian, disks, containers, self.wiring(&found));
+        let wiring = self.wiring(&found);
+        let copied = super::side_by_side(found.keys().zip(&wiring), |(container, details)| {
+            details.hooks.copy_files().map_err(|why| {
+                Failure::environment(format!(
+                    "the container {container} cannot get its `secrets` and `configs`: {why}"
+                ))
+            })
+        });
+        copied.into_iter().collect::<Result<(), _>>()?;
+        let launcher = ContainerLauncher::new(guardian, disks, containers, wiring);
         Ok(Created { launcher, traffic, policies })
     }
 
@@ -101,12 +115,17 @@ impl Setup<'_> {
         self.project.nodes.iter().find(|(_, one)| *one == container).map(|(node, _)| *node)
     }
 
-    /// Creates the parent devices of the networks.
-    fn uplinks(&self, docker: &Docker) -> Result<Uplinks, Failure> {
-        let labels = [
+    /// Returns the options of `docker` that mark a container as one of this run.
+    fn labels(&self) -> [String; 2] {
+        [
             format!("--label={}={}", labels::RUN, self.layout.name),
             format!("--label={}={}", labels::OWNER, self.owner),
-        ];
+        ]
+    }
+
+    /// Creates the parent devices of the networks.
+    fn uplinks(&self, docker: &Docker) -> Result<Uplinks, Failure> {
+        let labels = self.labels();
         let run = |args: &[OsString]| {
             let args: Vec<_> = args.iter().map(|arg| arg.to_string_lossy()).collect();
             let words = ["run", "--rm", &labels[0], &labels[1]]
@@ -213,6 +232,41 @@ impl Setup<'_> {
         }
     }
 
+    fn hooks(&self, container: &Container, inspected: &Inspected) -> Hooks {
+        let Self { project, layout, .. } = self;
+        let service = &project.services[&container.service];
+        let mut provisions = service.provisions.clone();
+        provisions.pre_start.retain(|hook| hook.is_per_replica || container.replica == 1);
+        let (mut options, mut keys) = (self.labels().to_vec(), layout.addresses[container].keys());
+        match keys.next() {
+            Some(key) => {
+                options.push(format!("--network={}", layout.name_of(key)));
+                options.extend(layout.endpoint_options(project, container, key, "--network-alias"));
+                options.extend(
+                    layout.name_server(container).map(|address| format!("--dns={address}")),
+                );
+            }
+            None if service.shares_network_of.is_some() => {
+                options.push(format!("--network={}", inspected.host_config.network_mode));
+            }
+            None => options.push("--network=none".to_owned()),
+        }
+        let further = |key: &String| {
+            [layout.endpoint_options(project, container, key, "--alias"), vec![layout.name_of(key)]]
+                .concat()
+        };
+        Hooks {
+            docker: Docker::default(),
+            id: inspected.id.clone(),
+            provisions,
+            image: service.image.clone(),
+            options,
+            networks: keys.map(further).collect(),
+            log: self.folder.container_log(&format!("{container}.hooks")),
+            limit: self.hook_limit,
+        }
+    }
+
     fn wiring(&self, found: &BTreeMap<Container, Inspected>) -> Vec<LaunchDetails> {
         let replicated = self.project.services.iter().filter(|(_, service)| service.replicas > 1);
         let links: BTreeMap<_, _> = replicated
@@ -230,6 +284,7 @@ impl Setup<'_> {
                     .map(|(key, address)| (self.layout.name_of(key), *address))
                     .collect(),
                 link: links.get(&container.service).cloned(),
+                hooks: Arc::new(self.hooks(container, inspected)),
             }
         };
         found.iter().map(wire).collect()

@@ -2,6 +2,7 @@
 
 use super::container;
 use super::docker::{ContainerState, Docker, Health, RestartPolicy};
+use super::hooks::Hooks;
 use super::labels::Owner;
 use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
 use super::layout::{Layout, Neighbours};
@@ -13,7 +14,8 @@ use crate::deployment::NodeProcess;
 use crate::deployment::launcher::{DiskSet, ExitStatus, Launcher, NodeSignal};
 use crate::deployment::supervisor::Supervisor;
 use crate::systems::compose::{
-    Attachment, Condition, Container, Mount, MountSource, Network, Project, Service, Volume,
+    Attachment, Condition, Container, Hook, Mount, MountSource, Network, Project, Provisions,
+    Service, Volume,
 };
 use crate::values::exit::Failure;
 use faults::packets::Subnet;
@@ -48,6 +50,7 @@ fn project() -> Project {
     };
     let db = Service {
         container_name: Some("main".to_owned()),
+        protected: vec![("/mine".into(), "/conf".to_owned())],
         ..service(1, &["data", "theirs", "nfs"], None)
     };
     let init = Service { is_one_shot: true, ..service(1, &[], Some(("peer", Condition::Healthy))) };
@@ -63,7 +66,9 @@ fn project() -> Project {
     let mut project = Project::default();
     project.services = services.map(|(name, one)| (name.to_owned(), one)).into();
     project.volumes = volumes.map(|(name, one)| (name.to_owned(), one)).into();
-    project.networks.insert("net".to_owned(), Network::default());
+    project
+        .networks
+        .insert("net".to_owned(), Network { name: "shop".to_owned(), ..Network::default() });
     for (node, service, replica) in [(1, "db", 1), (2, "peer", 1), (3, "peer", 2)] {
         project.nodes.insert(NodeId(node), Container { service: service.to_owned(), replica });
     }
@@ -118,9 +123,11 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
     assert_eq!(db["container_name"], format!("{name}-db-1"));
     assert_eq!(
         db["networks"]["net"],
-        json!({"ipv4_address": "10.128.2.3", "aliases": ["db", "main"]})
+        json!({"ipv4_address": "10.128.2.3", "aliases": ["db", "main", "db.shop", "main.shop"]})
     );
     assert_eq!(db["volumes"][0]["source"], "/a$$b");
+    assert!(db["volumes"].as_array().unwrap().contains(&json!("/mine:/conf:ro")));
+    assert_eq!((&db["dns"], &net["internal"]), (&json!(["10.128.2.1"]), &json!(false)));
     assert_eq!(file["services"]["peer"].get("networks"), None);
     assert_eq!(net["driver_opts"], json!({"parent": "up0", "macvlan_mode": "vepa"}));
     assert_eq!(net["ipam"]["config"][0]["subnet"], "10.128.2.0/24");
@@ -206,6 +213,72 @@ fn a_container_starts_when_all_replicas_of_its_dependencies_are_far_enough() {
     }
     startup.observe(0, &running("healthy")).unwrap();
     assert!(startup.awaited(Instant::now()).is_empty());
+}
+
+#[test]
+fn an_optional_dependency_may_fail_or_be_unhealthy() {
+    let (mut project, containers) = (project(), containers(Path::new("")));
+    for (condition, state) in
+        [(Condition::Completed, exited(1)), (Condition::Healthy, running("unhealthy"))]
+    {
+        for is_optional in [false, true] {
+            let app = project.services.get_mut("app").unwrap();
+            app.depends_on.insert("init".to_owned(), condition);
+            app.optional = is_optional.then(|| "init".to_owned()).into_iter().collect();
+            let mut startup = Startup::new(&project, &containers, &policies([""; 5]));
+            assert_eq!(startup.observe(2, &state).is_ok(), is_optional);
+            assert_eq!(startup.due(Instant::now()).contains(&0), is_optional);
+            assert_eq!(
+                startup.awaited(Instant::now()).iter().any(|(index, _)| *index == 2),
+                !is_optional
+            );
+        }
+    }
+}
+
+#[test]
+fn a_failure_says_if_the_run_has_forbidden_what_the_container_tried() {
+    let folder = tempfile::tempdir().unwrap();
+    let (project, containers) = (project(), containers(folder.path()));
+    let failure = |log: &str| {
+        std::fs::write(&containers[1].log, log).unwrap();
+        Startup::new(&project, &containers, &policies([""; 5])).observe(1, &exited(1)).unwrap_err()
+    };
+    assert!(failure("/conf: Read-only file system").message.starts_with("`db` writes to /mine"));
+    let is_offline = |log| failure(log).hints.concat().contains("reach only each other");
+    assert_eq!(["Could not resolve 'mirror'", "no such flag"].map(is_offline), [true, false]);
+}
+
+#[test]
+fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
+    let folder = tempfile::tempdir().unwrap();
+    let body = r#"{ echo "$*"; cat; printf %s "$KEY"; } >> calls
+        case "$*" in create*) echo new;; *fail) echo why; exit 3;; esac"#;
+    let hook = |word: &str| Hook { words: vec![word.to_owned()], ..Hook::default() };
+    let environment =
+        [("KEY", "a\nb\n"), ("PW", "s3cret")].map(|(name, value)| (name.into(), value.into()));
+    let first = Hook { environment: environment.into(), user: Some("7".to_owned()), ..hook("one") };
+    let hooks = Hooks {
+        docker: fake(folder.path(), body),
+        id: "db".to_owned(),
+        provisions: Provisions {
+            pre_start: vec![hook("migrate")],
+            post_start: vec![first, hook("fail"), hook("never")],
+            ..Provisions::default()
+        },
+        image: "store".to_owned(),
+        options: vec!["--network=a".to_owned()],
+        networks: vec![vec!["b".to_owned()]],
+        log: folder.path().join("log"),
+        limit: LIMIT,
+    };
+    hooks.pre_start().unwrap();
+    assert_eq!(hooks.post_start().unwrap_err(), "failed in hook 2 of `post_start` (exit code 3)");
+    let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
+    let calls = "create --network=a --volumes-from=db store migrate\nnetwork connect b new\nstart --attach new\n\
+        rm --volumes new\nexec --user=7 db one\nKEY\nPW=s3cret\na\nb\nexec db fail\n";
+    assert_eq!(read("calls").replace(" --env-file=/dev/stdin", ""), calls);
+    assert_eq!(read("log"), "why\n");
 }
 
 #[test]

@@ -91,7 +91,7 @@ fn attend(launcher: &Arc<ContainerLauncher>, kept: &mut Kept) {
             Ok(_) => return,
             Err(error) => format!("could not be restarted ({error})"),
         },
-        Some(Action::Warn(Some(status))) => format!("ended during the run ({status})"),
+        Some(Action::Warn(Some(status))) => format!("has failed ({status})"),
         Some(Action::Warn(None)) => "was lost during the run".to_owned(),
     };
     let container = &launcher.containers()[kept.index];

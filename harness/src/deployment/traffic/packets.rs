@@ -230,7 +230,7 @@ pub(crate) fn outside_advice(totals: &PacketTotals) -> Option<String> {
     let called: Vec<String> = called.take(3).map(SocketAddrV4::to_string).collect();
     (!called.is_empty()).then(|| {
         format!(
-            "calls to {} were refused, because they would leave the test's network; `reach` in a system file allows them",
+            "calls to {} were refused, because they would leave the test's network; `reach` in a system file allows them, except from containers",
             called.join(", ")
         )
     })

@@ -1,13 +1,77 @@
-//! Where the nodes keep their data, and what follows from that for a run.
+//! Where the nodes keep their data, what follows from that for a run, and how the user's own files are kept safe.
 
 use super::resolved::refusal;
 use super::{Mount, MountSource, Project, Service};
 use crate::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
 
 /// Folders that are often in memory, and hold no data.
 const SCRATCH: [&str; 6] = ["/tmp", "/var/tmp", "/run", "/var/run", "/dev/shm", "/var/cache"];
+
+/// Makes sure that no service changes anything of the user, unless the user `keeps` the data. What may hold data is
+/// refused, and every other file or folder becomes read-only. `folders` is as for [`Storage::new`]. Returns a warning.
+pub(super) fn protect(
+    project: &mut Project,
+    folders: &BTreeMap<String, String>,
+    keeps: bool,
+) -> Result<Option<String>, Failure> {
+    let writes = Storage::new(project, folders).lasting_writes();
+    let mut sentences =
+        Vec::from_iter(writes.iter().map(|(name, place)| format!("`{name}` writes to {place}")));
+    if let Some((name, _)) = writes.first().filter(|_| !keeps) {
+        let why = format!(
+            "{}: the test would change your data, and old data can make a correct system look wrong",
+            sentences.remove(0)
+        );
+        return Err(refusal(project, &["services", name, "volumes"], &why)
+            .details(sentences)
+            .hint("use a named volume there, which is new in every run, or add `:ro` to a folder or volume that holds no data")
+            .hint("or run anyway with `-- keep_data=true`; the harness never wipes it"));
+    }
+    let refused = BTreeSet::from_iter(writes.iter().map(|(_, place)| place.clone()));
+    for (name, service) in &mut project.services {
+        let writable = binds(service)
+            .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
+        let writable =
+            Vec::from_iter(writable.map(|(path, mount)| (path.clone(), mount.target.clone())));
+        let unnamed = writable.iter().filter(|(path, _)| !refused.contains(&folder_place(path)));
+        sentences
+            .extend(unnamed.map(|(path, _)| format!("`{name}` can change {}", path.display())));
+        if !keeps {
+            service.protected = writable;
+        }
+    }
+    let consequence = match keeps {
+        true => {
+            "; the run does not undo that, and old data there can make a correct system look wrong"
+        }
+        false => {
+            ", so the run mounts that read-only; add `:ro` in the file, or allow writes with `-- keep_data=true`"
+        }
+    };
+    Ok((!sentences.is_empty()).then(|| sentences.join(", ") + consequence))
+}
+
+/// Returns the bind mounts of a service, each with its path on the machine.
+fn binds(service: &Service) -> impl Iterator<Item = (&PathBuf, &Mount)> {
+    service.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Bind(path) => Some((path, mount)),
+        _ => None,
+    })
+}
+
+fn folder_place(path: &Path) -> String {
+    format!("the folder {}", path.display())
+}
+
+/// Describes a path that can be written to even through a read-only mount.
+fn socket_or_disk(path: &Path) -> Option<String> {
+    let kind = path.metadata().ok()?.file_type();
+    let noun = kind.is_socket().then_some("socket").or(kind.is_block_device().then_some("disk"))?;
+    Some(format!("the {noun} {}", path.display()))
+}
 
 /// The mounts that may hold the data of the nodes.
 pub(super) struct Storage<'a> {
@@ -66,42 +130,26 @@ impl<'a> Storage<'a> {
             && self.project.nodes.values().all(|one| has_mounts(&one.service))
     }
 
-    /// Refuses data that outlasts the run, unless the user `keeps` it. Then returns a warning.
-    pub(super) fn check_lasting(&self, keeps: bool) -> Result<Option<String>, Failure> {
+    /// Returns the services that write to a place of the user which cannot be made read-only: it holds data, or is a
+    /// socket or a disk.
+    fn lasting_writes(&self) -> BTreeSet<(&'a str, String)> {
         let own = self.mounts.iter().filter_map(|(name, mount)| Some((*name, (*mount)?)));
-        let lasting = |(name, mount): (&'a str, &Mount)| Some((name, self.lasting(&mount.source)?));
-        let Some((name, place)) = own.chain(self.of_others()).find_map(lasting) else {
-            return Ok(self.other_writes());
-        };
-        if keeps {
-            return Ok(Some(format!(
-                "`{name}` writes to {place}; old data there can make a correct system look wrong"
-            )));
-        }
-        let why = format!(
-            "`{name}` writes to {place}: the test would change your data, and old data can make a correct system look wrong"
-        );
-        Err(refusal(self.project, &["services", name, "volumes"], &why)
-            .hint("use a named volume there, which is new in every run, or add `:ro` if it holds no data")
-            .hint("or run anyway with `-- keep_data=true`; the harness never wipes it"))
+        let data = own.chain(self.of_others()).filter(|(_, mount)| !mount.is_read_only);
+        let data = data.filter_map(|(name, mount)| Some((name, self.lasting(&mount.source)?)));
+        let special = self.project.services.iter().flat_map(|(name, service)| {
+            let paths = binds(service).map(|(path, _)| path).chain(&service.devices);
+            paths.filter_map(move |path| Some((name.as_str(), socket_or_disk(path)?)))
+        });
+        let volumes = self.project.services.iter().flat_map(|(name, service)| {
+            let is_volume = |one: &&Mount| matches!(one.source, MountSource::Volume(_));
+            let writable = service.mounts.iter().filter(is_volume).filter(|one| !one.is_read_only);
+            writable.filter_map(move |one| Some((name.as_str(), self.lasting(&one.source)?)))
+        });
+        data.chain(special).chain(volumes).collect()
     }
 
-    /// Warns of a writable file or folder of the user in a node or a set-up container. It is probably configuration, so
-    /// it does not stop the run.
-    fn other_writes(&self) -> Option<String> {
-        let is_node = |name: &String| self.project.nodes.values().any(|node| node.service == *name);
-        let mut services =
-            self.project.services.iter().filter(|(name, one)| one.is_one_shot || is_node(name));
-        services.find_map(|(name, service)| {
-            service.mounts.iter().filter(|mount| !mount.is_read_only).find_map(|mount| {
-                let MountSource::Bind(path) = &mount.source else { return None };
-                Some(format!("`{name}` can change {}, and the run does not undo that; add `:ro` if it only reads", path.display()))
-            })
-        })
-    }
-
-    /// Returns the mounts of other services that may hold data: all volumes, and the folders of services that a node
-    /// needs. Other folders are usually source code.
+    /// Returns the mounts that may hold data in the running services that a node needs. The folders of other services
+    /// are usually source code.
     fn of_others(&self) -> impl Iterator<Item = (&'a str, &'a Mount)> {
         let services = &self.project.services;
         let nodes = BTreeSet::from_iter(self.project.nodes.values().map(|node| &node.service));
@@ -111,13 +159,12 @@ impl<'a> Storage<'a> {
                 next.extend(service.depends_on.keys());
             }
         }
-        let others = services.iter().filter(move |(name, _)| !nodes.contains(name));
-        others.flat_map(move |(name, service)| {
-            let is_needed = needed.contains(name) && !service.is_one_shot;
-            let counts = move |mount: &&Mount| {
-                may_hold_data(mount) && (is_needed || !matches!(mount.source, MountSource::Bind(_)))
-            };
-            service.mounts.iter().filter(counts).map(|mount| (name.as_str(), mount))
+        let others = services.iter().filter(move |(name, service)| {
+            needed.contains(name) && !nodes.contains(name) && !service.is_one_shot
+        });
+        others.flat_map(|(name, service)| {
+            let possible = service.mounts.iter().filter(|mount| may_hold_data(mount));
+            possible.map(|mount| (name.as_str(), mount))
         })
     }
 
@@ -128,7 +175,7 @@ impl<'a> Storage<'a> {
     /// Describes a source that belongs to the user.
     fn lasting(&self, source: &MountSource) -> Option<String> {
         match source {
-            MountSource::Bind(path) => Some(format!("the folder {}", path.display())),
+            MountSource::Bind(path) => Some(folder_place(path)),
             MountSource::Volume(key) if self.project.volumes[key].is_external => {
                 Some(format!("the external volume `{key}`"))
             }

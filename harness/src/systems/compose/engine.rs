@@ -96,7 +96,8 @@ pub(super) fn inspect(programs: &Programs, project: &Project) -> Images {
     ask(&names).unwrap_or_else(|| names.iter().filter_map(|name| ask(&[name])).flatten().collect())
 }
 
-/// Returns all images of the project. Missing ones are built or pulled first, as `compose up` would.
+/// Returns all images of the project. They are built or pulled first if they are missing or their `pull_policy` asks
+/// for it, as `compose up` would.
 pub(super) fn fetch(
     programs: &Programs,
     project: &Project,
@@ -106,7 +107,13 @@ pub(super) fn fetch(
     // One service may use the image that another builds.
     for (verb, builds) in [("build", true), ("pull", false)] {
         let is_due = |(name, service): &(&String, &Service)| {
-            is_built(name) == builds && !images.contains_key(&service.image)
+            let is_missing = !images.contains_key(&service.image);
+            match service.pull_policy.as_deref() {
+                None | Some("missing" | "if_not_present") => is_missing && is_built(name) == builds,
+                Some("never") => is_missing && builds && is_built(name),
+                Some("build") => builds,
+                Some(_) => !builds || is_missing && is_built(name),
+            }
         };
         let due: BTreeMap<_, _> = project.services.iter().filter(is_due).collect();
         if due.is_empty() {
@@ -126,5 +133,11 @@ pub(super) fn fetch(
             .hint("mend the error above, or bring the image in a file: `docker load -i FILE`"));
         }
     }
-    Ok(images)
+    match project.services.iter().find(|(_, one)| !images.contains_key(&one.image)) {
+        Some((name, Service { image, .. })) => Err(Failure::usage(format!(
+            "the image `{image}` of service `{name}` is missing, and it has `pull_policy: never`"
+        ))
+        .hint("pull the image, or bring it in a file: `docker load -i FILE`")),
+        None => Ok(images),
+    }
 }

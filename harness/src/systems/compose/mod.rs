@@ -8,13 +8,15 @@
 //! | `project` | the services, networks and volumes as plain data |
 //! | `files`, `keys` | what the user has said: files, words after `--`, and the keys of a system file |
 //! | `programs`, `engine` | the calls of Compose and Docker |
-//! | `yaml`, `resolved` | reading their answers |
+//! | `yaml`, `resolved`, `provisions` | reading their answers |
+//! | `support` | what a run does with each key of a service |
 //! | `nodes`, `data` | which services are nodes, and where their data lies |
 //! | `secrets` | which values must not appear in a run folder |
 //! | `server` | how a built-in system recognises its servers |
 //! | `system` | the [`System`] that results |
 //!
-//! The resolved file holds passwords. It stays in memory, and only a client's login and the secrets to mask are kept of it.
+//! The resolved file holds passwords. It stays in memory, and only a client's login, the [`Provisions`] and the secrets
+//! to mask are kept of it.
 
 mod data;
 mod engine;
@@ -23,9 +25,11 @@ mod keys;
 mod nodes;
 mod programs;
 mod project;
+mod provisions;
 mod resolved;
 mod secrets;
 mod server;
+mod support;
 mod system;
 mod yaml;
 
@@ -33,8 +37,8 @@ pub(crate) use engine::TEMPLATES;
 pub(crate) use files::{is_compose_file, typed_in};
 pub(super) use programs::Programs;
 pub(crate) use project::{
-    Attachment, Compose, Condition, Container, ImageRecord, Mount, MountSource, Network, Project,
-    ProjectRecord, Service, Volume,
+    Attachment, Compose, Condition, Container, Hook, ImageRecord, InlineFile, Mount, MountSource,
+    Network, Project, ProjectRecord, Provisions, Service, Volume,
 };
 pub(crate) use server::{Adapter, Recognizer, ServiceConfig};
 
@@ -65,6 +69,7 @@ pub(super) fn create_with(
         (engine::check(programs), resolved.join().expect("errors are returned"))
     });
     let (engine, (mut project, resolved)) = (engine?, resolved?);
+    provisions::read(&resolved, &mut project)?;
     let is_built = |name: &str| !resolved["services"][name]["build"].is_null();
     let images = engine::fetch(programs, &project, is_built)?;
     project.record.engine = engine;

@@ -77,6 +77,7 @@ fn obstacle(node: &ServiceConfig, client: Option<&str>) -> Option<&'static str> 
     [
         (service.is_one_shot, "another service waits for it to end"),
         (service.shares_network_of.is_some(), "it belongs to the service whose network it uses"),
+        (service.shares_processes, "it ends with the service whose processes it sees"),
         (service.networks.is_empty(), "it has no network"),
         (service.replicas == 0, "it has no replicas"),
         (client == Some(&node.name), "the client runs in it, and faults must not hit the client"),

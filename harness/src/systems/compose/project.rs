@@ -3,14 +3,14 @@
 use history::NodeId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// The services of a compose file, as Compose has resolved them. It holds no variables and no commands, because they
-/// may contain passwords.
+/// The services of a compose file, as Compose has resolved them. Variables and commands may contain passwords, so only
+/// the [`Provisions`] hold any.
 #[derive(Debug, Default)]
 pub(crate) struct Project {
     /// The name that Compose would give the project by itself. A run uses another.
@@ -134,10 +134,63 @@ pub(crate) struct Service {
     /// Whether the file or the image has a health check that is not disabled.
     pub(crate) has_health_check: bool,
     pub(crate) depends_on: BTreeMap<String, Condition>,
+    /// The keys of `depends_on` that have `required: false`.
+    pub(crate) optional: BTreeSet<String>,
+    /// Whether it has `pid: service:…`, and so ends with that service.
+    pub(crate) shares_processes: bool,
     /// Whether another service waits for this one to complete.
     pub(crate) is_one_shot: bool,
     /// The entries of `volumes` and `tmpfs`.
     pub(crate) mounts: Vec<Mount>,
+    /// The user's files and folders that the file lets the service change, and that the run mounts read-only. Each has
+    /// its path in the container.
+    pub(crate) protected: Vec<(PathBuf, String)>,
+    /// The paths on the machine of the `devices` that it may write to.
+    pub(crate) devices: Vec<PathBuf>,
+    pub(crate) pull_policy: Option<String>,
+    /// Whether the engine would pass its output on to a log server.
+    pub(crate) has_log_server: bool,
+    pub(crate) provisions: Provisions,
+}
+
+/// What Compose gives a container when it starts or stops it. `Debug` shows nothing of it, because of passwords.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Provisions {
+    pub(crate) files: Vec<InlineFile>,
+    pub(crate) pre_start: Vec<Hook>,
+    pub(crate) post_start: Vec<Hook>,
+    pub(crate) pre_stop: Vec<Hook>,
+}
+
+impl fmt::Debug for Provisions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Provisions").finish_non_exhaustive()
+    }
+}
+
+/// A secret or a config that is copied into a container.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct InlineFile {
+    /// The absolute path in the container.
+    pub(crate) target: String,
+    pub(crate) content: Vec<u8>,
+    pub(crate) mode: u32,
+    /// The IDs of the user and of the group.
+    pub(crate) owner: [u32; 2],
+}
+
+/// An entry of `pre_start`, `post_start` or `pre_stop`.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(crate) struct Hook {
+    pub(crate) words: Vec<String>,
+    pub(crate) environment: BTreeMap<String, String>,
+    pub(crate) user: Option<String>,
+    pub(crate) folder: Option<String>,
+    pub(crate) is_privileged: bool,
+    /// Only a hook of `pre_start` has an image.
+    pub(crate) image: Option<String>,
+    /// Whether a hook of `pre_start` runs for every replica, and not just for the first.
+    pub(crate) is_per_replica: bool,
 }
 
 /// How a service joins a network.
@@ -180,8 +233,12 @@ pub(crate) enum MountSource {
 pub(crate) struct Network {
     /// The subnets that the file fixes, such as `10.5.0.0/24`.
     pub(crate) subnets: Vec<String>,
-    /// Whether the file gives it a `name`, which is then the same in every project.
-    pub(crate) has_fixed_name: bool,
+    /// The gateways that the file fixes.
+    pub(crate) gateways: Vec<Ipv4Addr>,
+    /// The name that Compose would give the network by itself. A run uses another.
+    pub(crate) name: String,
+    /// Whether its containers get no default route.
+    pub(crate) is_internal: bool,
 }
 
 /// A named volume of the file.

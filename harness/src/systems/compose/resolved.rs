@@ -1,15 +1,18 @@
 //! Reads the output of `compose config`. Compose 1 keeps the short forms of the file, and later versions expand them.
 
 use super::yaml::{self, entries, items, text, texts};
-use super::{Attachment, Condition, Mount, MountSource, Network, Project, Service, Volume};
+use super::{
+    Attachment, Condition, Mount, MountSource, Network, Project, Service, Volume, support,
+};
 use crate::values::exit::Failure;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 /// Fills in the services, networks and volumes of `project`. `is_active` says whether a service of these profiles runs.
 ///
 /// # Errors
-/// A service uses a network whose packets the harness cannot carry.
+/// A service has a key that a run cannot honour, or uses a network whose packets the harness cannot carry.
 pub(super) fn read(
     resolved: &Value,
     is_active: impl Fn(&[String]) -> bool,
@@ -18,6 +21,7 @@ pub(super) fn read(
     for (name, keys) in entries(&resolved["services"]) {
         if is_active(&texts(&keys["profiles"])) {
             let service = service(name, keys, resolved, project)?;
+            support::check(project, name, keys, service.replicas)?;
             project.services.insert(name.clone(), service);
         }
     }
@@ -32,22 +36,8 @@ pub(super) fn read(
         text(&keys["name"]).is_some_and(|name| name != format!("{}_{key}", project.name))
     };
     for key in project.services.values().flat_map(|service| service.networks.keys()) {
-        let keys = &resolved["networks"][key];
-        if is_external(keys) {
-            return Err(refusal(
-                project,
-                &["networks", key, "external"],
-                &format!(
-                    "the network `{key}` is external, so the harness cannot carry its packets"
-                ),
-            )
-            .hint("remove `external` in a copy of the file; the run then creates the network"));
-        }
-        let subnets = items(&keys["ipam"]["config"]).filter_map(|one| text(&one["subnet"]));
-        let has_fixed_name = has_fixed_name(key, keys);
-        project
-            .networks
-            .insert(key.clone(), Network { subnets: subnets.collect(), has_fixed_name });
+        let network = network(key, &resolved["networks"][key], project)?;
+        project.networks.insert(key.clone(), network);
     }
     for mount in project.services.values().flat_map(|service| &service.mounts) {
         let MountSource::Volume(key) = &mount.source else { continue };
@@ -68,8 +58,28 @@ pub(super) fn refusal(project: &Project, path: &[&str], why: &str) -> Failure {
     Failure::usage(project.line_of(path).map_or(why.to_owned(), |line| format!("{line}: {why}")))
 }
 
-fn is_external(keys: &Value) -> bool {
+pub(super) fn is_external(keys: &Value) -> bool {
     keys["external"] == true || keys["external"].is_object()
+}
+
+fn network(key: &str, keys: &Value, project: &Project) -> Result<Network, Failure> {
+    let refuse = |inner: &str, what: &str, remedy: &str| {
+        let why = format!("the network `{key}` {what}, so the harness cannot carry its packets");
+        Err(refusal(project, &["networks", key, inner], &why)
+            .hint(format!("remove `{inner}` in a copy of the file{remedy}")))
+    };
+    if is_external(keys) {
+        return refuse("external", "is external", "; the run then creates the network");
+    } else if keys["enable_ipv4"] == false {
+        return refuse("enable_ipv4", "has no IPv4", "");
+    }
+    let fixed = |inner| items(&keys["ipam"]["config"]).filter_map(move |one| text(&one[inner]));
+    Ok(Network {
+        subnets: fixed("subnet").collect(),
+        gateways: fixed("gateway").filter_map(|address| address.parse().ok()).collect(),
+        name: text(&keys["name"]).unwrap_or_else(|| format!("{}_{key}", project.name)),
+        is_internal: keys["internal"] == true,
+    })
 }
 
 fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<Service, Failure> {
@@ -113,16 +123,44 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
         networks,
         shares_network_of: shares_network_of.map(str::to_owned),
         has_health_check: has_health_check(keys, &Value::Null),
-        depends_on: entries(&keys["depends_on"])
+        depends_on: implied_dependencies(keys)
+            .chain(entries(&keys["depends_on"]).map(dependency))
             .filter(|(other, _)| all["services"].get(other).is_some())
-            .map(dependency)
             .collect(),
-        is_one_shot: false,
+        optional: entries(&keys["depends_on"])
+            .filter_map(|(other, keys)| (keys["required"] == false).then(|| other.clone()))
+            .collect(),
+        shares_processes: text(&keys["pid"]).is_some_and(|mode| mode.starts_with("service:")),
+        devices: items(&keys["devices"]).filter_map(writable_device).collect(),
+        pull_policy: text(&keys["pull_policy"]),
+        has_log_server: text(&keys["logging"]["driver"])
+            .is_some_and(|driver| !["json-file", "local", "none"].contains(&driver.as_str())),
         mounts: items(&keys["volumes"])
             .map(|entry| mount(entry, &all["volumes"]))
             .chain(tmpfs)
             .collect(),
+        ..Service::default()
     })
+}
+
+/// Returns the services that must start first because of other keys. Compose 1 does not add them to `depends_on`.
+fn implied_dependencies(keys: &Value) -> impl Iterator<Item = (String, Condition)> {
+    let shared = ["volumes_from", "pid", "ipc"].into_iter().flat_map(|key| texts(&keys[key]));
+    let shared = shared.filter_map(|entry| Some(entry.strip_prefix("service:")?.to_owned()));
+    let entries = texts(&keys["links"]).into_iter().chain(shared);
+    entries
+        .map(|entry| (entry.split(':').next().unwrap_or_default().to_owned(), Condition::Started))
+}
+
+fn writable_device(entry: &Value) -> Option<PathBuf> {
+    let (source, permissions) = match entry.as_str() {
+        Some(short) => {
+            let mut parts = short.split(':');
+            (parts.next(), parts.next_back().filter(|last| !last.starts_with('/')))
+        }
+        None => (entry["source"].as_str(), entry["permissions"].as_str()),
+    };
+    source.filter(|_| permissions.is_none_or(|letters| letters.contains('w'))).map(PathBuf::from)
 }
 
 /// Returns whether a service has a health check, of its own or from its image.

@@ -153,11 +153,15 @@ impl ServiceConfig {
     pub(crate) fn variable(&self, name: &str) -> Option<String> {
         let from_file = || {
             let inside = Path::new(self.environment.get(&format!("{name}_FILE"))?);
+            let inline = &self.service.provisions.files;
+            if let Some(file) = inline.iter().find(|file| Path::new(&file.target) == inside) {
+                return Some(String::from_utf8_lossy(&file.content).into_owned());
+            }
             let (target, source) = self.files.iter().rfind(|(at, _)| inside.starts_with(at))?;
             let path = source.iter().chain(inside.strip_prefix(target).ok()?).collect::<PathBuf>();
-            let content = crate::values::settings_file::read_settings(&path).ok()?;
-            Some(content.trim_end_matches('\n').to_owned())
+            crate::values::settings_file::read_settings(&path).ok()
         };
+        let from_file = || Some(from_file()?.trim_end_matches('\n').to_owned());
         self.environment.get(name).filter(|value| !value.is_empty()).cloned().or_else(from_file)
     }
 

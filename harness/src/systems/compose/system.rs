@@ -1,6 +1,6 @@
 //! The system of a compose file: its keys as in any system file, and the adapter of a built-in system if one fits.
 
-use super::data::Storage;
+use super::data::{self, Storage};
 use super::files::{Inputs, absolute};
 use super::{Adapter, Container, Project, ServiceConfig, nodes};
 use crate::systems::described::{self, ClientKind, DescribedSystem};
@@ -62,10 +62,10 @@ pub(super) fn create(
     project.jobs = nodes::jobs(services, &chosen, project.client_service.as_deref());
     project.has_setup = inputs.keys.get("setup").is_some();
     project.record.built_in = built_in.map(str::to_owned);
-    let project = Arc::new(project);
     let folders = adapter.as_ref().map(|adapter| adapter.data.clone()).unwrap_or_default();
+    let warning = data::protect(&mut project, &folders, inputs.keeps_data)?;
+    let project = Arc::new(project);
     let storage = Storage::new(&project, &folders);
-    let warning = storage.check_lasting(inputs.keeps_data)?;
     let port = adapter.as_ref().map(|adapter| adapter.port).or_else(|| only_port(&chosen));
     let client = if adapter.is_some() { ClientKind::Rust } else { client };
     // The user's programs know their ports themselves.

@@ -21,6 +21,7 @@ case "$*" in
     printf '['; for name; do printf '%s' "$comma"; cat image; comma=,; done; echo ']' ;;
   'compose version') [ ! -f legacy ] ;;
   *--short) cat legacy 2>/dev/null || echo 2.40.0 ;;
+  *'-f - config') cat > asked; cat variables ;;
   *config) cat config 2>/dev/null || cat compose.yaml ;;
   *) [ -f registry ] && rm missing ;;
 esac"#;
@@ -170,6 +171,25 @@ fn a_missing_image_is_built_or_pulled() {
 }
 
 #[test]
+fn a_pull_policy_decides_whether_an_image_is_fetched() {
+    let machine = |policy: &str| {
+        Machine::new(&format!("{OWN_CLIENT}services: {{a: {{image: a, pull_policy: {policy}}}}}"))
+    };
+    for (policy, is_pulled) in [("always", true), ("missing", false)] {
+        let machine = machine(policy);
+        machine.system("");
+        assert_eq!(
+            fs::read_to_string(machine.path("calls")).unwrap().contains("pull a"),
+            is_pulled
+        );
+    }
+    assert_has(
+        &machine("never").with("missing", "").with("registry", "").refusal(""),
+        "`pull_policy: never`",
+    );
+}
+
+#[test]
 fn the_override_file_is_added_unless_other_files_are_named() {
     let machine =
         Machine::new(&format!("{OWN_CLIENT}services: {{a: {{image: a}}, b: {{profiles: [p]}}}}"));
@@ -293,21 +313,76 @@ fn where_the_data_lies_decides_about_faults_and_consent() {
 }
 
 #[test]
-fn lasting_data_of_other_services_counts_if_the_test_can_change_it() {
+fn no_service_can_change_anything_of_the_user_unless_asked() {
     let machine = |own: &str, other: &str| {
-        let services = format!(
-            "{{a: {{image: a, {own}}}, b: {{depends_on: {{c: {{}}}}}}, c: {{volumes: [{other}]}}}}"
-        );
-        Machine::new(&format!(
-            "{OWN_CLIENT}volumes: {{e: {{external: true}}}}\nservices: {services}"
-        ))
+        let services =
+            format!("{{a: {{image: a, {own}}}, b: {{depends_on: {{c: {{}}}}}}, c: {{{other}}}}}");
+        let volumes = "{e: {external: true}, bound: {driver_opts: {o: bind, device: /}}}";
+        Machine::new(&format!("{OWN_CLIENT}volumes: {volumes}\nservices: {services}"))
     };
-    machine("", "'/:/d'").system("nodes=a");
-    assert_has(
-        &machine("depends_on: {b: {}}", "'/:/d'").refusal("nodes=a"),
-        "`c` writes to the folder /",
+    let mounts = machine("", "volumes: ['/:/d', '/etc/passwd:/f', '/usr:/usr:ro']");
+    let [guarded, asked] = ["nodes=a", "nodes=a keep_data=true"].map(|words| mounts.system(words));
+    let protected = [("/", "/d"), ("/etc/passwd", "/f")].map(|(from, to)| (from.into(), to.into()));
+    assert_eq!(project(guarded).services["c"].protected, protected);
+    assert_eq!(project(asked).services["c"].protected, []);
+    for (system, end) in
+        [(guarded, ", so the run mounts that read-only"), (asked, "; the run does not undo")]
+    {
+        let warning = system.check_prerequisites().unwrap().warning.unwrap();
+        assert_has(&warning, &format!("`c` can change /, `c` can change /etc/passwd{end}"));
+    }
+    let socket = mounts.path("socket");
+    let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+    for (own, volume, place) in [
+        ("depends_on: {b: {}}", "/:/d", "the folder /"),
+        ("volumes_from: ['service:c:rw']", "/:/d", "the folder /"),
+        ("", "e:/d", "the external volume"),
+        ("", "bound:/d", "the volume `bound`"),
+        ("", &format!("{}:/s:ro", socket.display()), "the socket"),
+    ] {
+        let refusal = machine(own, &format!("volumes: ['{volume}']")).refusal("nodes=a");
+        assert_has(&refusal, &format!("`c` writes to {place}"));
+    }
+}
+
+#[test]
+fn inline_files_and_hooks_are_read_or_refused_by_name() {
+    let machine = |keys: &str| {
+        let sources = "configs: {c: {content: 'a=$$1'}, far: {external: true}}\n\
+            secrets: {s: {environment: PW}, unset: {environment: NONE}, f: {file: /f}}";
+        Machine::new(&format!("{OWN_CLIENT}{sources}\nservices: {{a: {{image: a, {keys}}}}}"))
+            .with("variables", "x-harness-variables: {PW: =s3cret, NONE: ''}")
+    };
+    let full = machine(
+        "configs: [c], secrets: [f, {source: s, target: pw, mode: '0440', gid: '7'}, {source: s, mode: 256}], \
+         environment: {A: 1, B: 1}, pre_start: [{environment: {B: 2}}], post_start: [{command: [x, s3cret]}]",
     );
-    assert_has(&machine("", "'e:/d'").refusal("nodes=a"), "`c` writes to the external volume");
+    let project = project(full.system(""));
+    let Provisions { files, pre_start, post_start, .. } = &project.services["a"].provisions;
+    let describe = |InlineFile { target, content, mode, owner }: &InlineFile| {
+        format!("{target} {} {mode:o} {owner:?}", String::from_utf8_lossy(content))
+    };
+    let wanted = [
+        "/run/secrets/pw s3cret 440 [0, 7]",
+        "/run/secrets/s s3cret 400 [0, 0]",
+        "/c a=$1 444 [0, 0]",
+    ];
+    assert_eq!(Vec::from_iter(files.iter().map(describe)), wanted);
+    assert_eq!(Vec::from_iter(pre_start[0].environment.values()), ["1", "2"]);
+    assert_eq!(post_start[0].words, ["x", "s3cret"]);
+    assert_has(&fs::read_to_string(full.path("asked")).unwrap(), r#""PW":"${PW+=}${PW-}""#);
+    assert!(!format!("{project:?}").contains("s3cret"));
+    for (keys, wanted) in [
+        (
+            "secrets: [unset]",
+            "yaml:3: service `a` cannot get `unset` of `secrets`: the variable `NONE` is not set",
+        ),
+        ("configs: [far]", "`external` works only in a swarm"),
+        ("configs: [c], read_only: true", "`read_only`"),
+        ("provider: {type: cloud}", "yaml:4: service `a` has `provider`"),
+    ] {
+        assert_has(&machine(keys).refusal(""), wanted);
+    }
 }
 
 #[test]
