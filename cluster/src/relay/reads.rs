@@ -9,8 +9,9 @@
 //! leader may have answered that request before the read began.
 //!
 //! If the read is not ready in time, the learner refuses it like any node that does not lead. The
-//! read can then go to the leader. The learner refuses the following reads at once, but continues
-//! to ask for their read indexes, until one of these is applied in time.
+//! read can then go to the leader. If a read index takes longer than an election timeout, the learner
+//! refuses the following reads at once, but continues to ask for their read indexes, until one of
+//! these is applied in time. A client's short deadline alone says nothing about the learner.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -40,7 +41,10 @@ struct ReadBatch {
     request: u64,
     tags: Vec<u64>,
     leader: NodeId,
+    /// When the reads are refused.
     deadline: Micros,
+    /// When the request counts as too slow.
+    overdue: Micros,
     index: Option<Index>,
 }
 
@@ -63,16 +67,15 @@ impl LearnerReads {
         patience: Micros,
         outputs: &mut Vec<Output>,
     ) {
-        let patience = if self.is_lagging { self.timeout } else { patience.min(self.timeout) };
-        let (request, deadline) = (self.next_request, now + patience);
+        let (request, overdue) = (self.next_request, now + self.timeout);
+        let deadline = now + patience.min(self.timeout);
         self.next_request = request.wrapping_add(1);
-        let mut batch = ReadBatch { request, tags, leader, deadline, index: None };
+        let mut batch = ReadBatch { request, tags, leader, deadline, overdue, index: None };
         if self.waiting.len() >= REQUESTS_MAX {
             return batch.refuse(outputs);
         }
         if self.is_lagging {
             batch.refuse(outputs);
-            batch.tags.clear();
         }
         self.waiting.push_back(batch);
         outputs.push(Output::Send(leader, Packet::ReadIndexRequest { request }));
@@ -90,7 +93,7 @@ impl LearnerReads {
         };
         if index.is_some() {
             self.waiting[place].index = index;
-        } else if let Some(batch) = self.waiting.remove(place) {
+        } else if let Some(mut batch) = self.waiting.remove(place) {
             batch.refuse(outputs);
         }
     }
@@ -101,16 +104,20 @@ impl LearnerReads {
 
     /// Releases the reads whose index is applied, and refuses those that have waited too long.
     pub(super) fn flush(&mut self, applied: Index, now: Micros, outputs: &mut Vec<Output>) {
-        self.waiting.retain(|batch| {
+        self.waiting.retain_mut(|batch| {
             match batch.index {
                 Some(index) if index <= applied => {
                     let ready = |&tag| Output::Read(Effect::ReadReady { tag, index });
                     outputs.extend(batch.tags.iter().map(ready));
                     self.is_lagging = false;
                 }
-                _ if now >= batch.deadline => {
+                _ if now >= batch.overdue => {
                     batch.refuse(outputs);
                     self.is_lagging = true;
+                }
+                _ if now >= batch.deadline => {
+                    batch.refuse(outputs);
+                    return true;
                 }
                 _ => return true,
             }
@@ -120,10 +127,12 @@ impl LearnerReads {
 }
 
 impl ReadBatch {
-    fn refuse(&self, outputs: &mut Vec<Output>) {
+    /// Refuses the reads. The request remains, to show whether the learner lags.
+    fn refuse(&mut self, outputs: &mut Vec<Output>) {
         let reason = Rejection::NotLeader { leader: Some(self.leader) };
-        outputs
-            .extend(self.tags.iter().map(|&tag| Output::Read(Effect::ReadFailed { tag, reason })));
+        let failed = |tag| Output::Read(Effect::ReadFailed { tag, reason });
+        outputs.extend(self.tags.drain(..).map(failed));
+        self.deadline = self.overdue;
     }
 }
 

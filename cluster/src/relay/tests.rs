@@ -355,12 +355,16 @@ fn a_lagging_learner_refuses_reads_at_once_until_it_has_caught_up() {
     learner.read(vec![1], 1, 50);
     learner.set_clock(50);
     assert_eq!(learner.flush(0), [request(7), refusal(1)]);
-    learner.read(vec![2], 1, 50);
-    assert_eq!(learner.flush(0), [refusal(2), request(8)]);
-    learner.receive(1, Packet::ReadIndexAnswer { request: 8, index: Some(3) });
-    assert_eq!(learner.flush(3), []);
+    learner.read(vec![2], 1, Micros::MAX);
+    assert_eq!(learner.flush(0), [request(8)], "one short deadline proves no lag");
+    learner.set_clock(50 + ELECTION_MS * 1000);
+    assert_eq!(learner.flush(0), [refusal(2)]);
     learner.read(vec![3], 1, 50);
-    assert_eq!(learner.flush(3), [request(9)]);
+    assert_eq!(learner.flush(0), [refusal(3), request(9)]);
+    learner.receive(1, Packet::ReadIndexAnswer { request: 9, index: Some(3) });
+    assert_eq!(learner.flush(3), []);
+    learner.read(vec![4], 1, 50);
+    assert_eq!(learner.flush(3), [request(10)]);
 }
 
 #[test]

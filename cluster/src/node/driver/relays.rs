@@ -1,5 +1,6 @@
 //! Connects the [relay layer](crate::relay) to the event loop and to the other nodes.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
@@ -110,10 +111,19 @@ impl Driver {
     }
 
     /// Starts reads on a learner. Leaves half of their time for forwarding them if they fail here.
+    /// Only reads with similar deadlines share a request, so that a short one fails no others.
     pub(super) fn read_on_learner(&mut self, tags: Vec<u64>, leader: NodeId) {
-        let deadline = tags.iter().filter_map(|tag| self.responder.deadline(*tag)).min();
-        let left = deadline.map_or(Duration::ZERO, |deadline| deadline - Instant::now());
-        self.relays.layer.read(tags, leader, micros(left / 2));
+        let (now, mut batches) = (Instant::now(), BTreeMap::<_, (Micros, Vec<u64>)>::new());
+        for tag in tags {
+            let left = self.responder.deadline(tag).map_or(Duration::ZERO, |end| end - now);
+            let patience = micros(self.election.min(left / 2));
+            let batch = batches.entry(patience.checked_ilog2()).or_insert((patience, Vec::new()));
+            batch.0 = batch.0.min(patience);
+            batch.1.push(tag);
+        }
+        for (patience, tags) in batches.into_values() {
+            self.relays.layer.read(tags, leader, patience);
+        }
     }
 
     /// Carries out what the layer has accumulated in this iteration of the event loop.
