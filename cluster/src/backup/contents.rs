@@ -58,6 +58,17 @@ impl Contents {
         Ok(())
     }
 
+    /// Checks whether a node is among the members as of `last`, with the data directory that the
+    /// head knows for it, if any.
+    pub(super) fn is_member(&self, cluster: u64, node: u64, identity: u64) -> bool {
+        let Configuration { voters, outgoing, learners, .. } = &self.configuration;
+        let is_known = |head: &BackupHead| {
+            head.cluster == cluster && head.identities.get(&node).is_none_or(|own| *own == identity)
+        };
+        self.head.as_ref().is_some_and(is_known)
+            && [voters, outgoing, learners].iter().any(|ids| ids.contains(&node))
+    }
+
     /// Returns the revision of the state.
     pub(super) fn first_revision(&self) -> u64 {
         self.head.as_ref().and_then(|head| head.last).map_or(0, |last| last.index)

@@ -2,6 +2,8 @@
 //!
 //! The data directories of all founders are written into `DATA.restoring`, which is then renamed. A
 //! restore that is killed therefore leaves no directory at `DATA`, and the next one starts afresh.
+//! An existing `DATA` is never replaced, because it has an owner and permissions, and may be a mount
+//! point. The directories are then written into `DATA/.restoring`, and moved up when all are whole.
 //!
 //! The new cluster has a random ID, so it and the old nodes refuse each other's calls.
 //!
@@ -11,11 +13,11 @@
 //! exact in a JSON number until the year 2255.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::net::SocketAddr;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -32,6 +34,8 @@ use crate::wal::Directory;
 const SKEW_MAX_US: u64 = 60_000_000;
 /// The beginning of the name of each data directory.
 const PREFIX: &str = "node-";
+/// The name of the unfinished directory, or the end of that name.
+const STAGING: &str = ".restoring";
 
 /// What to restore, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,11 +85,10 @@ pub fn restore(
     mut progress: impl FnMut(Progress),
 ) -> Result<Restored, BackupError> {
     let Target { data, founders, revision } = target;
-    if founders.is_empty() || founders.contains_key(&0) {
-        return Err(BackupError::Refused("a cluster needs founders, numbered from 1".to_owned()));
-    }
-    let staging = with_suffix(data, ".restoring")?;
+    check_founders(founders)?;
     refuse_used(data)?;
+    let existing = fs::metadata(data).ok();
+    let staging = if existing.is_some() { data.join(STAGING) } else { with_suffix(data, STAGING)? };
     let (summary, old) = read(file, *revision, &mut progress)?;
     let last = Position { index: first_revision(&summary, now_us())?, term: summary.last_term + 1 };
     let store = old.restored_at(last.index);
@@ -108,11 +111,25 @@ pub fn restore(
     let mut write = || {
         for &node in founders.keys() {
             progress(Progress::Writing { node });
-            let disk = Directory::open(&staging.join(name(node))).map_err(NodeError::from)?;
+            let path = staging.join(name(node));
+            DirBuilder::new().mode(0o700).create(&path).map_err(&failed)?;
+            let disk = Directory::open(&path).map_err(NodeError::from)?;
             found(Arc::new(disk), node, cluster, &snapshot, &store)?;
+            // Only root can give files away. Anyone else keeps them.
+            existing.iter().for_each(|owner| drop(give(&path, owner)));
         }
-        let renamed = handle.sync_all().and_then(|()| rename_durably(&staging, data));
-        renamed.map_err(BackupError::io("create", data))
+        let publish = || {
+            handle.sync_all()?;
+            if existing.is_none() {
+                return rename_durably(&staging, data);
+            }
+            for name in founders.keys().map(|id| name(*id)) {
+                fs::rename(staging.join(&name), data.join(&name))?;
+            }
+            fs::remove_dir(&staging)?;
+            File::open(data)?.sync_all()
+        };
+        publish().map_err(BackupError::io("create", data))
     };
     // Give the space back. What cannot be removed now is removed by the next restore.
     write().inspect_err(|_| drop(fs::remove_dir_all(&staging)))?;
@@ -138,27 +155,43 @@ pub(super) fn first_revision(summary: &Summary, now_us: u64) -> Result<Index, Ba
     )))
 }
 
-fn refuse_used(data: &Path) -> Result<(), BackupError> {
-    match fs::read_dir(data).map(|mut entries| entries.next()) {
-        Ok(None) if !is_replaceable(data) => Err(BackupError::Refused(format!(
-            "{0} is a mount point or a link, which a restore cannot replace: choose {0}/restored",
-            data.display()
-        ))),
-        Ok(None) => Ok(()),
-        Ok(Some(_)) => Err(BackupError::Refused(format!(
-            "{} is not empty, and a restore replaces nothing: choose a new directory",
-            data.display()
-        ))),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(BackupError::io("restore into", data)(error)),
+fn check_founders(founders: &BTreeMap<NodeId, Option<SocketAddr>>) -> Result<(), BackupError> {
+    if founders.is_empty() || founders.contains_key(&0) {
+        return Err(BackupError::Refused("a cluster needs founders, numbered from 1".to_owned()));
     }
+    let mut owners = BTreeMap::new();
+    for (id, address) in founders.iter().filter_map(|(id, address)| Some((id, (*address)?))) {
+        if let Some(other) = owners.insert(address, id) {
+            return Err(BackupError::Refused(format!(
+                "founders {other} and {id} both have the address {address}: give each its own"
+            )));
+        }
+    }
+    Ok(())
 }
 
-/// Checks whether another directory can be renamed onto this existing one.
-fn is_replaceable(directory: &Path) -> bool {
-    let device = |path: &Path| fs::metadata(path).map(|metadata| metadata.dev()).ok();
-    !directory.components().as_path().is_symlink()
-        && device(directory) == device(&directory.join(".."))
+fn refuse_used(data: &Path) -> Result<(), BackupError> {
+    let is_used = |entry: io::Result<fs::DirEntry>| !entry.is_ok_and(|e| e.file_name() == STAGING);
+    let problem = match fs::read_dir(data).map(|mut entries| entries.any(is_used)) {
+        Ok(false) => return Ok(()),
+        Ok(true) => "is not empty",
+        Err(error) => match error.kind() {
+            io::ErrorKind::NotFound if !data.is_symlink() => return Ok(()),
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => "is not a directory",
+            _ => return Err(BackupError::io("restore into", data)(error)),
+        },
+    };
+    Err(BackupError::Refused(format!(
+        "{} {problem}, and a restore replaces nothing: choose a new directory",
+        data.display()
+    )))
+}
+
+/// Gives a data directory and its files the owner and the group in `owner`.
+fn give(directory: &Path, owner: &fs::Metadata) -> io::Result<()> {
+    let change = |path: &Path| lchown(path, Some(owner.uid()), Some(owner.gid()));
+    fs::read_dir(directory)?.try_for_each(|entry| change(&entry?.path()))?;
+    change(directory)
 }
 
 /// Removes the directories that a killed restore has left. Fails if there is anything else.

@@ -11,12 +11,12 @@ use crate::node::{NodeError, Remains, wire};
 use crate::proto::backup_response::Part;
 use crate::proto::{BackupEntries, BackupHead};
 use crate::raft::NodeId;
-use crate::wal::{Directory, is_segment};
+use crate::wal::{Directory, WalError, is_segment};
 
 /// Writes the snapshot and the whole log of a stopped node to a new backup file.
 ///
 /// The backup lacks acknowledged writes that only other nodes stored, and may hold writes that were
-/// never acknowledged. The directory is recovered as at a start of the node.
+/// never acknowledged. The directory is only read.
 ///
 /// # Errors
 /// Returns an error if the directory is in use, damaged or not that of node `id`, or if the file exists
@@ -25,17 +25,23 @@ pub fn salvage(data: &Path, id: NodeId, file: &Path) -> Result<Summary, BackupEr
     let entries = std::fs::read_dir(data).map_err(BackupError::io("read", data))?.flatten();
     let names: Vec<String> =
         entries.map(|entry| entry.file_name().to_string_lossy().into()).collect();
-    if names.iter().any(|name| crate::node::is_shard_file(name)) {
-        let message = format!("{} holds shards, and a backup cannot hold them", data.display());
-        return Err(BackupError::Refused(message));
-    }
     if !names.iter().any(|name| is_segment(name)) {
         let message = format!("{} is not the data directory of a node", data.display());
         return Err(BackupError::Refused(message));
     }
     let mut writer = Writer::create(file)?;
-    let disk = Directory::open(data).map_err(NodeError::from)?;
-    let Remains { cluster, snapshot, store, entries } = Remains::read(Arc::new(disk), id)?;
+    let disk = Directory::inspect(data).map_err(NodeError::from)?;
+    let remains = Remains::read(Arc::new(disk), id).map_err(|error| match error {
+        NodeError::Wal(WalError::WrongNode { place, owner, .. }) => BackupError::Refused(format!(
+            "{place} holds the log of node {owner}: use `--id {owner}`"
+        )),
+        other => other.into(),
+    });
+    let Remains { cluster, snapshot, store, entries, has_shards } = remains?;
+    if has_shards {
+        let message = format!("{} holds shards, and a backup cannot hold them", data.display());
+        return Err(BackupError::Refused(message));
+    }
     let mut append = |part| {
         let damaged = |problem| BackupError::Refused(format!("{}: {problem}", data.display()));
         writer.append(part)?.map_err(damaged)

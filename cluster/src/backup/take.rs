@@ -20,8 +20,10 @@ use crate::node::connect;
 use crate::proto::backup_client::BackupClient;
 use crate::proto::backup_response::Part;
 use crate::proto::kv_client::KvClient;
+use crate::proto::members_client::MembersClient;
 use crate::proto::{
-    BackupRequest, BackupResponse, BackupResume, Reason, Request, Transaction, request, response,
+    BackupRequest, BackupResponse, BackupResume, ListMembersRequest, Reason, Request, Transaction,
+    request, response,
 };
 use crate::raft::Index;
 
@@ -112,7 +114,8 @@ async fn catch_up(source: &Source, writer: &SharedWriter) {
         return;
     }
     for &node in source.nodes.iter().cycle() {
-        if let Ok(Some(revision)) = timeout(source.attempt(), current_revision(node)).await {
+        if let Ok(Some(revision)) = timeout(source.attempt(), current_revision(node, writer)).await
+        {
             while writer.lock().contents.last.index < revision {
                 sleep(RETRY_PAUSE).await;
             }
@@ -122,12 +125,19 @@ async fn catch_up(source: &Source, writer: &SharedWriter) {
     }
 }
 
-async fn current_revision(node: SocketAddr) -> Option<Index> {
+/// Returns the current revision, unless the node may belong to another cluster than the archive.
+async fn current_revision(node: SocketAddr, writer: &SharedWriter) -> Option<Index> {
+    let channel = connect(node).await.ok()?;
+    let view = MembersClient::new(channel.clone()).list(ListMembersRequest {}).await.ok()?;
+    let view = view.into_inner();
+    let archived = {
+        let contents = &writer.lock().contents;
+        contents.is_member(view.cluster, view.node, view.identity).then_some(contents.last.index)?
+    };
     let operation = Some(request::Operation::Transaction(Transaction::default()));
     let read = Request { operation, forward: true, ..Request::default() };
-    let answer = KvClient::new(connect(node).await.ok()?).execute(read).await.ok()?;
-    match answer.into_inner().outcome? {
-        response::Outcome::Transaction(result) => Some(result.revision),
+    match KvClient::new(channel).execute(read).await.ok()?.into_inner().outcome? {
+        response::Outcome::Transaction(result) => Some(result.revision).filter(|r| *r >= archived),
         _ => None,
     }
 }

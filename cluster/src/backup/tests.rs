@@ -1,6 +1,7 @@
 //! Tests of backup files and restores, without a running cluster.
 
 use std::fs;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -218,6 +219,51 @@ fn a_restore_that_is_killed_midway_leaves_no_cluster_and_can_be_repeated() {
         assert_eq!(store.read(b"a"), Some("3".into()));
     }
     assert!(matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))));
+}
+
+#[test]
+fn a_restore_keeps_an_existing_directory_and_refuses_what_cannot_work() {
+    let (folder, path) = backup(true);
+    let data = folder.path().join("data");
+    fs::DirBuilder::new().mode(0o710).create(&data).unwrap();
+    fs::create_dir_all(data.join(".restoring/node-7")).unwrap();
+    let address = Some(([127, 0, 0, 1], 7101).into());
+    let twice = Target { founders: [(1, address), (2, address)].into(), ..Target::new(&data) };
+    for target in [twice, Target::new(&path)] {
+        assert!(matches!(restore(&path, &target, |_| {}), Err(BackupError::Refused(_))));
+    }
+    let before = data.metadata().unwrap();
+    restore(&path, &Target::new(data.join(".")), |_| {}).unwrap();
+    let after = data.metadata().unwrap();
+    assert_eq!((after.ino(), after.mode()), (before.ino(), before.mode()));
+    assert_eq!(names(&data), ["node-1"]);
+    assert_eq!(data.join("node-1").metadata().unwrap().mode() & 0o77, 0);
+}
+
+#[test]
+fn a_salvage_changes_nothing_in_the_directory() {
+    let (folder, path) = backup(true);
+    let restored = restore(&path, &Target::new(folder.path().join("data")), |_| {}).unwrap();
+    let (data, log) = (&restored.directories[&1], restored.directories[&1].join("wal-00000001"));
+    let mut torn = fs::read(&log).unwrap();
+    torn[1000] = 1;
+    fs::write(&log, &torn).unwrap();
+    fs::rename(data.join("lock"), data.join("snapshot.tmp")).unwrap();
+    let before = names(data);
+    assert_eq!(salvage(data, 1, &folder.path().join("salvaged")).unwrap().keys, restored.keys);
+    assert!(names(data) == before && fs::read(&log).unwrap() == torn);
+}
+
+#[test]
+fn only_a_member_with_its_known_directory_can_confirm_the_end_of_an_archive() {
+    let configuration = Some(proto::Configuration { voters: vec![1, 2], ..Default::default() });
+    let identities = [(1, 10)].into_iter().collect();
+    let head = BackupHead { cluster: 1, identities, configuration, ..BackupHead::default() };
+    let mut contents = contents::Contents::default();
+    contents.add(&Part::Head(head)).unwrap();
+    let nodes = [(1, 1, 10), (1, 2, 20), (1, 1, 11), (2, 1, 10), (1, 3, 30)];
+    let found = nodes.map(|(cluster, node, identity)| contents.is_member(cluster, node, identity));
+    assert_eq!(found, [true, true, false, false, false]);
 }
 
 /// The rename that completes a restore must not become durable before the directories.

@@ -1,19 +1,25 @@
 //! Opens the files of a node.
 //!
-//! A first start creates the log, then the identity, then the founders. The node serves only after
-//! that, so a crash in between leaves a directory that has promised nothing. A start under the wrong
-//! id fails at the log, before it can store an identity or founders.
+//! A start reads all files and compares them with the settings before it writes or repairs any. A
+//! refused start therefore leaves the directory as it was.
+//!
+//! A first start creates the log, then the identity, then the founders, then the journal of the
+//! shards. The node serves only after that, so a crash in between leaves a directory that has
+//! promised nothing.
 
 use std::sync::Arc;
 
-use super::admission::founders::{self, Founders};
-use super::admission::identity::Identities;
-use super::{Config, NodeError};
+use super::admission::founders::{self, Founders, Stored};
+use super::admission::identity::{self, Identities};
+use super::shards::flag::{self, Content};
+use super::shards::storage::{Journal, Storage};
+use super::{Config, NodeError, Options};
 use crate::kv::Store;
 use crate::log::{info, warning};
 use crate::raft::{Recovered, Snapshot};
+use crate::shard::Checkpoint;
 use crate::snapshot::{SnapshotError, SnapshotFiles};
-use crate::wal::{Disk, RecoveredLog, RecoveryReport, Wal};
+use crate::wal::{self, Disk, RecoveredLog, RecoveryReport, Wal};
 
 /// The content of a data directory.
 pub(super) struct DataDirectory {
@@ -23,6 +29,8 @@ pub(super) struct DataDirectory {
     pub(super) recovered: Recovered,
     /// The state in the snapshot, if there is one.
     pub(super) store: Option<Store>,
+    /// The files and the state of the shards, if the node has shards.
+    pub(super) shards: Option<(Storage, Checkpoint)>,
 }
 
 impl DataDirectory {
@@ -32,20 +40,37 @@ impl DataDirectory {
     /// Returns an error if the disk fails, a file is damaged, or the settings contradict the files.
     pub(super) fn open(
         config: &Config,
+        options: &Options,
         disk: &Arc<dyn Disk>,
         files: &SnapshotFiles,
     ) -> Result<DataDirectory, NodeError> {
         let stored = founders::read(&**disk, config.cluster)?;
-        let (snapshot, store) = files.load()?.unzip();
-        let (wal, contents, report) =
-            Wal::open(Arc::clone(disk), config.id, config.segment_size, config.bugs)?;
+        let (snapshot, store) = files.read_newest()?.unzip();
+        let (scan, contents, report) = wal::scan(&**disk, config.id)?;
         log_recovery(snapshot.as_ref(), &contents, &report);
         let recovered = recovered(&**disk, snapshot, contents)?;
-        let stored = founders::mark_if_assumed(config, &**disk, stored, &recovered)?;
+        let must_mark = founders::needs_mark(config, &**disk, &stored, &recovered)?;
+        let stored = if must_mark { Stored::Marked } else { stored };
+        let heard = identity::heard(&**disk)?;
+        let founders = founders::decide(config, &**disk, &stored, &recovered, &heard)?;
+        let journal = Journal::read(disk, config.id)?;
+        let content = Content::of(store.as_ref(), &recovered.log, &journal);
+        flag::check(options.shards > 0, content, &journal, &disk.place())?;
+
+        files.tidy()?;
+        let wal = Wal::resume(disk, scan, config.segment_size, config.bugs)?;
+        if let Some((file, offset, bytes)) = report.torn {
+            warning!(
+                "cut a torn tail off {file} at offset {offset} ({bytes} bytes): never acknowledged"
+            );
+        }
+        if must_mark {
+            founders::mark(&**disk)?;
+        }
         let identities = Identities::open(Arc::clone(disk))?;
-        let heard = identities.of_members().into_keys().collect();
-        let founders = founders::settle(config, &**disk, &stored, &recovered, &heard)?;
-        Ok(DataDirectory { identities, founders, wal, recovered, store })
+        founders::store_if_new(config, &**disk, &stored, &recovered, &founders)?;
+        let shards = (options.shards > 0).then(|| Storage::open(config, journal)).transpose()?;
+        Ok(DataDirectory { identities, founders, wal, recovered, store, shards })
     }
 }
 
@@ -75,16 +100,11 @@ fn log_recovery(snapshot: Option<&Snapshot>, contents: &RecoveredLog, report: &R
     if let Some(snapshot) = snapshot {
         info!("snapshot read: the state as of {}", snapshot.last);
     }
-    let RecoveryReport { segments, records, torn } = report;
+    let RecoveryReport { segments, records, .. } = report;
     let (term, last) =
         (contents.hard_state.term, contents.base.index + contents.entries.len() as u64);
     let vote = contents.hard_state.vote.map_or("no vote".to_owned(), |id| format!("vote for {id}"));
     info!(
         "log read: {segments} segments, {records} records, term {term}, last index {last}, {vote}"
     );
-    if let Some((file, offset, bytes)) = torn {
-        warning!(
-            "cut a torn tail off {file} at offset {offset} ({bytes} bytes): never acknowledged"
-        );
-    }
 }

@@ -65,7 +65,6 @@ pub use process::{Addresses, run, run_with};
 use crate::advice::{self, REPLACE_THIS};
 pub(crate) use admission::founders::RESTORED_CLUSTERS;
 pub(crate) use restored::{Remains, found};
-pub(crate) use shards::storage::is_shard_file;
 pub(crate) use transport::{connect, wire};
 
 use crate::bug_counters::BugCounters;
@@ -206,11 +205,11 @@ pub async fn serve_with(
     let config = data_directory::settle_settings(config, &*disk)?;
     let (listening, monitoring, metrics) = listeners.complete(&options).await?;
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, config.bugs);
-    let DataDirectory { identities, founders, wal, recovered, store } =
-        DataDirectory::open(&config, &disk, &files)?;
-    let (map_link, shards) = Shards::open(&config, &options, &recovered, &disk)?.unzip();
-    let admission = Admission::new(&config, disk, identities, &founders);
     let bug_counters = config.marks.as_deref().map(BugCounters::open).transpose()?;
+    let DataDirectory { identities, founders, wal, recovered, store, shards } =
+        DataDirectory::open(&config, &options, &disk, &files)?;
+    let (map_link, shards) = shards.map(|files| Shards::new(&options, files)).unzip();
+    let admission = Admission::new(&config, &options, disk, identities, &founders);
     let own = Addresses { peer: listening.peer, client: listening.client };
     let given = config.peers.iter().chain(&config.dial).map(|(id, address)| (*id, *address));
     let addresses = AddressBook::new(given.collect());

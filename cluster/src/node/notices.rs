@@ -1,7 +1,7 @@
 //! Notices that tell a node why its messages are ignored.
 //!
 //! Raft does not need notices: a node whose messages are ignored does no harm. But neither the node
-//! nor its operator would learn the reason. There are three cases:
+//! nor its operator would learn the reason. There are four cases:
 //!
 //! * The node's ID is registered with a different data directory (`identity`). The node stops if a
 //!   leader says so, because a leader has every membership change in its log and cannot be outdated.
@@ -9,10 +9,11 @@
 //!   Older versions send no greeting, so they exchange this as a notice of its own.
 //! * The node is about to found a cluster alone, but another cluster calls it as a member. Its
 //!   peers were probably forgotten, so it stops before it acknowledges a write.
+//! * The node disagrees with its leader on `--shards`. It stops, and says how to start it.
 //! * A node requests votes although it was removed from the cluster while it was away. The receiver
 //!   of the request answers with the index of an applied entry at which the sender is not a member.
 //!   The sender then stops, unless it hears from a leader or its own configuration is at least as
-//!   recent as that entry.
+//!   recent as that entry. A node that a shard still lists gets no such answer.
 //!
 //! A node whose log contains its own removal gets no notice. It keeps running and does not
 //! campaign.
@@ -42,7 +43,17 @@ pub(crate) enum Notice {
     FirstContact { from: NodeId },
     /// A message came from a node whose ID is registered with a different data directory.
     IdentityMismatch { from: NodeId, identity: u64 },
-    /// This node has refused a call for its ID from another cluster (`admission`).
-    /// `replaced_says_leader` is set if the caller leads, and knows this ID with another directory.
-    Refused { from: NodeId, replaced_says_leader: bool },
+    /// This node has refused a call for its ID (`admission`). `is_leader` is set if the caller leads.
+    Refused { from: NodeId, is_leader: bool, mismatch: Mismatch },
+}
+
+/// How the caller of a refused call differs from this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mismatch {
+    /// The caller belongs to another cluster.
+    Cluster,
+    /// The caller knows this node's ID with another data directory.
+    Directory,
+    /// Only one of the two nodes runs with `--shards`.
+    Shards,
 }

@@ -1,5 +1,6 @@
 //! Runs a node as an operating-system process: signals, the readiness notification, the runtime.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -50,7 +51,8 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
     // the process.
     // SAFETY: the signal is only ignored. No handler is installed that could run at an unsafe time.
     unsafe { set_handler(Signal::SIGXFSZ, SigHandler::SigIgn) }.map_err(io::Error::from)?;
-    let disk: Arc<dyn Disk> = Arc::new(Directory::open(&config.data)?);
+    let directory = Arc::new(Directory::open(&config.data)?);
+    let (disk, was_ready) = (Arc::clone(&directory) as Arc<dyn Disk>, Cell::new(false));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let result = runtime.block_on(async {
         let mut terminate = signal(SignalKind::terminate())?;
@@ -66,6 +68,7 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
         }
         let ready_fd = config.ready_fd;
         let ready = |listening: &Listening| {
+            was_ready.set(true);
             if let Some(address) = listening.metrics {
                 info!("serving http://{address}/metrics and /ready");
             }
@@ -79,6 +82,9 @@ pub fn run_with(config: Config, options: Options) -> Result<(), NodeError> {
         serve_with(config, options, disk, listeners, ready, stop).await
     });
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
+    if !was_ready.get() {
+        directory.remove_created();
+    }
     result
 }
 

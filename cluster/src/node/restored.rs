@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use super::admission::founders::{self, Stored};
 use super::admission::identity::Identities;
+use super::shards::flag::Content;
+use super::shards::storage::Journal;
 use super::{NodeError, data_directory};
 use crate::bug::Bugs;
 use crate::kv::Store;
 use crate::raft::{Configuration, Entry, NodeId, Position, Recovered, Snapshot};
 use crate::snapshot::{RateLimiter, SnapshotFiles};
-use crate::wal::{Disk, Wal};
+use crate::wal::{self, Disk, Wal};
 
 /// The size of a log segment that is created here, in bytes. Later segments follow the node's settings.
 const SEGMENT_SIZE: u64 = 1 << 20;
@@ -41,10 +43,12 @@ pub(crate) struct Remains {
     pub(crate) store: Store,
     /// The entries after the snapshot, committed or not.
     pub(crate) entries: Vec<Entry>,
+    /// Whether the keys are in shards, and thus missing here.
+    pub(crate) has_shards: bool,
 }
 
 impl Remains {
-    /// Reads the data directory of node `id`.
+    /// Reads the data directory of node `id`. Changes nothing in it.
     pub(crate) fn read(disk: Arc<dyn Disk>, id: NodeId) -> Result<Remains, NodeError> {
         let cluster = founders::cluster(&*disk, founders::DEFAULT_CLUSTER)?;
         let voters = match founders::read(&*disk, cluster)? {
@@ -52,16 +56,18 @@ impl Remains {
             _ => founders::NodeIds::new(),
         };
         let (snapshot, store) =
-            SnapshotFiles::new(Arc::clone(&disk), cluster, Bugs::NONE).load()?.unzip();
-        let (_, contents, _) = Wal::open(Arc::clone(&disk), id, SEGMENT_SIZE, Bugs::NONE)?;
+            SnapshotFiles::new(Arc::clone(&disk), cluster, Bugs::NONE).read_newest()?.unzip();
+        let (_, contents, _) = wal::scan(&*disk, id)?;
         let Recovered { snapshot, base, log, .. } =
             data_directory::recovered(&*disk, snapshot, contents)?;
+        let has_shards =
+            Content::of(store.as_ref(), &log, &Journal::read(&disk, id)?) == Content::Shards;
         let configuration = Arc::new(Configuration::of(voters));
         let snapshot = snapshot.unwrap_or(Snapshot { last: Position::default(), configuration });
         // A log without the snapshot's last entry was about to be replaced.
         let mut positions = std::iter::once(base).chain(log.iter().map(Entry::position));
         let covered = positions.position(|position| position == snapshot.last);
         let entries = log.into_iter().skip(covered.unwrap_or(usize::MAX)).collect();
-        Ok(Remains { cluster, snapshot, store: store.unwrap_or_default(), entries })
+        Ok(Remains { cluster, snapshot, store: store.unwrap_or_default(), entries, has_shards })
     }
 }

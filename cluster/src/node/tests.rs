@@ -448,7 +448,15 @@ async fn a_snapshot_whose_transfer_breaks_goes_on_where_it_broke() {
     let address = way(node.peer, Arc::clone(&most), Arc::clone(&passed)).await;
     let offer = SnapshotOffer { cluster: 1, from: 9, to: 1, term: 5, ..SnapshotOffer::default() };
     let (founders, identities, stage) = (Some([1].into()), [].into(), greeting::Stage::Leading);
-    let greeting = greeting::Greeting { cluster: 1, from: 9, to: 1, founders, identities, stage };
+    let greeting = greeting::Greeting {
+        cluster: 1,
+        from: 9,
+        to: 1,
+        founders,
+        identities,
+        stage,
+        has_shards: None,
+    };
     let foreign = greeting::Greeting { cluster: 2, ..greeting.clone() };
     let refused = transfer(node.peer, &foreign, offer, files.clone(), limiter.clone(), 256 << 10);
     assert!(refused.await.unwrap_err().contains("of cluster 2"));

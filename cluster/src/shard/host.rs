@@ -152,9 +152,10 @@ impl Host {
 
     /// Drives the handover in progress, and returns the next map once one is due. Only the leader of
     /// the ordinary group calls this, and it proposes that map in place of [`Host::map`].
-    pub(crate) fn direct(&mut self, voters: &Voters) -> Option<ShardMap> {
+    /// `silent` are the voters that do not answer it.
+    pub(crate) fn direct(&mut self, voters: &Voters, silent: &Voters) -> Option<ShardMap> {
         let map = self.map.as_ref()?;
-        let Some(handover) = &map.handover else { return map.rebalanced(voters) };
+        let Some(handover) = &map.handover else { return map.rebalanced(voters, silent) };
         match handover.duty(self.context.settings.piece_bytes()) {
             (duty, request) if self.calls.completed.as_ref() != Some(&duty) => {
                 self.calls.start(Some(duty), request, &self.context);

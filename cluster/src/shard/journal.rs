@@ -50,6 +50,10 @@ impl Checkpoint {
         Checkpoint { boot, ..Checkpoint::default() }
     }
 
+    pub(crate) fn has_map(&self) -> bool {
+        self.map.is_some()
+    }
+
     /// Adds the next write of the journal.
     pub(crate) fn replay(&mut self, records: Vec<Record>) {
         self.position += 1;

@@ -62,6 +62,18 @@ pub(crate) struct Shard {
     pub(crate) nodes: Vec<NodeId>,
 }
 
+impl Shard {
+    /// Checks whether more than half of the group's nodes satisfy `counts`.
+    pub(crate) fn has_majority(&self, counts: impl Fn(&NodeId) -> bool) -> bool {
+        2 * self.nodes.iter().filter(|node| counts(node)).count() > self.nodes.len()
+    }
+
+    /// Returns the group's nodes that are in `set`.
+    pub(crate) fn nodes_in(&self, set: &BTreeSet<NodeId>) -> Vec<NodeId> {
+        self.nodes.iter().copied().filter(|node| set.contains(node)).collect()
+    }
+}
+
 /// A split or a move in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Handover {
@@ -82,7 +94,7 @@ pub(crate) struct ShardMap {
     pub(crate) shards: Vec<Shard>,
     pub(crate) handover: Option<Handover>,
     /// The groups up to this number start with their keys. Later ones start empty.
-    pub(super) founded: u32,
+    pub(crate) founded: u32,
     pub(super) next_group: GroupId,
     /// The voters that have got their share of the shards.
     pub(super) supplied: BTreeSet<NodeId>,

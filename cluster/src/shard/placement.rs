@@ -111,7 +111,7 @@ impl ShardMap {
     ) -> Result<ShardMap, Refused> {
         let size = REPLICAS.min(voters.len());
         if nodes.is_empty() {
-            nodes = self.filled(nodes, voters);
+            nodes = self.filled(nodes, voters, &Voters::new());
         }
         if let Some(node) = nodes.iter().find(|node| !voters.contains(node)) {
             return Err(Refused::Invalid(format!("node {node} is not a voter")));
@@ -133,46 +133,69 @@ impl ShardMap {
         self.shards.iter().filter(|shard| shard.nodes.contains(&node)).count()
     }
 
-    /// Adds the voters with the fewest shards to `nodes`, until they are enough for a group.
-    fn filled(&self, mut nodes: Vec<NodeId>, voters: &Voters) -> Vec<NodeId> {
+    /// Adds the voters with the fewest shards to `nodes`, until they are enough for a group. A
+    /// `silent` voter gets a place, or keeps it, only if too few others are left.
+    pub(crate) fn filled(
+        &self,
+        mut nodes: Vec<NodeId>,
+        voters: &Voters,
+        silent: &Voters,
+    ) -> Vec<NodeId> {
         let mut others: Vec<NodeId> =
             voters.iter().copied().filter(|n| !nodes.contains(n)).collect();
         others.sort_by_cached_key(|node| self.load(*node));
         nodes.extend(others);
+        nodes.sort_by_key(|node| silent.contains(node));
         nodes.truncate(REPLICAS);
         nodes
     }
 
     /// Returns the next step after a change of voters, if one is needed: first the shards of removed
     /// nodes move, and then each new voter takes over a share. An operator's moves are not undone.
-    pub(super) fn rebalanced(&self, voters: &Voters) -> Option<ShardMap> {
-        let relocate = |shard: &Shard, nodes| self.relocate(&shard.range.start, nodes, voters).ok();
-        for shard in &self.shards {
-            let kept: Vec<_> = shard.nodes.iter().copied().filter(|n| voters.contains(n)).collect();
-            if kept.len() < shard.nodes.len().max(REPLICAS.min(voters.len())) {
-                return relocate(shard, self.filled(kept, voters));
-            }
+    ///
+    /// No shard moves to a `silent` voter, or while most of its own nodes are silent. It waits, and
+    /// the other shards go first.
+    pub(super) fn rebalanced(&self, voters: &Voters, silent: &Voters) -> Option<ShardMap> {
+        let answers = |node: &NodeId| !silent.contains(node);
+        let relocate = |shard: &Shard, nodes: Vec<NodeId>| {
+            let is_possible = shard.has_majority(answers)
+                && nodes.iter().all(|node| answers(node) || shard.nodes.contains(node))
+                && 2 * nodes.iter().filter(|node| answers(node)).count() > nodes.len();
+            is_possible.then(|| self.relocate(&shard.range.start, nodes, voters).ok())?
+        };
+        let lacks_nodes = |shard: &&Shard| {
+            shard.nodes_in(voters).len() < shard.nodes.len().max(REPLICAS.min(voters.len()))
+        };
+        let mut lacking: Vec<&Shard> = self.shards.iter().filter(lacks_nodes).collect();
+        if !lacking.is_empty() {
+            // A shard that relies on a removed node goes last, because that node may be stopped.
+            lacking.sort_by_key(|shard| !shard.has_majority(|n| voters.contains(n) && answers(n)));
+            let refill =
+                |shard| relocate(shard, self.filled(shard.nodes_in(voters), voters, silent));
+            return lacking.into_iter().find_map(refill);
         }
         if self.supplied == *voters {
             return None;
         }
-        let newcomer = voters.difference(&self.supplied).min_by_key(|node| self.load(**node));
+        let newcomers = || voters.difference(&self.supplied);
+        let newcomer = newcomers().filter(|n| answers(n)).min_by_key(|node| self.load(**node));
         let busiest = voters.iter().max_by_key(|node| self.load(**node));
         if let (Some(&newcomer), Some(&busiest)) = (newcomer, busiest)
             && self.load(busiest) >= self.load(newcomer) + 2
         {
             let fits =
                 |shard: &&Shard| shard.nodes.contains(&busiest) && !shard.nodes.contains(&newcomer);
-            let shard = self.shards.iter().find(fits)?;
-            let others = shard.nodes.iter().copied().filter(|node| *node != busiest);
-            return relocate(shard, [newcomer].into_iter().chain(others).collect());
+            return self.shards.iter().filter(fits).find_map(|shard| {
+                let others = shard.nodes.iter().copied().filter(|node| *node != busiest);
+                let nodes: Vec<NodeId> = [newcomer].into_iter().chain(others).collect();
+                nodes.iter().all(answers).then(|| relocate(shard, nodes))?
+            });
         }
-        Some(ShardMap { supplied: voters.clone(), ..self.successor() })
+        newcomers().all(answers).then(|| ShardMap { supplied: voters.clone(), ..self.successor() })
     }
 
     /// Returns a group that would have no majority if only `members` were left.
     pub(crate) fn group_lost_with(&self, members: &BTreeSet<NodeId>) -> Option<&Shard> {
-        let left = |shard: &Shard| shard.nodes.iter().filter(|node| members.contains(node)).count();
-        self.groups().find(|shard| 2 * left(shard) <= shard.nodes.len())
+        self.groups().find(|shard| !shard.has_majority(|node| members.contains(node)))
     }
 }

@@ -83,26 +83,35 @@ impl SnapshotFiles {
     /// # Errors
     /// Returns an error if the disk fails or the newest snapshot is damaged.
     pub fn load(&self) -> Result<Option<(Snapshot, Store)>, SnapshotError> {
+        let loaded = self.read_newest()?;
+        self.tidy()?;
+        Ok(loaded)
+    }
+
+    /// Reads the newest snapshot, if there is one. Changes nothing on the disk.
+    pub(crate) fn read_newest(&self) -> Result<Option<(Snapshot, Store)>, SnapshotError> {
+        let Some(newest) = self.newest()? else { return Ok(None) };
+        let loaded = self.read(&file::name(newest))?;
+        if loaded.0.last != newest {
+            let message = format!("it holds the state as of {}", loaded.0.last);
+            return Err(self.damaged(&file::name(newest), message));
+        }
+        Ok(Some(loaded))
+    }
+
+    /// Removes all leftover files, and makes the newest snapshot durable. It must have been read.
+    pub(crate) fn tidy(&self) -> Result<(), SnapshotError> {
         let names = self.disk.names().map_err(|e| self.failed("list", "the data directory", e))?;
         if names.iter().any(|name| name == TEMPORARY_NAME) {
             self.disk
                 .remove(TEMPORARY_NAME)
                 .map_err(|e| self.failed("remove", TEMPORARY_NAME, e))?;
         }
-        let Some(newest) = self.newest()? else {
-            self.renew_parts()?;
-            return Ok(None);
-        };
-        let loaded = self.read(&file::name(newest))?;
-        if loaded.0.last != newest {
-            let message = format!("it holds the state as of {}", loaded.0.last);
-            return Err(self.damaged(&file::name(newest), message));
-        }
+        let Some(newest) = self.newest()? else { return self.renew_parts() };
         self.remove_before(newest).map_err(|e| self.failed("remove", "an old snapshot", e))?;
         self.renew_parts()?;
         // If the process was killed, the file's final name may exist only in the page cache.
-        self.disk.sync().map_err(|e| self.failed("sync", "the data directory", e))?;
-        Ok(Some(loaded))
+        self.disk.sync().map_err(|e| self.failed("sync", "the data directory", e))
     }
 
     /// Returns the position that the newest snapshot covers.

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use super::WalError;
 use super::disk::Disk;
 use super::next_segment::FULL_DISK_RETRY;
-use super::recovery::RecoveryReport;
+use super::recovery::{RecoveryReport, Scan};
 use super::replay::RecoveredLog;
 use super::segments::Segments;
 use super::timing::SyncTimer;
@@ -109,8 +109,22 @@ impl Wal {
         segment_size: u64,
         bugs: Bugs,
     ) -> Result<(Wal, RecoveredLog, RecoveryReport), WalError> {
-        let named = Arc::clone(&disk);
-        let (segments, contents, report) = Segments::open(disk, node, segment_size, bugs)?;
+        let (segments, contents, report) =
+            Segments::open(Arc::clone(&disk), node, segment_size, bugs)?;
+        Ok((Wal::start(&*disk, segments)?, contents, report))
+    }
+
+    /// Like [`Wal::open`], for a log that [`scan`](super::scan) has read.
+    pub(crate) fn resume(
+        disk: &Arc<dyn Disk>,
+        scan: Scan,
+        segment_size: u64,
+        bugs: Bugs,
+    ) -> Result<Wal, WalError> {
+        Wal::start(&**disk, Segments::resume(Arc::clone(disk), scan, segment_size, bugs)?)
+    }
+
+    fn start(disk: &dyn Disk, segments: Segments) -> Result<Wal, WalError> {
         let (sender, progress) = watch::channel(Progress::default());
         let metrics = Arc::new(WalMetrics::default());
         let shared = Arc::new(Shared::default());
@@ -124,8 +138,8 @@ impl Wal {
         let thread = thread::Builder::new()
             .name("wal".to_owned())
             .spawn(move || writer.run())
-            .map_err(|e| WalError::io(&*named, "start the thread of", "wal", e))?;
-        Ok((Wal { shared, progress, metrics, thread: Some(thread) }, contents, report))
+            .map_err(|e| WalError::io(disk, "start the thread of", "wal", e))?;
+        Ok(Wal { shared, progress, metrics, thread: Some(thread) })
     }
 
     /// Queues a batch. [`Wal::progress`] reports when it is durable. Each batch needs a higher

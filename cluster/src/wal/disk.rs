@@ -8,13 +8,16 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, fallocate};
 
 use super::reaper::Reaper;
+
+/// The name of the file that a process locks.
+const LOCK: &str = "lock";
 
 /// A flat directory of named files.
 pub trait Disk: Send + Sync {
@@ -68,7 +71,9 @@ pub struct Directory {
     path: PathBuf,
     handle: File,
     reaper: Reaper,
-    _lock: Flock<File>,
+    /// What [`Directory::open`] has created, innermost first.
+    created: Vec<PathBuf>,
+    _lock: Option<Flock<File>>,
 }
 
 impl Directory {
@@ -78,10 +83,10 @@ impl Directory {
     /// Returns an error that names the path if it cannot be created, written or locked.
     /// `WouldBlock` means that another process has locked it.
     pub fn open(path: &Path) -> io::Result<Directory> {
-        let named = |what: &str, error: io::Error| {
-            io::Error::new(error.kind(), format!("cannot {what} {}: {error}", path.display()))
-        };
-        let existed = path.is_dir();
+        let named = |what, error| named(what, path, error);
+        let (existed, lock_path) = (path.is_dir(), path.join(LOCK));
+        let is_missing = |path: &&Path| path.symlink_metadata().is_err();
+        let created = lock_path.ancestors().take_while(is_missing).map(Path::to_owned).collect();
         fs::create_dir_all(path).map_err(|e| named("create the data directory", e))?;
         if !existed && let Some(parent) = path.parent().filter(|p| !p.as_os_str().is_empty()) {
             File::open(parent)
@@ -93,20 +98,49 @@ impl Directory {
             .create(true)
             .truncate(false)
             .write(true)
-            .open(path.join("lock"))
+            .open(&lock_path)
             .map_err(|e| named("write to the data directory", e))?;
-        let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|(_, errno)| {
-            let error = io::Error::from(errno);
-            if error.kind() == io::ErrorKind::WouldBlock {
-                let message =
-                    format!("the data directory {} is in use by another node", path.display());
-                io::Error::new(io::ErrorKind::WouldBlock, message)
-            } else {
-                named("lock the data directory", error)
-            }
-        })?;
+        let lock = Some(lock(file, path, FlockArg::LockExclusiveNonblock)?);
         let reaper = Reaper::start().map_err(|e| named("start a thread for", e))?;
-        Ok(Directory { path: path.to_owned(), handle, reaper, _lock: lock })
+        Ok(Directory { path: path.to_owned(), handle, reaper, created, _lock: lock })
+    }
+
+    /// Opens a directory for reading, and keeps nodes out of it. The directory may be read-only.
+    pub(crate) fn inspect(path: &Path) -> io::Result<Directory> {
+        let handle = File::open(path).map_err(|e| named("open the data directory", path, e))?;
+        let lock = match File::open(path.join(LOCK)) {
+            Ok(file) => Some(lock(file, path, FlockArg::LockSharedNonblock)?),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            Err(error) => return Err(named("lock the data directory", path, error)),
+        };
+        let reaper = Reaper::start().map_err(|e| named("start a thread for", path, e))?;
+        Ok(Directory { path: path.to_owned(), handle, reaper, created: Vec::new(), _lock: lock })
+    }
+
+    /// Removes the lock file and the empty directories that [`Directory::open`] has created.
+    /// Nothing may be written afterwards.
+    pub(crate) fn remove_created(&self) {
+        for path in &self.created {
+            drop(fs::remove_file(path).or_else(|_| fs::remove_dir(path)));
+        }
+    }
+}
+
+fn named(action: &str, path: &Path, error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("cannot {action} {}: {error}", path.display()))
+}
+
+/// Locks the open lock file of `directory`.
+fn lock(file: File, directory: &Path, kind: FlockArg) -> io::Result<Flock<File>> {
+    let inode = |metadata: io::Result<fs::Metadata>| metadata.ok().map(|found| found.ino());
+    match Flock::lock(file, kind) {
+        // The last owner may have removed the file since this process opened it.
+        Ok(lock) if inode(lock.metadata()) == inode(directory.join(LOCK).metadata()) => Ok(lock),
+        Ok(_) | Err((_, Errno::EWOULDBLOCK)) => Err(io::Error::new(
+            io::ErrorKind::WouldBlock,
+            format!("the data directory {} is in use by another node", directory.display()),
+        )),
+        Err((_, errno)) => Err(named("lock the data directory", directory, errno.into())),
     }
 }
 

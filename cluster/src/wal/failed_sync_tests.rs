@@ -105,3 +105,20 @@ fn nothing_durable_is_lost_by_failed_syncs_restarts_and_power_failures() {
         assert!(trial.durable > 100, "{} entries", trial.durable);
     }
 }
+
+#[test]
+fn a_long_torn_record_is_erased_although_the_first_repair_fails() {
+    const SIZE: usize = 13 << 18;
+    let disk = MemoryDisk::new();
+    let open = || Segments::open(Arc::new(disk.clone()), 1, SIZE as u64, Bugs::NONE).map(drop);
+    open().unwrap();
+    let mut bytes = disk.read("wal-00000001").unwrap();
+    bytes[SIZE - 100] = 7;
+    disk.put("wal-00000001", bytes);
+    disk.fail_sync(0);
+    open().unwrap_err();
+    open().unwrap();
+    disk.crash();
+    let bytes = disk.read("wal-00000001").unwrap();
+    assert_eq!((bytes[SEGMENT_HEADER_SIZE], bytes[SIZE - 100]), (0, 0));
+}

@@ -55,7 +55,7 @@ pub use format::{FORMAT, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
 #[cfg(test)]
 pub(crate) use memory::MemoryDisk;
 pub use recovery::RecoveryReport;
-pub(crate) use recovery::is_segment;
+pub(crate) use recovery::{Scan, is_segment, scan};
 pub use replay::RecoveredLog;
 pub use segments::SEGMENT_MIN;
 pub(crate) use timing::{SyncTimer, duration_histogram};

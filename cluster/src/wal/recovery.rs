@@ -16,6 +16,7 @@ use super::WalError;
 use super::disk::Disk;
 use super::format::{self, Header, Item, RECORD_HEADER_SIZE, SEGMENT_HEADER_SIZE};
 use super::replay::{RecoveredLog, Replay};
+use crate::raft::HardState;
 
 /// Recovery statistics, for the node's log messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -52,10 +53,14 @@ pub(super) struct LastRecord {
     pub(super) bytes: Vec<u8>,
 }
 
-/// The result of [`scan`]. `tail` is `None` for an empty directory.
-pub(super) struct Scan {
-    pub(super) contents: RecoveredLog,
-    pub(super) report: RecoveryReport,
+/// What is needed to continue a log that was read.
+#[derive(Default)]
+pub(crate) struct Scan {
+    pub(super) node: u64,
+    /// The last index in the log.
+    pub(super) last: u64,
+    pub(super) hard_state: HardState,
+    /// `None` for an empty directory.
     pub(super) tail: Option<LastSegment>,
     /// The earlier segments, oldest first.
     pub(super) sealed: Vec<SealedSegment>,
@@ -89,17 +94,14 @@ fn segment_number(name: &str) -> Option<u64> {
     name.strip_prefix("wal-")?.parse().ok()
 }
 
-/// Reads all segments of the log of `node`.
-pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
+/// Reads all segments of the log of `node`. Changes nothing on the disk.
+pub(crate) fn scan(
+    disk: &dyn Disk,
+    node: u64,
+) -> Result<(Scan, RecoveredLog, RecoveryReport), WalError> {
     let (stale, numbers) = segment_numbers(disk)?;
-    let mut scan = Scan {
-        contents: RecoveredLog::default(),
-        report: RecoveryReport { segments: numbers.len() as u64, ..RecoveryReport::default() },
-        tail: None,
-        sealed: Vec::new(),
-        highest: 0,
-        stale,
-    };
+    let mut scan = Scan { node, stale, ..Scan::default() };
+    let mut report = RecoveryReport { segments: numbers.len() as u64, ..RecoveryReport::default() };
     let begin = numbers.first().copied().unwrap_or(1);
     let mut replay = Replay::new(begin == 1);
     let mut last = None;
@@ -117,7 +119,7 @@ pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
         let segment = Segment { disk, name: &name, bytes: &bytes, header };
         replay.highest = 0;
         let (end, records) = segment.replay(first, &mut replay)?;
-        scan.report.records += records;
+        report.records += records;
         last = segment.last_record(&end).or(last);
         if let Some(index) = replay.reset.take() {
             scan.sealed.iter_mut().for_each(|segment| segment.highest = index);
@@ -145,7 +147,7 @@ pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
         } else {
             scan.tail = Some(segment.tail(&end));
             if end.dirty > 0 {
-                scan.report.torn = Some((name, end.offset as u64, end.dirty));
+                report.torn = Some((name, end.offset as u64, end.dirty));
             }
         }
     }
@@ -158,8 +160,9 @@ pub(super) fn scan(disk: &dyn Disk, node: u64) -> Result<Scan, WalError> {
         tail.last = last;
     }
     let begin = segment_name(begin);
-    scan.contents = replay.finish().map_err(|message| damage(disk, &begin, 0, message))?;
-    Ok(scan)
+    let log = replay.finish().map_err(|message| damage(disk, &begin, 0, message))?;
+    (scan.last, scan.hard_state) = (log.base.index + log.entries.len() as u64, log.hard_state);
+    Ok((scan, log, report))
 }
 
 /// Returns the segment numbers in the directory in ascending order, split at the last gap.

@@ -34,9 +34,8 @@ use crate::raft::{Batch, HardState};
 pub const SEGMENT_MIN: u64 = 512;
 /// The maximum payload of a record in bytes, and thus of a single sync.
 const PAYLOAD_MAX: usize = 1 << 20;
-/// An upper bound for the size of a record in bytes. An entry that exceeds [`PAYLOAD_MAX`] has a
-/// record of its own, and no command is much longer than two values of 1 MiB.
-const RECORD_MAX: u64 = 3 * PAYLOAD_MAX as u64;
+/// How many bytes after the last record are zeroed again whenever the log is opened.
+const ALWAYS_ZEROED: u64 = 3 * PAYLOAD_MAX as u64;
 
 /// The open log of a node.
 pub(super) struct Segments {
@@ -81,8 +80,19 @@ impl Segments {
         segment_size: u64,
         bugs: Bugs,
     ) -> Result<(Segments, RecoveredLog, RecoveryReport), WalError> {
+        let (scan, contents, report) = recovery::scan(&*disk, node)?;
+        Ok((Segments::resume(disk, scan, segment_size, bugs)?, contents, report))
+    }
+
+    /// Removes a torn record at the end of a log that was read, and prepares for writing.
+    pub(super) fn resume(
+        disk: Arc<dyn Disk>,
+        scan: Scan,
+        segment_size: u64,
+        bugs: Bugs,
+    ) -> Result<Segments, WalError> {
         let segment_size = segment_size.max(SEGMENT_MIN);
-        let Scan { contents, report, tail, sealed, highest, stale } = recovery::scan(&*disk, node)?;
+        let Scan { node, last, hard_state, tail, sealed, highest, stale } = scan;
         let (file, header, offset, sequence) = match tail {
             Some(tail) => {
                 let file = open_last_segment(&*disk, &tail)
@@ -117,8 +127,8 @@ impl Segments {
             obsolete: Vec::new(),
             sealed,
             highest,
-            last: contents.base.index + contents.entries.len() as u64,
-            hard_state: contents.hard_state,
+            last,
+            hard_state,
             bugs,
             marks: Vec::new(),
             syncs: 0,
@@ -126,7 +136,7 @@ impl Segments {
         segments
             .remove(&stale)
             .map_err(|e| WalError::io(&*segments.disk, "remove", "an old segment", e))?;
-        Ok((segments, contents, report))
+        Ok(segments)
     }
 
     /// Returns the ticket of the last durable batch. All earlier batches are durable too.
@@ -387,6 +397,9 @@ impl Segments {
 /// * The last record of the log. All earlier records were synced before the next one was written.
 /// * The zeros after that record. An earlier recovery may have failed to write zeros over a torn
 ///   record. The torn record is then still on the disk, although reads return zeros.
+///
+/// Records have no size limit, and zeroing the whole segment would slow every start. So the zeros
+/// beyond [`ALWAYS_ZEROED`] are synced first, while one byte keeps the tail recognizably torn.
 fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn DiskFile>> {
     if let Some(leftover) = &tail.leftover {
         disk.remove(leftover)?;
@@ -404,8 +417,13 @@ fn open_last_segment(disk: &dyn Disk, tail: &LastSegment) -> io::Result<Box<dyn 
     }
     let mut file = open(&tail.name)?;
     let rest = tail.header.size - tail.offset;
-    let zeros = if tail.dirty { rest } else { rest.min(RECORD_MAX) };
-    file.write(tail.offset, &vec![0; zeros as usize])?;
+    if tail.dirty && rest > ALWAYS_ZEROED {
+        let mut marked = vec![0; rest as usize];
+        marked[0] = u8::MAX;
+        file.write(tail.offset, &marked)?;
+        file.sync()?;
+    }
+    file.write(tail.offset, &vec![0; rest.min(ALWAYS_ZEROED) as usize])?;
     file.sync()?;
     disk.sync()?;
     Ok(file)

@@ -14,7 +14,7 @@
 //! Directories of older versions have no such file. [`infer`] finds their founders where the other
 //! files show them. Otherwise the node learns them from a leader, like a node that joins. The oldest
 //! directories have no identity either, and show only whether the node may have run alone
-//! ([`mark_if_assumed`]).
+//! ([`needs_mark`]).
 //!
 //! ```text
 //! founders = "RAFTFNDR" format:u32 count:u32 cluster:u64 id:u64* crc:u32      see `record`
@@ -119,8 +119,8 @@ pub(crate) fn read(disk: &dyn Disk, cluster: u64) -> Result<Stored, NodeError> {
     let place = disk.place();
     if theirs != cluster {
         return Err(NodeError::Config(format!(
-            "{place} belongs to cluster {theirs}, not to cluster {cluster}: choose another data \
-             directory"
+            "{place} belongs to cluster {theirs}, not to cluster {cluster}: check `--cluster` \
+             and `--data`"
         )));
     }
     // The founders are written last, so the other files have existed. A node that kept its identity
@@ -139,39 +139,40 @@ pub(crate) fn save(disk: &dyn Disk, cluster: u64, founders: &NodeIds) -> io::Res
     FILE.write(disk, cluster, founders.iter().copied())
 }
 
-/// Marks a directory that has data but shows no founders and has no identity. Must be called before
-/// the identity is created. Without the mark, the directory would then look like that of a node
-/// that has always run alone.
+/// Checks whether a directory has data, but shows no founders and has no identity. It must get a
+/// [`mark`] before the identity is created. Without the mark, the directory would then look like that
+/// of a node that has always run alone.
 ///
 /// # Errors
-/// Returns an error if the disk fails, or if the settings name no peers although the node had some.
-pub(crate) fn mark_if_assumed(
+/// Returns an error if the settings name no peers although the node had some.
+pub(crate) fn needs_mark(
     config: &Config,
     disk: &dyn Disk,
-    stored: Stored,
+    stored: &Stored,
     recovered: &Recovered,
-) -> Result<Stored, NodeError> {
-    if stored != Stored::Nothing || is_blank(recovered) || from_log(recovered).is_some() {
-        return Ok(stored);
+) -> Result<bool, NodeError> {
+    if *stored != Stored::Nothing || is_blank(recovered) || from_log(recovered).is_some() {
+        return Ok(false);
     }
-    if is_alone(config) {
-        // A node that runs alone has voted for itself in its last term.
-        if recovered.hard_state.vote == Some(config.id) {
-            return Ok(stored);
-        }
+    // A node that runs alone has voted for itself in its last term.
+    if is_alone(config) && recovered.hard_state.vote != Some(config.id) {
         return Err(refusal(disk, &needs_peers(config.id)));
     }
-    disk.create_empty(ASSUMED_MARK)?.sync()?;
-    disk.sync()?;
-    Ok(Stored::Marked)
+    Ok(!is_alone(config))
 }
 
-/// Decides with which founders the node starts, and stores them if they are new. `heard` are the
-/// members whose identities the directory holds.
+/// Durably creates the file [`ASSUMED_MARK`].
+pub(crate) fn mark(disk: &dyn Disk) -> io::Result<()> {
+    disk.create_empty(ASSUMED_MARK)?.sync()?;
+    disk.sync()
+}
+
+/// Decides with which founders the node starts. `heard` are the members whose identities the
+/// directory holds.
 ///
 /// # Errors
-/// Returns an error if the settings contradict the directory, or if a first start cannot write.
-pub(crate) fn settle(
+/// Returns an error if the settings contradict the directory.
+pub(crate) fn decide(
     config: &Config,
     disk: &dyn Disk,
     stored: &Stored,
@@ -190,6 +191,20 @@ pub(crate) fn settle(
     if let Some(advice) = compare(config, &founders, recovered).map_err(refuse)? {
         warning!("the data directory {place} {advice}");
     }
+    Ok(founders)
+}
+
+/// Stores the founders that [`decide`] has returned, if the directory lacks them.
+///
+/// # Errors
+/// Returns an error if a first start cannot write.
+pub(crate) fn store_if_new(
+    config: &Config,
+    disk: &dyn Disk,
+    stored: &Stored,
+    recovered: &Recovered,
+    founders: &Founders,
+) -> Result<(), NodeError> {
     let is_new = match founders {
         _ if matches!(stored, Stored::Founders(_)) => false,
         Founders::Known(_) => true,
@@ -197,7 +212,7 @@ pub(crate) fn settle(
         Founders::Unknown => is_blank(recovered),
     };
     if is_new && let Err(error) = save(disk, config.cluster, &founders.voters()) {
-        let message = format!("cannot store the founders in {place}: {error}");
+        let message = format!("cannot store the founders in {}: {error}", disk.place());
         if is_blank(recovered) {
             return Err(io::Error::new(error.kind(), message).into());
         }
@@ -205,7 +220,7 @@ pub(crate) fn settle(
         // same founders.
         warning!("{message}");
     }
-    Ok(founders)
+    Ok(())
 }
 
 /// Returns the error for a refused start. `problem` continues a sentence about the directory.

@@ -31,6 +31,8 @@ pub(crate) struct Greeting {
     /// The identities that the sender knows, including its own.
     pub(crate) identities: BTreeMap<NodeId, u64>,
     pub(crate) stage: Stage,
+    /// Whether the sender runs with `--shards`. `None` if its version does not say.
+    pub(crate) has_shards: Option<bool>,
 }
 
 /// How far a node has taken part in its cluster.
@@ -83,6 +85,11 @@ pub(crate) enum Refusal {
          and the addresses of both"
     )]
     OtherMembers { caller: NodeId, callee: NodeId },
+    #[error(
+        "node {with} runs with `--shards`, and node {without} without: start the one that is wrong \
+         again, like the other nodes and with the same data directory"
+    )]
+    OtherShards { with: NodeId, without: NodeId },
 }
 
 impl Greeting {
@@ -103,6 +110,16 @@ impl Greeting {
 
     /// Checks whether the node that this greeting describes accepts a call from `caller`.
     pub(crate) fn check(&self, caller: &Greeting) -> Result<(), Refusal> {
+        self.check_cluster(caller)?;
+        let (with, without) = match (self.has_shards, caller.has_shards) {
+            (Some(true), Some(false)) => (self.from, caller.from),
+            (Some(false), Some(true)) => (caller.from, self.from),
+            _ => return Ok(()),
+        };
+        Err(Refusal::OtherShards { with, without })
+    }
+
+    fn check_cluster(&self, caller: &Greeting) -> Result<(), Refusal> {
         let (id, from) = (self.from, caller.from);
         if caller.cluster != self.cluster {
             let (caller, callee) = ((from, caller.cluster), (id, self.cluster));
@@ -170,7 +187,19 @@ mod tests {
     /// Returns the greeting of a founder of nodes 1 to 3. Node 1 calls node 2.
     fn node(from: NodeId, stage: Stage, identities: &[(NodeId, u64)]) -> Greeting {
         let (founders, identities) = (Some([1, 2, 3].into()), identities.iter().copied().collect());
-        Greeting { cluster: 1, from, to: 3 - from, founders, identities, stage }
+        Greeting { cluster: 1, from, to: 3 - from, founders, identities, stage, has_shards: None }
+    }
+
+    #[test]
+    fn nodes_must_agree_on_shards_if_both_say_whether_they_have_them() {
+        let check = |ours, theirs| {
+            let callee = Greeting { has_shards: ours, ..node(2, Blank, &[(2, 20)]) };
+            callee.check(&Greeting { has_shards: theirs, ..node(1, Active, &[(1, 10)]) })
+        };
+        let refusal = |with, without| Err(Refusal::OtherShards { with, without });
+        assert_eq!(check(Some(true), Some(false)), refusal(2, 1));
+        assert_eq!(check(Some(false), Some(true)), refusal(1, 2));
+        assert_eq!((check(Some(true), Some(true)), check(Some(true), None)), (Ok(()), Ok(())));
     }
 
     #[test]

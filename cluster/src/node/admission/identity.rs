@@ -136,6 +136,11 @@ impl Identities {
     }
 }
 
+/// Returns the members whose identities a data directory holds. Changes nothing on the disk.
+pub(crate) fn heard(disk: &dyn Disk) -> Result<BTreeSet<NodeId>, NodeError> {
+    Ok(FILE.read(disk)?.into_iter().flat_map(|(_, pairs)| pairs).step_by(2).collect())
+}
+
 impl KnownMembers {
     /// Checks whether to accept a message with this id and identity. Returns `None` if this is the
     /// first message from a member.

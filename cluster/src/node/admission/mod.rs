@@ -30,11 +30,11 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use crate::log::{info, warning};
-use crate::node::config::Config;
-use crate::node::notices::Notice;
+use crate::node::config::{Config, Options};
+use crate::node::notices::{Mismatch, Notice};
 use crate::raft::{NodeId, Role, Term};
 use crate::wal::Disk;
-use founders::{Founders, NodeIds, list};
+use founders::{DEFAULT_CLUSTER, Founders, NodeIds, RESTORED_CLUSTERS, list};
 use greeting::{Greeting, Refusal, Stage};
 use identity::Identities;
 
@@ -52,6 +52,7 @@ struct Inner {
     cluster: u64,
     /// Whether the settings say that this node joins.
     joins: bool,
+    has_shards: bool,
     disk: Arc<dyn Disk>,
     identities: Identities,
     /// Empty until the founders are known.
@@ -66,6 +67,7 @@ impl Admission {
     /// Creates the admission of a node. The driver reports the node's role before any call arrives.
     pub(crate) fn new(
         config: &Config,
+        options: &Options,
         disk: Arc<dyn Disk>,
         identities: Identities,
         founders: &Founders,
@@ -74,8 +76,19 @@ impl Admission {
         let assumed = matches!(founders, Founders::Assumed(_)).then(|| founders.voters());
         let founders = founders.known().cloned().map(OnceLock::from).unwrap_or_default();
         let (stage, logged) = (Mutex::new(Stage::Active), Mutex::default());
-        let inner =
-            Inner { id, cluster, joins, disk, identities, founders, assumed, stage, logged };
+        let has_shards = options.shards > 0;
+        let inner = Inner {
+            id,
+            cluster,
+            joins,
+            has_shards,
+            disk,
+            identities,
+            founders,
+            assumed,
+            stage,
+            logged,
+        };
         Admission { inner: Arc::new(inner) }
     }
 
@@ -104,7 +117,8 @@ impl Admission {
         let mut identities = self.identities().of_members();
         identities.insert(id, self.identities().own());
         let stage = *self.inner.stage.lock().unwrap_or_else(PoisonError::into_inner);
-        Greeting { cluster, from: id, to, founders: self.founders().cloned(), identities, stage }
+        let (founders, has_shards) = (self.founders().cloned(), Some(self.inner.has_shards));
+        Greeting { cluster, from: id, to, founders, identities, stage, has_shards }
     }
 
     /// Checks a call from another node, and returns its greeting if it has one. The driver learns of
@@ -117,11 +131,23 @@ impl Admission {
         let Some(caller) = Greeting::of(metadata)? else { return Ok(None) };
         let (own, from) = (self.greeting(caller.from), caller.from);
         if let Err(refusal) = own.check(&caller) {
-            if !matches!(refusal, Refusal::Misdirected { .. } | Refusal::OtherCluster { .. }) {
-                let is_replaced = refusal == Refusal::OtherDirectory { node: own.from, by: from };
-                let replaced_says_leader = is_replaced && caller.stage == Stage::Leading;
+            let mismatch = match refusal {
+                Refusal::Misdirected { .. } => None,
+                // An empty directory gets the default ID, even in place of a restored one.
+                Refusal::OtherCluster { .. } => (caller.to == own.from
+                    && own.cluster == DEFAULT_CLUSTER
+                    && RESTORED_CLUSTERS.contains(&caller.cluster))
+                .then_some(Mismatch::Cluster),
+                Refusal::OtherDirectory { node, .. } if node == own.from => {
+                    Some(Mismatch::Directory)
+                }
+                Refusal::OtherShards { .. } => Some(Mismatch::Shards),
+                _ => Some(Mismatch::Cluster),
+            };
+            if let Some(mismatch) = mismatch {
+                let is_leader = caller.stage == Stage::Leading;
                 // If the queue is full, the caller's next attempt causes another notice.
-                notices.try_send(Notice::Refused { from, replaced_says_leader }).ok();
+                notices.try_send(Notice::Refused { from, is_leader, mismatch }).ok();
             }
             return Err(self.refuse(&refusal));
         }

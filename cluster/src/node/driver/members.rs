@@ -22,12 +22,22 @@ pub(crate) struct Roster {
     lease_drift_ppm: Option<u32>,
     /// When the last message of each member arrived.
     heard: BTreeMap<NodeId, Instant>,
+    /// Whether this node has warned that it lacks entries which it had acknowledged.
+    pub(super) has_warned_of_loss: bool,
 }
 
 impl Roster {
     pub(crate) fn new(config: &Config, own: Addresses, addresses: AddressBook) -> Roster {
         let Config { cluster, heartbeat, lease_drift_ppm, .. } = *config;
-        Roster { own, addresses, cluster, heartbeat, lease_drift_ppm, heard: BTreeMap::new() }
+        Roster {
+            own,
+            addresses,
+            cluster,
+            heartbeat,
+            lease_drift_ppm,
+            heard: BTreeMap::new(),
+            has_warned_of_loss: false,
+        }
     }
 
     /// Checks whether a message of this member has arrived within the given time.
@@ -64,7 +74,7 @@ impl Driver {
             lease_drift_ppm: self.roster.lease_drift_ppm,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: self.roster.cluster,
-            disk_full: self.disk_full,
+            disk_full: self.is_disk_full(),
         }
     }
 

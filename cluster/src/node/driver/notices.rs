@@ -2,7 +2,7 @@
 
 use super::Driver;
 use crate::node::NodeError;
-use crate::node::notices::{Notice, NoticeKind};
+use crate::node::notices::{Mismatch, Notice, NoticeKind};
 use crate::raft::NodeId;
 
 /// For how many of the shortest election timeouts a blank node ignores a leader that knows it with
@@ -23,8 +23,8 @@ impl Driver {
                 self.transport.send_notice(from, NoticeKind::Hello);
                 Ok(())
             }
-            Notice::Refused { from, replaced_says_leader } => {
-                self.refused(from, replaced_says_leader)
+            Notice::Refused { from, is_leader, mismatch } => {
+                self.refused(from, is_leader, mismatch)
             }
             Notice::Received { kind: NoticeKind::Hello, .. } => Ok(()),
             Notice::Received { from, kind: NoticeKind::Stranger { identity } } => {
@@ -44,9 +44,20 @@ impl Driver {
         }
     }
 
-    /// Stops this node if it is blank, and the refused call shows that it was started by mistake.
-    fn refused(&self, from: NodeId, replaced_says_leader: bool) -> Result<(), NodeError> {
+    /// Stops this node if the refused call shows that it was started by mistake. Another cluster
+    /// stops only a blank node.
+    fn refused(&self, from: NodeId, is_leader: bool, mismatch: Mismatch) -> Result<(), NodeError> {
         let id = self.raft.id();
+        let is_certain = is_leader && self.started.elapsed() > self.election * LEADER_PATIENCE;
+        if mismatch == Mismatch::Shards && is_certain && self.raft.leader().is_none() {
+            let (theirs, other) =
+                if self.shards.is_some() { ("without", "with") } else { ("with", "without") };
+            return Err(NodeError::Config(format!(
+                "node {from}, which leads, runs {theirs} shards: start node {id} {theirs} `--shards`, \
+                 on the same data directory. For a cluster {other} shards, stop all nodes and found \
+                 a new one on empty directories"
+            )));
+        }
         if self.raft.term() > 0 {
             return Ok(());
         }
@@ -57,18 +68,21 @@ impl Driver {
                  member, or on another address. Delete the new data directory: it holds no data"
             )));
         }
-        if replaced_says_leader && self.started.elapsed() > self.election * LEADER_PATIENCE {
+        if mismatch == Mismatch::Directory && is_certain {
             return Err(NodeError::Stranger { id, leader: from });
         }
         Ok(())
     }
 
-    /// Notifies the sender of a vote request if it is no longer a member.
+    /// Notifies the sender of a vote request if it is no longer a member, and holds no shard.
     pub(super) fn notify_if_removed(&mut self, from: NodeId) {
         let applied = self.raft.snapshot_at_applied();
         let configuration = applied.configuration;
         // Without a configuration, this node does not know who the members are.
-        if !configuration.voters.is_empty() && !configuration.contains(from) {
+        if !configuration.voters.is_empty()
+            && !configuration.contains(from)
+            && !self.is_in_shard(from)
+        {
             self.transport.send_notice(from, NoticeKind::NotMember { index: applied.last.index });
         }
     }

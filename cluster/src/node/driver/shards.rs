@@ -1,7 +1,5 @@
 //! What the ordinary group does for the shards: it publishes their map, and keeps their nodes.
 
-use std::collections::BTreeSet;
-
 use tokio::sync::watch;
 
 use super::Driver;
@@ -11,27 +9,52 @@ use crate::node::reply::{RequestKind, not_applied};
 use crate::node::shards::view::{MAP_KEY, MapView, proposed_map};
 use crate::proto::{Error, Reason};
 use crate::raft::{Change, NodeId, Role};
-use crate::shard::ShardMap;
+use crate::shard::{Shard, ShardMap, Voters};
+use crate::wal::Progress;
 
 /// The driver's end of the connection to the shards.
 pub(crate) struct MapLink {
     view: watch::Sender<MapView>,
     /// The last map that this leader has proposed. It may not be applied yet.
     proposed: Option<ShardMap>,
+    journal: watch::Receiver<Progress>,
 }
 
 impl MapLink {
-    pub(crate) fn new() -> (MapLink, watch::Receiver<MapView>) {
+    pub(crate) fn new(journal: watch::Receiver<Progress>) -> (MapLink, watch::Receiver<MapView>) {
         let (view, receiver) = watch::channel(MapView::default());
-        (MapLink { view, proposed: None }, receiver)
+        (MapLink { view, proposed: None, journal }, receiver)
     }
 }
 
 impl Driver {
+    /// Checks whether the log or the journal of the shards has run out of disk space.
+    pub(super) fn is_disk_full(&self) -> bool {
+        self.disk_full || self.shards.as_ref().is_some_and(|link| link.journal.borrow().full)
+    }
+
+    /// Checks whether the map lists a node, which may have been removed.
+    pub(super) fn is_in_shard(&self, id: NodeId) -> bool {
+        let lists = |map: &ShardMap| map.groups().any(|shard| shard.nodes.contains(&id));
+        self.shards.as_ref().is_some_and(|link| link.view.borrow().map.as_ref().is_some_and(lists))
+    }
+
+    /// Returns the voters from which this leader has not heard for two election timeouts.
+    fn silent_voters(&self) -> Voters {
+        let others = self.raft.configuration().voters.iter().filter(|id| **id != self.raft.id());
+        others.copied().filter(|id| !self.roster.has_heard(*id, 2 * self.election)).collect()
+    }
+
     /// Tells the shards of changes. Stops a node whose flags contradict its cluster, because clients
-    /// would otherwise see two sets of keys.
+    /// would otherwise see two sets of keys. Only a leader of an older version gets that far.
     pub(super) fn publish_map(&mut self) -> Result<(), NodeError> {
         let (store, raft) = (&self.responder.store, &self.raft);
+        let directs = self.shards.is_some()
+            && self.role == Role::Leader
+            && raft.term_at(raft.applied()) == Some(raft.term())
+            && raft.applied() >= raft.configured_at()
+            && !raft.configuration().is_joint();
+        let silent = if directs { self.silent_voters() } else { Voters::new() };
         let Some(link) = &mut self.shards else {
             // With shards, the map is the only key of the ordinary group.
             if store.key_count() == 1 && store.get(&MAP_KEY).is_some() {
@@ -42,17 +65,10 @@ impl Driver {
         };
         let stored = store.read(&MAP_KEY);
         if stored.is_none() && store.key_count() > 0 {
-            let message = "this cluster has no shards, because a leader without `--shards` \
-                           has stored keys: to get shards, found a new cluster with the flag on every \
-                           node; to keep this one, replace the node with one that has an empty \
-                           data directory and is started without the flag";
+            let message = "this cluster has keys, but no shards: start the node without `--shards`";
             return Err(NodeError::Config(message.to_owned()));
         }
         let voters = &raft.configuration().voters;
-        let directs = self.role == Role::Leader
-            && raft.term_at(raft.applied()) == Some(raft.term())
-            && raft.applied() >= raft.configured_at()
-            && !raft.configuration().is_joint();
         link.proposed.take_if(|_| self.role != Role::Leader);
         let last_index = raft.last().index;
         link.view.send_if_modified(|view| {
@@ -60,7 +76,8 @@ impl Driver {
             false
         });
         let is_current = |view: &MapView| {
-            (&view.stored, &view.voters, view.directs) == (&stored, voters, directs)
+            (&view.stored, &view.voters, &view.silent, view.directs)
+                == (&stored, voters, &silent, directs)
         };
         if !is_current(&link.view.borrow()) {
             let map = stored.as_deref().map(postcard::from_bytes).transpose();
@@ -71,6 +88,7 @@ impl Driver {
                 map,
                 stored,
                 voters: voters.clone(),
+                silent,
                 directs,
                 last_index,
             });
@@ -81,53 +99,112 @@ impl Driver {
     /// Refuses a change of the members or of the map that would leave a shard without a majority of
     /// running nodes. The nodes of a group never change, so the shard would be lost.
     pub(super) fn refusal_for_shards(&mut self, kind: &RequestKind) -> Option<Error> {
-        let link = self.shards.as_mut().filter(|_| self.role == Role::Leader)?;
-        let mut voters: BTreeSet<NodeId> = self.raft.configuration().voters.clone();
-        match kind {
-            RequestKind::Change(Change::Remove { id }) => drop(voters.remove(id)),
-            RequestKind::Change(Change::Voters(next)) => voters.clone_from(next),
+        let link = self.shards.as_ref().filter(|_| self.role == Role::Leader)?;
+        let voters = &self.raft.configuration().voters;
+        let next: Voters = match kind {
+            RequestKind::Change(Change::Remove { id }) => voters - &[*id].into(),
+            RequestKind::Change(Change::Voters(next)) => next.clone(),
             RequestKind::Change(Change::AddLearner { id, .. }) if !voters.contains(id) => {
-                let view = link.view.borrow();
-                view.map
-                    .iter()
-                    .flat_map(ShardMap::groups)
-                    .find(|shard| shard.nodes.contains(id))?;
                 let message =
                     format!("a removed node {id} is still listed in a shard: use a new ID");
-                return Some(not_applied(Reason::InvalidChange, message));
+                return self.is_in_shard(*id).then(|| not_applied(Reason::InvalidChange, message));
             }
             _ => {
                 let map = proposed_map(kind)?;
-                if map.group_lost_with(&voters).is_some() {
-                    return Some(not_applied(
-                        Reason::ChangePending,
-                        "the members have just changed",
-                    ));
+                let refusal = refusal_of_map(&map, voters, &self.silent_voters());
+                if refusal.is_none() {
+                    self.shards.as_mut()?.proposed = Some(map);
                 }
-                // A handover cannot be cancelled, so it must not begin with a dead target.
-                if let Some(handover) = map.handover.as_ref().filter(|h| !h.is_switched) {
-                    let (own, nodes) = (self.raft.id(), &handover.target.nodes);
-                    let is_silent =
-                        |id: &NodeId| *id != own && !self.roster.has_heard(*id, 2 * self.election);
-                    let silent: Vec<NodeId> = nodes.iter().copied().filter(is_silent).collect();
-                    if 2 * silent.len() >= nodes.len() {
-                        let message = format!("nodes {silent:?} do not answer: name other nodes");
-                        return Some(not_applied(Reason::ChangePending, message));
-                    }
-                }
-                link.proposed = Some(map);
-                return None;
+                return refusal;
             }
-        }
-        let view = link.view.borrow();
+        };
+        let (view, silent) = (link.view.borrow(), self.silent_voters());
         let applied = view.map.as_ref().map(|map| map.version);
         let proposed = link.proposed.iter().filter(|map| Some(map.version) > applied);
-        let lost = view.map.iter().chain(proposed).find_map(|map| map.group_lost_with(&voters))?;
-        let message = format!(
-            "group {} on nodes {:?} would lose its majority: remove one node at a time, and wait until \
-             `harness client shards` no longer lists it",
-            lost.group, lost.nodes
-        );
-        Some(not_applied(Reason::ChangePending, message))
+        let mut groups = view.map.iter().chain(proposed).flat_map(ShardMap::groups);
+        groups.find_map(|shard| refusal_of_voters(shard, voters, &next, &silent))
+    }
+}
+
+/// Refuses a map that was planned for other voters, or whose handover could not end.
+fn refusal_of_map(map: &ShardMap, voters: &Voters, silent: &Voters) -> Option<Error> {
+    if map.group_lost_with(voters).is_some() {
+        return Some(not_applied(Reason::ChangePending, "the members have just changed"));
+    }
+    // A handover cannot be cancelled, and it blocks all others.
+    let handover = map.handover.as_ref().filter(|handover| !handover.is_switched)?;
+    let (shard, remedy) =
+        [(&handover.source, "start them"), (&handover.target, "name other nodes")]
+            .into_iter()
+            .find(|(shard, _)| !shard.has_majority(|id| !silent.contains(id)))?;
+    let message = format!("nodes {:?} do not answer: {remedy}", shard.nodes_in(silent));
+    Some(not_applied(Reason::ChangePending, message))
+}
+
+/// Refuses the change from `voters` to `next` if it takes a node from a shard, and the shard's other
+/// nodes are no running majority. A removed node may be stopped at any time, so it does not count.
+fn refusal_of_voters(
+    shard: &Shard,
+    voters: &Voters,
+    next: &Voters,
+    silent: &Voters,
+) -> Option<Error> {
+    let leaving = shard.nodes_in(&(voters - next));
+    if leaving.is_empty() || shard.has_majority(|id| next.contains(id) && !silent.contains(id)) {
+        return None;
+    }
+    let (group, nodes, down) = (shard.group, &shard.nodes, shard.nodes_in(silent));
+    let wait =
+        |id: &NodeId| format!("wait until `harness client shards` no longer lists node {id}");
+    let mut reason = Reason::ChangePending;
+    let remedy = if let Some(removed) = nodes.iter().find(|id| !voters.contains(id)) {
+        format!("keep all its nodes running, and {}", wait(removed))
+    } else if shard.has_majority(|id| next.contains(id)) {
+        match down[..] {
+            [id] => format!(
+                "node {id} does not answer. Start it again; or first run \
+                 `harness client members remove {id}`, and {}",
+                wait(&id)
+            ),
+            _ => format!("nodes {down:?} do not answer. Start them again"),
+        }
+    } else if nodes.len() > 2 {
+        reason = Reason::InvalidChange;
+        "remove one node at a time".to_owned()
+    } else {
+        reason = Reason::InvalidChange;
+        "it needs all of them. First give the cluster three voters, with \
+         `harness client members add NEW_ID ADDRESS` and `harness client members promote NEW_ID`, \
+         and wait until `harness client shards` lists three nodes for every shard"
+            .to_owned()
+    };
+    let message = format!("group {group} on nodes {nodes:?} would lose its majority: {remedy}");
+    Some(not_applied(reason, message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shard_keeps_a_majority_of_running_voters() {
+        let refusal = |nodes: &[NodeId], leaving: &[NodeId], silent: &[NodeId]| {
+            let set = |ids: &[NodeId]| ids.iter().copied().collect::<Voters>();
+            let (map, voters) = (ShardMap::founding(1, &set(nodes)), set(&[1, 2, 3, 4, 5]));
+            let next = &voters - &set(leaving);
+            refusal_of_voters(&map.shards[0], &voters, &next, &set(silent)).map(|e| e.message)
+        };
+        assert_eq!(refusal(&[1, 2, 3], &[2], &[2, 4]), None);
+        assert_eq!(refusal(&[1, 2, 3], &[4], &[2, 3]), None);
+        for (nodes, leaving, silent, advice) in [
+            (&[1, 2, 3][..], &[3][..], &[2][..], "first run `harness client members remove 2`"),
+            (&[1, 2, 3], &[3], &[2, 3], "nodes [2, 3] do not answer"),
+            (&[1, 2, 9], &[2], &[], "no longer lists node 9"),
+            (&[1, 2, 3], &[2, 3], &[], "one node at a time"),
+            (&[1, 2], &[2], &[], "three voters"),
+        ] {
+            let message = refusal(nodes, leaving, silent).unwrap();
+            assert!(message.contains(advice), "{message}");
+        }
     }
 }

@@ -63,7 +63,7 @@ impl Driver {
             voters: raft.configuration().voters.iter().copied().collect(),
             outgoing: raft.configuration().outgoing.iter().copied().collect(),
             learners: raft.configuration().learners.iter().copied().collect(),
-            disk_full: self.disk_full,
+            disk_full: self.is_disk_full(),
             identity: self.admission.identities().own(),
             configured: raft.configured_at(),
             truncations: self.counters.truncations,

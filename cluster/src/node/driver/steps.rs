@@ -3,12 +3,27 @@
 //! A line states what the node did and what it knew, never whether that was right. Requests are not logged.
 
 use super::Driver;
-use crate::log::info;
+use crate::advice;
+use crate::log::{info, warning};
 use crate::raft::{Body, Effect, Message, Role};
 
 impl Driver {
     /// Logs a message before the Raft core gets it.
-    pub(super) fn log_arrival(&self, message: &Message) {
+    pub(super) fn log_arrival(&mut self, message: &Message) {
+        // A heartbeat's commit index is capped at what this node has acknowledged in that term.
+        if let Body::Heartbeat { commit, .. } = message.body
+            && commit > self.raft.last().index
+            && message.term >= self.raft.term()
+            && !std::mem::replace(&mut self.roster.has_warned_of_loss, true)
+        {
+            warning!(
+                "node {} counts on entry {commit} here, but {}. If this is an old copy of the data \
+                 directory, start the node on the current one. Otherwise {}",
+                message.from,
+                self.log_state(),
+                advice::replace(self.raft.id())
+            );
+        }
         if matches!(message.body, Body::VoteAnswer { granted: true })
             && self.role == Role::Candidate
         {

@@ -15,6 +15,7 @@ use crate::proto::{
     Error, HandoverResponse, HandoverStatus, ListShardsRequest, ListShardsResponse, MoveRequest,
     Reason, ReplicaStatus, ShardPhase, ShardPlacement, SplitRequest,
 };
+use crate::raft::NodeId;
 use crate::shard::{GroupId, Machine, Phase, Refused, Shard, ShardMap, Voters};
 
 pub(super) struct ShardsService {
@@ -27,11 +28,12 @@ impl ShardsService {
         self.driver.shards.as_ref().ok_or_else(none)
     }
 
-    /// Records the handover that `plan` adds to the map.
+    /// Records the handover to `nodes` that `plan` adds to the map. Chooses the nodes if there are none.
     async fn hand_over(
         &self,
         deadline_ms: u32,
-        plan: impl FnOnce(&ShardMap, &Voters) -> Result<ShardMap, Refused>,
+        nodes: Vec<NodeId>,
+        plan: impl FnOnce(&ShardMap, Vec<NodeId>, &Voters) -> Result<ShardMap, Refused>,
     ) -> Result<GroupId, Error> {
         let pending = |message| not_applied(Reason::ChangePending, message);
         let view = self.driver.shards.as_ref().map(|shards| shards.view.borrow().clone());
@@ -46,7 +48,9 @@ impl ShardsService {
                 leader => not_leader((leader != 0).then_some(leader)),
             });
         };
-        let next = plan(map, &view.voters).map_err(|refused| match refused {
+        let nodes =
+            if nodes.is_empty() { map.filled(nodes, &view.voters, &view.silent) } else { nodes };
+        let next = plan(map, nodes, &view.voters).map_err(|refused| match refused {
             Refused::Pending => pending("another handover is in progress"),
             Refused::Invalid(message) => not_applied(Reason::InvalidChange, message),
         })?;
@@ -104,8 +108,10 @@ impl Shards for ShardsService {
         let SplitRequest { at, nodes, deadline_ms } = call.into_inner();
         Ok(self.response(match key_range(at, Default::default()) {
             Ok(from) => {
-                self.hand_over(deadline_ms, |map, voters| map.split(from.start, nodes, voters))
-                    .await
+                self.hand_over(deadline_ms, nodes, |map, nodes, voters| {
+                    map.split(from.start, nodes, voters)
+                })
+                .await
             }
             Err(error) => Err(error),
         }))
@@ -114,8 +120,9 @@ impl Shards for ShardsService {
     async fn r#move(&self, call: Call<MoveRequest>) -> Result<Answer<HandoverResponse>, Status> {
         self.shards()?;
         let MoveRequest { key, nodes, deadline_ms } = call.into_inner();
-        let result =
-            self.hand_over(deadline_ms, |map, voters| map.relocate(&key, nodes, voters)).await;
+        let result = self
+            .hand_over(deadline_ms, nodes, |map, nodes, voters| map.relocate(&key, nodes, voters))
+            .await;
         Ok(self.response(result))
     }
 }

@@ -4,8 +4,9 @@
 //! group. That driver publishes the map as a [`MapView`], and takes new maps as compare-and-sets.
 //!
 //! `requests` converts the requests of clients, `storage` keeps the journal and the checkpoint, and
-//! `view` is the map as the ordinary group stores it.
+//! `view` is the map as the ordinary group stores it. `flag` decides whether a node may have shards.
 
+pub(super) mod flag;
 pub(super) mod requests;
 pub(super) mod storage;
 pub(super) mod view;
@@ -13,7 +14,6 @@ pub(super) mod view;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,16 +23,15 @@ use tokio::time::{Instant, sleep_until};
 use super::NodeError;
 use super::config::{Config, Options};
 use super::driver::shards::MapLink;
-use super::reply::{PendingRequest, Reply, ReplyTo, not_applied};
+use super::reply::{PendingRequest, Reply, ReplyTo, RequestKind, not_applied};
 use super::server::layers::FRAME_QUEUE;
 use super::transport::Transport;
 use crate::bug_counters::BugCounters;
 use crate::log::{info, warning};
 use crate::proto::frame::Content;
 use crate::proto::{Frame, Reason, ReplicaStatus};
-use crate::raft::{NodeId, Recovered, Role};
+use crate::raft::{NodeId, Role};
 use crate::shard::{Checkpoint, Host, Letter, Machine, Output, Settings, ShardMap, Time};
-use crate::wal::Disk;
 use requests::Shape;
 use storage::Storage;
 use view::MapView;
@@ -68,19 +67,10 @@ pub(super) struct Shards {
 }
 
 impl Shards {
-    /// Reads the files of the shards, if the node has shards. `ordinary` is what the ordinary group
-    /// has stored. Returns also the end of the connection that its driver gets.
-    pub(super) fn open(
-        config: &Config,
-        options: &Options,
-        ordinary: &Recovered,
-        disk: &Arc<dyn Disk>,
-    ) -> Result<Option<(MapLink, Shards)>, NodeError> {
-        let (founding, has_run) = (options.shards, ordinary.hard_state.term > 0);
-        let Some((storage, recovered)) = Storage::open(config, founding > 0, has_run, disk)? else {
-            return Ok(None);
-        };
-        let (link, view) = MapLink::new();
+    /// Prepares the shards. Returns also the end of the connection that the ordinary driver gets.
+    pub(super) fn new(options: &Options, files: (Storage, Checkpoint)) -> (MapLink, Shards) {
+        let (founding, (storage, recovered)) = (options.shards, files);
+        let (link, view) = MapLink::new(storage.progress());
         let (request_sender, requests) = mpsc::channel(REQUEST_QUEUE);
         let (frame_sender, frames) = mpsc::channel(FRAME_QUEUE);
         let (listing_sender, listings) = mpsc::channel(STATUS_QUEUE);
@@ -90,10 +80,7 @@ impl Shards {
             listings: listing_sender,
             view,
         };
-        Ok(Some((
-            link,
-            Shards { handle, founding, storage, recovered, requests, frames, listings },
-        )))
+        (link, Shards { handle, founding, storage, recovered, requests, frames, listings })
     }
 
     /// Runs until the journal fails. `ordinary` takes the requests for the ordinary group.
@@ -120,6 +107,7 @@ impl Shards {
             host: Host::new(settings, self.recovered, 0),
             started: Instant::now(),
             founding: self.founding,
+            must_compare_count: !config.join,
             election: config.election,
             storage: self.storage,
             transport,
@@ -189,6 +177,8 @@ struct ShardDriver {
     /// The time 0 of the host.
     started: Instant,
     founding: u32,
+    /// Whether `founding` is still to be compared with the map.
+    must_compare_count: bool,
     election: Duration,
     storage: Storage,
     transport: Transport<Frame>,
@@ -222,7 +212,13 @@ impl ShardDriver {
         PendingRequest { kind, deadline, reply }: PendingRequest,
         last_index: u64,
     ) {
+        let is_write = matches!(kind, RequestKind::Command(_));
         match requests::transaction(kind) {
+            // The space that is left keeps the groups of this node able to serve reads.
+            Ok(_) if is_write && self.storage.is_full() => {
+                let message = "the disk of this node is full";
+                reply.send(Reply::error(0, not_applied(Reason::DiskFull, message)));
+            }
             // Invented numbers could make a shard evict, and then refuse, all real sessions.
             Ok((_, tag, _)) if tag.session > last_index => {
                 let message = "the session was never opened, or this node has not heard of it yet";
@@ -244,13 +240,25 @@ impl ShardDriver {
             info!("shards: {}", view::describe(map));
             self.host.learn(map);
         }
+        if let Some(map) = &view.map
+            && std::mem::take(&mut self.must_compare_count)
+            && self.founding != map.founded
+            && self.founding as usize != map.shards.len()
+        {
+            warning!(
+                "`--shards {}` has no effect: the cluster was founded with {} shards. \
+                 `harness client shards split KEY` adds one",
+                self.founding,
+                map.founded
+            );
+        }
         let version = view.map.as_ref().map(|map| map.version);
         if !view.directs || version < known {
             return;
         }
         let next = match version {
             None => Some(ShardMap::founding(self.founding, &view.voters)),
-            Some(_) => self.host.direct(&view.voters),
+            Some(_) => self.host.direct(&view.voters, &view.silent),
         };
         let now = Instant::now();
         let is_due =

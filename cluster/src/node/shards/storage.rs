@@ -19,14 +19,13 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::advice::REJOIN_WITH_SHARDS;
 use crate::bug::Bugs;
-use crate::log::warning;
+use crate::log::{info, warning};
 use crate::node::NodeError;
 use crate::node::config::Config;
-use crate::raft::{Batch, Entry, Payload, Position};
+use crate::raft::{Batch, Entry, NodeId, Payload, Position};
 use crate::shard::{Checkpoint, Host, Record};
-use crate::wal::{Disk, DiskFile, Progress, Wal, WalError};
+use crate::wal::{self, Disk, DiskFile, Progress, Scan, Wal, WalError};
 
 const PREFIX: &str = "shards-";
 const CHECKPOINT: &str = "checkpoint";
@@ -42,9 +41,61 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 const FREE_SPACE: &str = "Free some space, but delete nothing in the data directory";
 
-/// Checks whether a file of a data directory belongs to the shards.
-pub(crate) fn is_shard_file(name: &str) -> bool {
-    name.starts_with(PREFIX)
+/// The files of the shards as they were read, before anything is written.
+pub(crate) struct Journal {
+    disk: Arc<dyn Disk>,
+    exists: bool,
+    scan: Scan,
+    recovered: Checkpoint,
+    /// How many writes and bytes follow the checkpoint.
+    written: (u64, u64),
+    checkpoint_bytes: u64,
+    compact: Option<Position>,
+}
+
+impl Journal {
+    /// Reads the files of node `id`, which may be missing. Changes nothing on the disk.
+    ///
+    /// # Errors
+    /// Returns an error if the disk fails or a file is damaged.
+    pub(crate) fn read(disk: &Arc<dyn Disk>, id: NodeId) -> Result<Journal, NodeError> {
+        let (place, disk) = (disk.place(), Arc::new(Prefixed(Arc::clone(disk))) as Arc<dyn Disk>);
+        let names = disk.names()?;
+        let damaged = |name: &str, message: &str| {
+            let (file, message) = (format!("{place}/{PREFIX}{name}"), message.to_owned());
+            NodeError::from(WalError::Damaged { file, offset: 0, message })
+        };
+        let (mut recovered, mut checkpoint_bytes) = (Checkpoint::first(seconds_since_1970()), 0);
+        if names.iter().any(|name| name == CHECKPOINT) {
+            let bytes = disk.read(CHECKPOINT)?;
+            checkpoint_bytes = bytes.len() as u64;
+            recovered = decode(&bytes).ok_or_else(|| damaged(CHECKPOINT, "it cannot be read"))?;
+        }
+        let (scan, log, _) = wal::scan(&*disk, id)?;
+        let covered = recovered.position.checked_sub(log.base.index);
+        let rest = covered.and_then(|covered| log.entries.get(usize::try_from(covered).ok()?..));
+        let rest = rest.ok_or_else(|| damaged(CHECKPOINT, "the journal does not continue it"))?;
+        let index = recovered.position;
+        let compact = (index > log.base.index).then_some(Position { term: 0, index });
+        for entry in rest {
+            let unreadable = || damaged("wal-*", "an entry was written by a later version");
+            recovered.replay(records(entry).ok_or_else(unreadable)?);
+        }
+        let bytes = rest.iter().map(|entry| entry.payload.size() as u64).sum();
+        let written = (rest.len() as u64, bytes);
+        let exists = names.iter().any(|name| wal::is_segment(name));
+        Ok(Journal { disk, exists, scan, recovered, written, checkpoint_bytes, compact })
+    }
+
+    /// Checks whether the node was ever started with `--shards`.
+    pub(crate) fn exists(&self) -> bool {
+        self.exists
+    }
+
+    /// Checks whether the node has learned a map. Without one, it has taken part in no shard.
+    pub(crate) fn has_map(&self) -> bool {
+        self.recovered.has_map()
+    }
 }
 
 /// The journal, and the checkpoint in progress.
@@ -68,54 +119,18 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Opens the files if the node has `--shards`. `has_run` says whether it has seen a term.
+    /// Opens the files for writing, and creates the journal if it is missing.
     ///
     /// # Errors
-    /// Returns an error if the flag contradicts the directory, the disk fails, or a file is damaged.
+    /// Returns an error if the disk fails.
     pub(crate) fn open(
         config: &Config,
-        has_flag: bool,
-        has_run: bool,
-        disk: &Arc<dyn Disk>,
-    ) -> Result<Option<(Storage, Checkpoint)>, NodeError> {
-        let (place, disk) = (disk.place(), Arc::new(Prefixed(Arc::clone(disk))) as Arc<dyn Disk>);
-        let names = disk.names()?;
-        if !has_flag && names.is_empty() {
-            return Ok(None);
-        }
-        if !has_flag {
-            return Err(NodeError::Config(format!("{place} holds shards: add `--shards`")));
-        }
-        if has_run && names.is_empty() {
-            return Err(NodeError::Config(format!(
-                "{place} has no files of shards, although a node has run here. A cluster cannot get \
-                 shards later: start the node without `--shards`. If the cluster has shards, \
-                 {REJOIN_WITH_SHARDS}"
-            )));
-        }
+        journal: Journal,
+    ) -> Result<(Storage, Checkpoint), NodeError> {
+        let Journal { disk, scan, recovered, written, checkpoint_bytes, compact, .. } = journal;
         // The name of the checkpoint may not be durable yet, and the journal is about to rely on it.
         disk.sync()?;
-        let damaged = |name: &str, message: &str| {
-            let (file, message) = (format!("{place}/{PREFIX}{name}"), message.to_owned());
-            NodeError::from(WalError::Damaged { file, offset: 0, message })
-        };
-        let (mut recovered, mut checkpoint_bytes) = (Checkpoint::first(seconds_since_1970()), 0);
-        if names.iter().any(|name| name == CHECKPOINT) {
-            let bytes = disk.read(CHECKPOINT)?;
-            checkpoint_bytes = bytes.len() as u64;
-            recovered = decode(&bytes).ok_or_else(|| damaged(CHECKPOINT, "it cannot be read"))?;
-        }
-        let (wal, log, _) =
-            Wal::open(Arc::clone(&disk), config.id, config.segment_size, Bugs::NONE)?;
-        let covered = recovered.position.checked_sub(log.base.index);
-        let rest = covered.and_then(|covered| log.entries.get(usize::try_from(covered).ok()?..));
-        let rest = rest.ok_or_else(|| damaged(CHECKPOINT, "the journal does not continue it"))?;
-        let index = recovered.position;
-        let compact = (index > log.base.index).then_some(Position { term: 0, index });
-        for entry in rest {
-            let unreadable = || damaged("wal-*", "an entry was written by a later version");
-            recovered.replay(records(entry).ok_or_else(unreadable)?);
-        }
+        let wal = Wal::resume(&disk, scan, config.segment_size, Bugs::NONE)?;
         let writes_max = Some(config.snapshot_entries).filter(|most| *most > 0).unwrap_or(u64::MAX);
         let storage = Storage {
             disk,
@@ -123,10 +138,7 @@ impl Storage {
             wal,
             durable: 0,
             is_full: false,
-            written: (
-                rest.len() as u64,
-                rest.iter().map(|entry| entry.payload.size() as u64).sum(),
-            ),
+            written,
             limits: (writes_max, config.snapshot_bytes),
             checkpoint_bytes,
             taken: None,
@@ -134,7 +146,7 @@ impl Storage {
             not_before: Instant::now(),
             compact,
         };
-        Ok(Some((storage, recovered)))
+        Ok((storage, recovered))
     }
 
     /// Returns a receiver that wakes up when the journal has made progress.
@@ -142,8 +154,13 @@ impl Storage {
         self.wal.progress()
     }
 
-    /// Checks whether too many writes wait. A full disk alone refuses nothing: the writes then stall,
-    /// so that this node's groups elect other leaders.
+    /// Checks whether there is no space for the next segment of the journal.
+    pub(super) fn is_full(&self) -> bool {
+        self.is_full
+    }
+
+    /// Checks whether too many writes wait. On a full disk, a group still takes the writes that other
+    /// nodes route to it. They stall, so that the group elects another leader.
     pub(super) fn is_backlogged(&self) -> bool {
         self.wal.waiting() > BACKLOG_MAX
     }
@@ -151,8 +168,12 @@ impl Storage {
     /// Returns the position up to which the journal is durable, if it has grown since the last call.
     pub(super) fn newly_durable(&mut self) -> Result<Option<u64>, NodeError> {
         let Progress { durable, failed, full } = &*self.progress.borrow();
-        if !std::mem::replace(&mut self.is_full, *full) && *full {
-            warning!("the disk is full: the journal of the shards cannot grow. {FREE_SPACE}");
+        match (std::mem::replace(&mut self.is_full, *full), full) {
+            (false, true) => {
+                warning!("the disk is full: the journal of the shards cannot grow. {FREE_SPACE}");
+            }
+            (true, false) => info!("there is space on the disk again: the shards accept writes"),
+            _ => {}
         }
         if let Some(message) = failed {
             return Err(NodeError::Storage(message.clone()));

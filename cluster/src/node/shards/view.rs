@@ -16,6 +16,8 @@ pub(crate) struct MapView {
     pub(crate) map: Option<ShardMap>,
     pub(crate) stored: Option<Bytes>,
     pub(crate) voters: Voters,
+    /// The voters that do not answer this leader. Empty unless it directs.
+    pub(crate) silent: Voters,
     /// Whether this node leads, has applied all earlier terms, and is not changing the members.
     pub(crate) directs: bool,
     /// The last index in this node's log. A change of this field alone wakes no receiver.

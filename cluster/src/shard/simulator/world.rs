@@ -239,7 +239,7 @@ impl World {
         }
         host.tick();
         if self.directors.contains(&id)
-            && let Some(next) = host.direct(&self.voters)
+            && let Some(next) = host.direct(&self.voters, &BTreeSet::new())
             && next.version == self.map.version + 1
         {
             if next.handover.is_none() && self.map.handover.is_some() {

@@ -18,9 +18,13 @@ fn loads(map: &ShardMap, count: u64) -> Vec<usize> {
     (1..=count).map(load).collect()
 }
 
-fn rebalanced(mut map: ShardMap, voters: &Voters) -> ShardMap {
+fn rebalanced(map: ShardMap, voters: &Voters) -> ShardMap {
+    rebalanced_without(map, voters, &Voters::new())
+}
+
+fn rebalanced_without(mut map: ShardMap, voters: &Voters, silent: &Voters) -> ShardMap {
     for _ in 0..100 {
-        let Some(next) = map.rebalanced(voters) else { return map };
+        let Some(next) = map.rebalanced(voters, silent) else { return map };
         map = completed(next);
     }
     panic!("the shards never come to rest: {map:?}");
@@ -67,10 +71,24 @@ fn a_new_voter_gets_its_share_and_a_removed_one_loses_it() {
 }
 
 #[test]
+fn no_new_group_gets_a_silent_voter_and_its_share_waits_for_it() {
+    let (founded, silent) = (ShardMap::founding(8, &voters(6)), Voters::from([2]));
+    let shrunk = rebalanced_without(founded, &voters(5), &silent);
+    assert_eq!(loads(&shrunk, 6)[5], 0);
+    assert!(shrunk.shards.iter().all(|shard| shard.group <= 8 || !shard.nodes.contains(&2)));
+
+    let (founded, silent) = (ShardMap::founding(8, &voters(3)), Voters::from([4]));
+    let waiting = rebalanced_without(founded, &voters(4), &silent);
+    assert_eq!(loads(&waiting, 4), [8, 8, 8, 0]);
+    assert_eq!(waiting.rebalanced(&(2..=4).collect(), &silent), None);
+    assert_eq!(loads(&rebalanced(waiting, &voters(4)), 4), [6; 4]);
+}
+
+#[test]
 fn an_operators_move_is_not_undone() {
     let map = ShardMap::founding(2, &voters(6));
     let moved = completed(map.relocate(b"z", vec![1, 2, 3], &voters(6)).unwrap());
-    assert_eq!(moved.rebalanced(&voters(6)), None);
+    assert_eq!(moved.rebalanced(&voters(6), &Voters::new()), None);
 }
 
 #[test]

@@ -111,8 +111,8 @@ async fn an_archive_that_is_stopped_before_it_has_caught_up_says_so() {
 
     let (empty, link) = (folder.path().join("empty"), folder.path().join("link"));
     std::fs::create_dir(&empty).and_then(|()| std::os::unix::fs::symlink(&empty, &link)).unwrap();
-    let error = backup::restore(&file, &Target::new(link), |_| {}).unwrap_err();
-    assert!(error.to_string().contains("a mount point or a link"), "{error}");
+    backup::restore(&file, &Target::new(&link), |_| {}).unwrap();
+    assert!(link.is_symlink() && empty.join("node-1").is_dir());
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::bug::Bugs;
+use crate::node::Options;
 use crate::node::data_directory::DataDirectory;
 use crate::raft::{Entry, HardState, Position, Snapshot};
 use crate::snapshot::SnapshotFiles;
@@ -29,7 +30,7 @@ fn known(ids: &[NodeId]) -> Founders {
 fn start(disk: &MemoryDisk, config: &Config) -> Result<Founders, String> {
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let files = SnapshotFiles::new(Arc::clone(&disk), config.cluster, Bugs::NONE);
-    let opened = DataDirectory::open(config, &disk, &files);
+    let opened = DataDirectory::open(config, &Options::default(), &disk, &files);
     opened.map(|directory| directory.founders).map_err(|error| error.to_string())
 }
 
@@ -52,6 +53,17 @@ fn with_snapshot(configuration: Configuration) -> Recovered {
     Recovered { snapshot: Some(Snapshot { last, configuration }), ..voted(2, &[]) }
 }
 
+fn settle(
+    config: &Config,
+    disk: &dyn Disk,
+    stored: &Stored,
+    recovered: &Recovered,
+    heard: &NodeIds,
+) -> Result<Founders, NodeError> {
+    let founders = decide(config, disk, stored, recovered, heard)?;
+    store_if_new(config, disk, stored, recovered, &founders).map(|()| founders)
+}
+
 /// Starts on the directory of an older version. Returns the founders, and whether they were stored.
 fn upgrade(
     config: &Config,
@@ -68,6 +80,8 @@ fn a_start_with_other_peers_is_refused_and_changes_nothing() {
     let disk = MemoryDisk::new();
     assert_eq!(start(&disk, &founder(1, &[2, 3])), Ok(known(&[1, 2, 3])));
     disk.crash();
+    // Every write would fail.
+    disk.fail_after(0);
     for peers in [&[][..], &[2], &[2, 4], &[2, 3, 4]] {
         let message = start(&disk, &founder(1, peers)).unwrap_err();
         assert!(message.contains("with `--peer 2=ADDRESS --peer 3=ADDRESS`"), "{message}");
@@ -76,6 +90,7 @@ fn a_start_with_other_peers_is_refused_and_changes_nothing() {
     assert!(start(&disk, &founder(2, &[1, 3])).unwrap_err().contains("check `--id`"));
     let other = Config { cluster: 7, ..founder(1, &[2, 3]) };
     assert!(start(&disk, &other).unwrap_err().contains("not to cluster 7"));
+    disk.revive();
     assert_eq!(start(&disk, &joiner(1)), Ok(known(&[1, 2, 3])));
     assert_eq!(start(&disk, &founder(1, &[2, 3])), Ok(known(&[1, 2, 3])));
 }

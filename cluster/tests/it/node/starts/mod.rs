@@ -1,5 +1,6 @@
 //! Nodes that are started with wrong flags or data directories, next to healthy nodes.
 
+mod advice;
 mod random;
 mod testbed;
 mod upgrades;
@@ -200,4 +201,23 @@ async fn a_founder_whose_first_start_said_join_learns_the_founders() {
     testbed.stop_all().await;
     testbed.start_founders("a", &[3]).await;
     assert_eq!(testbed.status(3).await.voters, [1, 2, 3]);
+}
+
+/// Nothing shows that the operator wanted shards, so the two founders without the flag prevail.
+#[tokio::test]
+async fn a_forgotten_shards_flag_can_be_added_until_a_key_is_stored() {
+    let mut testbed = Testbed::new();
+    testbed.start_with(1, testbed.founder("a", 1), 2).await.unwrap();
+    testbed.start_founders("a", &[2, 3]).await;
+    let message = testbed.ended(1).await;
+    assert!(message.contains("start node 1 without `--shards`"), "{message}");
+    testbed.stop_all().await;
+    testbed.shards = 2;
+    testbed.start_founders("a", &[1, 2, 3]).await;
+    testbed.execute(1, write("k", "1")).await;
+    assert_eq!(testbed.list_shards(1).await.shards.len(), 2);
+    testbed.stop_all().await;
+    std::fs::remove_file(testbed.data("a", 1).join("shards-wal-00000001")).unwrap();
+    let message = testbed.start(1, testbed.founder("a", 1)).await.unwrap_err().to_string();
+    assert!(message.contains("`shards-*` are missing"), "{message}");
 }

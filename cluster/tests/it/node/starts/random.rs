@@ -1,5 +1,9 @@
 //! Random sequences of starts with wrong flags or directories, while a client writes to every
-//! address. No acknowledged write may be lost, and no node with the right settings may stop.
+//! address. No acknowledged write may be lost, and no node with the right settings may stop. A
+//! refused start must change no file, and the start that the refusal advises must work.
+//!
+//! The cluster is plain, has shards, or was restored from a backup. If it has four nodes, the
+//! sequence ends with the removal of one while another is down.
 //!
 //! `SEQUENCES` is the number of sequences, and `SEQUENCE` the seed of the first one.
 //!
@@ -14,7 +18,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cluster::node::Config;
+use cluster::backup::{self, Target};
+use cluster::node::{Config, NodeError};
 use cluster::proto::AddLearner;
 use cluster::proto::change_request::Change;
 use cluster::raft::NodeId;
@@ -22,7 +27,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use tokio::time::sleep;
 
-use super::testbed::{Testbed, attempt, until};
+use super::advice::{Flags, SHARDS, remove_first};
+use super::testbed::{ELECTION, Testbed, attempt, try_start, until};
 use super::{downgrade, found, patient};
 use crate::node::nodes::{Answer, read, write};
 use crate::print_uncaptured;
@@ -33,10 +39,20 @@ const OWN: &str = "own";
 const TWIN: &str = "twin";
 /// The name of other clusters that have one node each.
 const ALONE: &str = "alone";
-/// How many steps a sequence has. A step restarts one node, or all.
+/// The name of another cluster that was restored from a backup, and has never run.
+const RESTORED: &str = "restored";
+/// How many steps a sequence has. A step restarts one node, or all. The fourth node takes half.
 const STEPS: usize = 8;
 /// How many sequences run at the same time. They mostly wait.
 const AT_ONCE: u64 = 4;
+
+/// How the cluster under test was founded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Origin {
+    Plain,
+    Shards,
+    Restore,
+}
 
 /// How a node is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,27 +62,34 @@ enum Start {
     MissingPeer,
     ExtraPeer,
     Join,
+    /// `--shards` is missing or extra.
+    WrongShards,
+    OtherShardCount,
     OtherId,
     SwappedDirectory,
     EmptyDirectory,
     EmptyDirectoryAndNoPeers,
     TwinDirectory,
     LoneDirectory,
+    RestoredDirectory,
     /// A cluster of one node, with its right settings, takes the address.
     LoneCluster,
 }
 
-const MISTAKES: [Start; 11] = [
+const MISTAKES: [Start; 14] = [
     Start::NoPeers,
     Start::MissingPeer,
     Start::ExtraPeer,
     Start::Join,
+    Start::WrongShards,
+    Start::OtherShardCount,
     Start::OtherId,
     Start::SwappedDirectory,
     Start::EmptyDirectory,
     Start::EmptyDirectoryAndNoPeers,
     Start::TwinDirectory,
     Start::LoneDirectory,
+    Start::RestoredDirectory,
     Start::LoneCluster,
 ];
 
@@ -84,11 +107,25 @@ struct Writes {
 struct Operator {
     testbed: Testbed,
     random: ChaCha8Rng,
+    origin: Origin,
+    /// The ID of the cluster under test.
+    cluster: u64,
     /// How each node was last started. A node may have been refused, or have stopped since.
     started: BTreeMap<NodeId, Start>,
     writes: Arc<Writes>,
     /// The starts so far, for the message of a failure.
     history: Vec<String>,
+    counts: Counts,
+}
+
+/// What a sequence has tried.
+#[derive(Debug, Default)]
+struct Counts {
+    wrong_starts: usize,
+    /// The refused starts and removals whose advice was followed.
+    refusals: usize,
+    removals: usize,
+    writes: usize,
 }
 
 impl Operator {
@@ -96,14 +133,20 @@ impl Operator {
         self.random.next_u64() % bound
     }
 
-    fn config(&mut self, id: NodeId, start: Start) -> Config {
+    fn flags(&mut self, id: NodeId, start: Start) -> Flags {
         let (other, empty) = ((id + self.below(2)) % 3 + 1, format!("empty{}", self.history.len()));
         let other = if other == id { other % 3 + 1 } else { other };
         let testbed = &self.testbed;
-        let joins = Config { join: true, ..testbed.config(OWN, id, &[]) };
+        let joins = Config { join: true, cluster: self.cluster, ..testbed.config(OWN, id, &[]) };
         let right = if id <= 3 { testbed.founder(OWN, id) } else { joins.clone() };
-        match start {
-            Start::Right => right,
+        let shards = match start {
+            Start::WrongShards => SHARDS - testbed.shards,
+            Start::OtherShardCount => 2 * SHARDS,
+            Start::LoneCluster => 0,
+            _ => testbed.shards,
+        };
+        let config = match start {
+            Start::Right | Start::WrongShards | Start::OtherShardCount => right,
             Start::NoPeers => testbed.config(OWN, id, &[]),
             Start::MissingPeer => testbed.config(OWN, id, &[other]),
             Start::ExtraPeer => testbed.config(OWN, id, &[1, 2, 3, 5]),
@@ -114,15 +157,17 @@ impl Operator {
             Start::EmptyDirectoryAndNoPeers => patient(testbed.config(&empty, id, &[])),
             Start::TwinDirectory => Config { data: testbed.data(TWIN, id), ..right },
             Start::LoneDirectory => Config { data: testbed.data(ALONE, id), ..right },
+            Start::RestoredDirectory => Config { data: testbed.data(RESTORED, id), ..right },
             Start::LoneCluster => testbed.config(ALONE, id, &[]),
-        }
+        };
+        Flags { config, shards }
     }
 
     /// Checks whether the nodes can tell this start from a right one.
     fn is_recognizable(&self, id: NodeId, start: Start) -> bool {
         let others = || self.started.iter().filter(|(other, _)| **other != id);
         match start {
-            Start::EmptyDirectory | Start::TwinDirectory => {
+            Start::EmptyDirectory | Start::TwinDirectory | Start::RestoredDirectory => {
                 others().all(|(_, other)| *other != start)
             }
             Start::EmptyDirectoryAndNoPeers => others().any(|(_, other)| *other == Start::Right),
@@ -136,15 +181,17 @@ impl Operator {
     }
 
     async fn start(&mut self, id: NodeId, start: Start) {
-        let config = self.config(id, start);
+        let flags = self.flags(id, start);
         self.history.push(format!("{id}: {start:?}"));
+        self.counts.wrong_starts += usize::from(start != Start::Right);
         self.started.insert(id, start);
         if start == Start::LoneCluster {
             self.writes.takeovers[id as usize].fetch_add(1, SeqCst);
         }
-        let result = self.testbed.start(id, config).await;
-        if let (Start::Right | Start::LoneCluster, Err(error)) = (start, &result) {
-            panic!("a healthy node was refused: {error}: {:?}", self.history);
+        if let Err(error) = self.testbed.start_with(id, flags.config.clone(), flags.shards).await {
+            let is_healthy = matches!(start, Start::Right | Start::LoneCluster);
+            assert!(!is_healthy, "a healthy node was refused: {error}: {:?}", self.history);
+            return self.follow_advice(id, flags, error).await;
         }
         if start == Start::EmptyDirectoryAndNoPeers {
             // The node must stop, but it needs a member that calls it. If it runs on, its writes
@@ -154,6 +201,28 @@ impl Operator {
                     sleep(Duration::from_millis(20)).await;
                 }
             }
+        }
+    }
+
+    /// Starts a node as its refusal advises. Another cluster's directory may need a second change of
+    /// the flags, and its node does not go on to run.
+    async fn follow_advice(&mut self, id: NodeId, mut flags: Flags, mut refusal: NodeError) {
+        let right = self.flags(id, Start::Right);
+        for is_last in [false, true] {
+            self.counts.refusals += 1;
+            flags = flags.advised(&refusal.to_string(), &right, &self.testbed);
+            let Flags { config, shards } = flags.clone();
+            let is_own = config.data == right.config.data;
+            let result = if is_own {
+                self.history.push(format!("{id}: as advised"));
+                self.started.insert(id, Start::Right);
+                self.testbed.start_with(id, config, shards).await
+            } else {
+                try_start(config, shards).await
+            };
+            let Err(next) = result else { return };
+            assert!(!is_own && !is_last, "{refusal}; and then: {next}: {:?}", self.history);
+            refusal = next;
         }
     }
 
@@ -167,28 +236,56 @@ impl Operator {
         }
     }
 
-    /// Creates the directories of the other clusters.
+    /// Creates the directories of the other clusters, and those of a restored one.
     async fn prepare(&mut self) {
         found(&mut self.testbed, TWIN).await;
         self.testbed.stop_all().await;
         for id in 1..=4 {
-            self.testbed.start(id, self.testbed.config(ALONE, id, &[])).await.unwrap();
+            self.testbed.start_with(id, self.testbed.config(ALONE, id, &[]), 0).await.unwrap();
         }
         for id in 1..=4 {
             self.testbed.execute(id, write("owner", ALONE)).await;
+            self.testbed.execute(id, write("saved", "saved")).await;
         }
         self.testbed.stop_all().await;
+        backup::salvage(&self.testbed.data(ALONE, 1), 1, &self.testbed.data("backup", 1)).unwrap();
+        self.restore(RESTORED);
+        if self.origin == Origin::Restore {
+            self.cluster = self.restore(OWN);
+            self.writes.acknowledged.lock().unwrap().push("saved".to_owned());
+        }
+    }
+
+    /// Restores the three founders of `name`, and returns the ID of their cluster.
+    fn restore(&self, name: &str) -> u64 {
+        let mut target = Target::new(self.testbed.data(name, 0));
+        target.founders = (1..=3).map(|id| (id, Some(self.testbed.peer_address(id)))).collect();
+        let restored = backup::restore(&self.testbed.data("backup", 1), &target, |_| {}).unwrap();
+        for (id, directory) in restored.directories {
+            std::fs::rename(directory, self.testbed.data(name, id)).unwrap();
+        }
+        restored.cluster
     }
 
     /// Founds the cluster. The first start of node 3 may be wrong, and is then corrected as the
-    /// refusal says.
+    /// refusal says. All restored founders may get `--shards`.
     async fn found(&mut self) {
-        let first = [Start::Right, Start::MissingPeer, Start::ExtraPeer, Start::Join];
-        let first = first[self.below(4) as usize];
-        for (id, start) in [(3, first), (1, Start::Right), (2, Start::Right)] {
+        use Start::{ExtraPeer, Join, MissingPeer, Right, WrongShards};
+        let first = [Right, MissingPeer, ExtraPeer, Join, WrongShards, WrongShards];
+        let first = first[self.below(6) as usize];
+        let others =
+            if self.origin == Origin::Restore && first == WrongShards { first } else { Right };
+        for (id, start) in [(3, first), (1, others), (2, others)] {
             self.start(id, start).await;
         }
         self.testbed.execute(1, write("owner", OWN)).await;
+        if self.started[&3] == WrongShards {
+            let has_stopped = async || (!self.testbed.is_running(3)).then_some(());
+            until("the node with the wrong `--shards` stops", has_stopped).await;
+            let (flags, refusal) = (self.flags(3, first), self.testbed.stop(3).await.unwrap_err());
+            self.follow_advice(3, flags, refusal).await;
+            return self.testbed.until_acquainted(OWN, &[1, 2, 3]).await;
+        }
         self.pause().await;
         self.stop(3).await;
         if let Err(error) = self.testbed.start(3, self.testbed.founder(OWN, 3)).await {
@@ -196,7 +293,7 @@ impl Operator {
             std::fs::remove_dir_all(self.testbed.data(OWN, 3)).unwrap();
         }
         self.stop(3).await;
-        self.start(3, Start::Right).await;
+        self.start(3, Right).await;
         self.testbed.until_acquainted(OWN, &[1, 2, 3]).await;
     }
 
@@ -208,6 +305,71 @@ impl Operator {
         until("node 4 knows the members", has_joined).await;
         self.testbed.change(Change::Promote(4)).await;
         self.testbed.until_acquainted(OWN, &[1, 2, 3, 4]).await;
+    }
+
+    /// Removes one of four nodes while another is down, and returns the members that are left. A
+    /// refusal must name a removal that works, and after which the first one works too.
+    async fn remove_beside_a_dead_node(&mut self) -> Vec<NodeId> {
+        let mut members: Vec<NodeId> = vec![1, 2, 3, 4];
+        self.make_right(&members).await;
+        let is_spread = async || {
+            let list = self.testbed.list_shards(4).await;
+            (list.handover.is_none() && list.replicas.len() == 3).then_some(())
+        };
+        if self.origin == Origin::Shards {
+            until("node 4 has its share of the shards", is_spread).await;
+        }
+        let dead = members.swap_remove(self.below(4) as usize);
+        let victim = members[self.below(3) as usize];
+        self.history.push(format!("{dead}: down, {victim}: removed"));
+        self.stop(dead).await;
+        // A node counts as silent after two election timeouts.
+        sleep(3 * ELECTION).await;
+        let removal = self.testbed.remove(&members, victim).await;
+        // Every two of the four nodes share a shard.
+        assert_eq!(removal.is_err(), self.origin == Origin::Shards, "{:?}", self.history);
+        let running = members.clone();
+        members.retain(|id| *id != victim);
+        if removal.is_err() {
+            // On a busy machine, a running node may be silent for a moment too.
+            let advised = async || {
+                let refusal = self.testbed.remove(&running, victim).await.unwrap_err().message;
+                (remove_first(&refusal) == Some(dead)).then_some(())
+            };
+            until("the refusal advises to remove the dead node", advised).await;
+            self.counts.refusals += 1;
+            for id in [dead, victim] {
+                let is_removed = async || self.testbed.remove(&running, id).await.ok();
+                until("the advised removal works", is_removed).await;
+                self.until_without_shards(members[0], id).await;
+            }
+        } else {
+            members.push(dead);
+        }
+        self.counts.removals += 1;
+        self.stop(victim).await;
+        members
+    }
+
+    async fn until_without_shards(&self, place: NodeId, id: NodeId) {
+        let holds_none = async || {
+            let list = self.testbed.list_shards(place).await;
+            let is_listed = list.shards.iter().any(|shard| shard.nodes.contains(&id));
+            (!is_listed && list.handover.is_none()).then_some(())
+        };
+        until("the removed node holds no shard", holds_none).await;
+    }
+
+    /// Starts these nodes with the right settings, unless they run with them.
+    async fn make_right(&mut self, ids: &[NodeId]) {
+        let is_wrong = |id: &NodeId| self.started.get(id) != Some(&Start::Right);
+        let wrong: Vec<NodeId> = ids.iter().copied().filter(is_wrong).collect();
+        for id in &wrong {
+            self.stop(*id).await;
+        }
+        for id in wrong {
+            self.start(id, Start::Right).await;
+        }
     }
 
     async fn pause(&mut self) {
@@ -232,30 +394,31 @@ impl Operator {
     }
 
     /// Starts all nodes with the right settings, and reads what each cluster has acknowledged.
-    async fn verify(&mut self, ids: &[NodeId]) -> usize {
+    async fn verify(&mut self, ids: &[NodeId]) {
         for id in ids {
             self.stop(*id).await;
         }
-        for id in ids {
-            self.start(*id, Start::Right).await;
-        }
+        self.make_right(ids).await;
         let keys = std::mem::take(&mut *self.writes.acknowledged.lock().unwrap());
         for key in &keys {
-            let value = self.testbed.execute(1, read(key)).await;
+            let value = self.testbed.execute(ids[0], read(key)).await;
             assert_eq!(value, Answer::value(key), "a write was lost: {:?}", self.history);
         }
         for id in ids {
             assert_eq!(self.testbed.execute(*id, read("owner")).await, Answer::value(OWN));
         }
-        for id in ids {
-            self.stop(*id).await;
-        }
+        self.testbed.stop_all().await;
         self.testbed.start_founders(TWIN, &[1, 2, 3]).await;
         for id in 1..=3 {
             let owner = self.testbed.execute(id, read("owner")).await;
             assert_eq!(owner, Answer::value(TWIN), "{:?}", self.history);
         }
-        keys.len()
+        for id in 1..=3 {
+            let file = self.testbed.data("salvaged", id);
+            backup::salvage(&self.testbed.data(RESTORED, id), id, &file).unwrap();
+            assert_eq!(backup::load(&file, None).unwrap().read(b"owner"), Some(ALONE.into()));
+        }
+        self.counts.writes = keys.len();
     }
 }
 
@@ -265,7 +428,9 @@ async fn keep_writing(addresses: Vec<SocketAddr>, writes: Arc<Writes>) {
         if writes.is_done.load(SeqCst) {
             return;
         }
-        let (key, takeovers) = (format!("key {number}"), &writes.takeovers[place]);
+        // The first letter spreads the keys over the shards.
+        let key = format!("{} {number}", ['a', 'h', 'p', 'u', 'z'][number % 5]);
+        let takeovers = &writes.takeovers[place];
         let before = takeovers.load(SeqCst);
         let answer = attempt(address, write(&key, &key)).await;
         if answer == Some(Answer::Done)
@@ -278,36 +443,46 @@ async fn keep_writing(addresses: Vec<SocketAddr>, writes: Arc<Writes>) {
     }
 }
 
-/// Runs one sequence. Returns the number of wrong starts and of acknowledged writes.
-async fn sequence(seed: u64) -> (usize, usize) {
+/// Runs one sequence.
+async fn sequence(seed: u64) -> Counts {
+    let origin = [Origin::Plain, Origin::Shards, Origin::Restore][(seed % 3) as usize];
     let mut operator = Operator {
         testbed: Testbed::new(),
         random: ChaCha8Rng::seed_from_u64(seed),
+        origin,
+        cluster: 1,
         started: BTreeMap::new(),
         writes: Arc::default(),
-        history: Vec::new(),
+        history: vec![format!("{origin:?}")],
+        counts: Counts::default(),
     };
+    operator.testbed.shards = if origin == Origin::Shards { SHARDS } else { 0 };
     operator.prepare().await;
     operator.testbed.snapshot_entries = [0, 0, 20][operator.below(3) as usize];
     let addresses = (1..=4).map(|place| operator.testbed.client_address(place)).collect();
     let writer = tokio::spawn(keep_writing(addresses, Arc::clone(&operator.writes)));
     operator.found().await;
-    if operator.below(3) == 0 {
+    let has_fourth = seed % 2 == 1;
+    if has_fourth {
         operator.add_fourth().await;
     }
-    let ids: Vec<NodeId> = operator.started.keys().copied().collect();
-    if operator.below(4) == 0 {
+    let mut ids: Vec<NodeId> = operator.started.keys().copied().collect();
+    // Versions that stored no founders had neither shards nor restores.
+    if origin == Origin::Plain && operator.below(2) == 0 {
         operator.restart(ids.clone(), true).await;
     }
-    for _ in 0..STEPS {
+    for _ in 0..if has_fourth { STEPS / 2 } else { STEPS } {
         let one = vec![ids[operator.below(ids.len() as u64) as usize]];
         let chosen = if operator.below(6) == 0 { ids.clone() } else { one };
         operator.restart(chosen, false).await;
     }
+    if has_fourth {
+        ids = operator.remove_beside_a_dead_node().await;
+    }
     operator.writes.is_done.store(true, SeqCst);
     writer.await.unwrap();
-    let is_wrong = |line: &&String| !line.ends_with("Right") && !line.ends_with("upgrade");
-    (operator.history.iter().filter(is_wrong).count(), operator.verify(&ids).await)
+    operator.verify(&ids).await;
+    operator.counts
 }
 
 #[test]
@@ -327,10 +502,15 @@ fn wrong_starts_lose_no_write_and_stop_no_healthy_node() {
     };
     std::thread::scope(|scope| (0..AT_ONCE).for_each(|_| drop(scope.spawn(work))));
     let results = results.into_inner().unwrap();
-    let failed: Vec<u64> = results.iter().filter_map(|result| result.err()).collect();
+    let failed: Vec<u64> =
+        results.iter().filter_map(|result| result.as_ref().err().copied()).collect();
     assert!(failed.is_empty(), "{} of {count} sequences failed: {failed:?}", failed.len());
-    let (starts, writes) =
-        results.iter().flatten().fold((0_usize, 0_usize), |(a, b), (c, d)| (a + c, b + d));
+    let sum = |count: fn(&Counts) -> usize| results.iter().flatten().map(count).sum::<usize>();
+    let (starts, refusals) = (sum(|counts| counts.wrong_starts), sum(|counts| counts.refusals));
+    let (removals, writes) = (sum(|counts| counts.removals), sum(|counts| counts.writes));
     assert!(writes > 0, "no write was acknowledged");
-    print_uncaptured(&format!("{count} sequences: {starts} wrong starts, {writes} writes kept"));
+    print_uncaptured(&format!(
+        "{count} sequences: {starts} wrong starts, {removals} removals beside a dead node, \
+         {refusals} refusals whose advice worked, {writes} writes kept"
+    ));
 }

@@ -1,18 +1,24 @@
 //! Addresses and data directories on which a test starts nodes with any settings.
+//!
+//! Every refused start is checked: it must leave its directory exactly as it was.
 
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use cluster::node::{Config, Listeners, NodeError, serve};
+use cluster::node::{Config, Listeners, NodeError, Options, serve_with};
 use cluster::proto::admin_client::AdminClient;
-use cluster::proto::{ChangeRequest, Request, StatusRequest, StatusResponse, change_request};
+use cluster::proto::shards_client::ShardsClient;
+use cluster::proto::{
+    ChangeRequest, Error, ErrorCode, ListShardsRequest, ListShardsResponse, Reason, Request,
+    StatusRequest, StatusResponse, change_request,
+};
 use cluster::raft::NodeId;
 use cluster::wal::Directory;
 use tokio::sync::oneshot;
@@ -35,6 +41,8 @@ pub(super) struct Testbed {
     addresses: BTreeMap<Place, (SocketAddr, SocketAddr)>,
     running: BTreeMap<Place, RunningNode>,
     pub(super) snapshot_entries: u64,
+    /// The `--shards` of [`Testbed::start`], or 0.
+    pub(super) shards: u32,
 }
 
 struct RunningNode {
@@ -58,6 +66,7 @@ impl Testbed {
             addresses: ports.iter().map(|(at, p, c)| (*at, (address(p), address(c)))).collect(),
             running: BTreeMap::new(),
             snapshot_entries: 0,
+            shards: 0,
         }
     }
 
@@ -92,17 +101,26 @@ impl Testbed {
 
     /// Starts a node at a free place, and waits until it serves or is refused.
     pub(super) async fn start(&mut self, place: Place, config: Config) -> Result<(), NodeError> {
+        self.start_with(place, config, self.shards).await
+    }
+
+    /// Like [`Testbed::start`], with this `--shards`.
+    pub(super) async fn start_with(
+        &mut self,
+        place: Place,
+        config: Config,
+        shards: u32,
+    ) -> Result<(), NodeError> {
         let (peer, client) = self.addresses[&place];
         let (peer, client) = (listen_again(peer), listen_again(client));
         let (stop, stopped) = oneshot::channel::<()>();
         let (ready, is_ready) = oneshot::channel();
         let thread = std::thread::spawn(move || {
-            let disk = Arc::new(Directory::open(&config.data)?);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(async {
                 let listeners = Listeners { peer: register(peer)?, client: register(client)? };
                 let announce = move || ready.send(()).map_err(|()| std::io::Error::other("gone"));
-                serve(config, disk, listeners, announce, async { drop(stopped.await) }).await
+                serve(config, shards, listeners, announce, stopped).await
             })
         });
         if tokio::time::timeout(TIMEOUT, is_ready).await.unwrap().is_err() {
@@ -159,8 +177,7 @@ impl Testbed {
     }
 
     pub(super) async fn status(&self, place: Place) -> StatusResponse {
-        let address = format!("http://{}", self.client_address(place));
-        let mut admin = AdminClient::connect(address).await.unwrap();
+        let mut admin = AdminClient::connect(self.url(place)).await.unwrap();
         admin.status(StatusRequest {}).await.unwrap().into_inner()
     }
 
@@ -168,13 +185,44 @@ impl Testbed {
     pub(super) async fn change(&self, change: change_request::Change) {
         let mut places = (1..=3).cycle();
         let attempt = async || {
-            let address = format!("http://{}", self.client_address(places.next()?));
+            let address = self.url(places.next()?);
             let request = ChangeRequest { deadline_ms: 2000, change: Some(change.clone()) };
             let answer = AdminClient::connect(address).await.ok()?.change(request).await.ok()?;
             let reason = answer.into_inner().error.map(|error| error.reason());
-            matches!(reason, None | Some(cluster::proto::Reason::InvalidChange)).then_some(())
+            matches!(reason, None | Some(Reason::InvalidChange)).then_some(())
         };
         until("the members change", attempt).await;
+    }
+
+    /// Asks for a removal until the leader, which is at one of the `places`, has made or refused it.
+    pub(super) async fn remove(&self, places: &[Place], id: NodeId) -> Result<(), Error> {
+        let mut places = places.iter().cycle();
+        let attempt = async || {
+            let place = *places.next()?;
+            let status = self.status(place).await;
+            if status.leader == place && !status.members.contains(&id) {
+                return (status.commit >= status.configured).then_some(Ok(()));
+            }
+            let change = Some(change_request::Change::Remove(id));
+            let mut admin = AdminClient::connect(self.url(place)).await.ok()?;
+            let answer = admin.change(ChangeRequest { deadline_ms: 2000, change }).await.ok()?;
+            let is_about_shards = |error: &Error| {
+                error.code() == ErrorCode::DefinitelyNotApplied
+                    && error.reason() == Reason::ChangePending
+                    && error.message.contains("would lose its majority")
+            };
+            answer.into_inner().error.filter(is_about_shards).map(Err)
+        };
+        until("the leader decides on a removal", attempt).await
+    }
+
+    pub(super) async fn list_shards(&self, place: Place) -> ListShardsResponse {
+        let mut shards = ShardsClient::connect(self.url(place)).await.unwrap();
+        shards.list(ListShardsRequest::default()).await.unwrap().into_inner()
+    }
+
+    fn url(&self, place: Place) -> String {
+        format!("http://{}", self.client_address(place))
     }
 
     /// Retries a request at a place until the answer is no error.
@@ -192,6 +240,49 @@ impl Drop for Testbed {
     fn drop(&mut self) {
         self.signal_all().into_iter().for_each(|thread| drop(thread.join()));
     }
+}
+
+/// Runs a node. If it is refused, checks that no file has changed.
+async fn serve(
+    config: Config,
+    shards: u32,
+    listeners: Listeners,
+    announce: impl FnOnce() -> std::io::Result<()>,
+    stopped: oneshot::Receiver<()>,
+) -> Result<(), NodeError> {
+    let (data, mut options) = (config.data.clone(), Options::default());
+    options.shards = shards;
+    let directory = Arc::new(Directory::open(&data)?);
+    let (before, mut was_ready) = (files(&data), false);
+    let ready = |_: &_| {
+        was_ready = true;
+        announce()
+    };
+    let stop = async { drop(stopped.await) };
+    let result =
+        serve_with(config, options, Arc::<Directory>::clone(&directory), listeners, ready, stop)
+            .await;
+    assert!(was_ready || files(&data) == before, "a refused start has written: {result:?}");
+    result
+}
+
+/// Returns why a start is refused, if it is. The node ends before it talks to any other.
+pub(super) async fn try_start(config: Config, shards: u32) -> Result<(), NodeError> {
+    let listeners = Listeners::bind(config.listen_peer, config.listen_client).await?;
+    let end = || Err(std::io::ErrorKind::Interrupted.into());
+    match serve(config, shards, listeners, end, oneshot::channel().1).await {
+        Err(NodeError::Start(error)) if error.kind() == std::io::ErrorKind::Interrupted => Ok(()),
+        result => result,
+    }
+}
+
+/// Returns the time of the last write and the content of each file.
+fn files(data: &Path) -> BTreeMap<PathBuf, (SystemTime, Vec<u8>)> {
+    let read = |path: PathBuf| {
+        let state = (path.metadata().unwrap().modified().unwrap(), std::fs::read(&path).unwrap());
+        (path, state)
+    };
+    data.read_dir().unwrap().map(|entry| read(entry.unwrap().path())).collect()
 }
 
 /// Sends a request once. The node may forward it.
