@@ -1,11 +1,11 @@
-//! Creates clients for a running cluster, and formats their errors.
+//! The addresses of a running cluster, and its clients.
 
 use crate::systems::{self, ClientObservers, ClientSettings, Route, System};
-use crate::values::exit::{Exit, Failure};
+use crate::values::exit::Failure;
 use history::NodeId;
 use std::net::SocketAddr;
 use std::time::Duration;
-use workloads::{ClientError, ErrorClass, KvClient, Store, StoreFuture};
+use workloads::KvClient;
 
 /// The first placeholder node ID. The real IDs are unknown, so each address gets a placeholder. No placeholder
 /// matches the leader ID that a node reports, so a client tries the nodes in turn.
@@ -81,53 +81,5 @@ impl Endpoints {
         Failure::environment(format!("{message} at {}", addresses.join(", "))).hint(
             "a majority of the nodes must run; `harness help tutorial` shows how to start them",
         )
-    }
-}
-
-/// A client with user-facing error messages.
-pub(super) struct ShellClient<'a> {
-    endpoints: &'a Endpoints,
-    client: Box<dyn KvClient>,
-}
-
-impl<'a> ShellClient<'a> {
-    pub(super) fn new(endpoints: &'a Endpoints) -> Self {
-        Self { endpoints, client: endpoints.client() }
-    }
-
-    /// Returns the store for the next operation.
-    pub(super) fn store(&mut self) -> &mut dyn Store {
-        self.client.store(self.endpoints.timeout).expect("the system is a store")
-    }
-
-    /// Makes a read-only call.
-    pub(super) async fn read<T>(
-        &mut self,
-        call: impl FnOnce(&mut dyn Store) -> StoreFuture<'_, T>,
-    ) -> Result<T, Failure> {
-        let answer = call(self.store()).await;
-        answer.map_err(|error| self.failure(&ClientError { class: ErrorClass::Definite, ..error }))
-    }
-
-    /// Makes a mutating call. If its outcome is unknown, the error says so.
-    pub(super) async fn change<T>(
-        &mut self,
-        call: impl FnOnce(&mut dyn Store) -> StoreFuture<'_, T>,
-    ) -> Result<T, Failure> {
-        let answer = call(self.store()).await;
-        answer.map_err(|error| self.failure(&error))
-    }
-
-    fn failure(&self, error: &ClientError) -> Failure {
-        let failure = match (error.class, error.code) {
-            (ErrorClass::Indefinite, _) => {
-                let failure =
-                    self.endpoints.failure("the change may or may not have happened: no answer");
-                Failure { exit: Exit::Unknown, ..failure }
-            }
-            (_, "too-large" | "malformed") => Failure::usage("the request was refused"),
-            _ => self.endpoints.failure("not done: no leader answered"),
-        };
-        failure.details([error.to_string()])
     }
 }

@@ -1,7 +1,8 @@
 //! `harness client`: a command-line client for a running cluster.
 //!
-//! The commands use the same clients as a run. `args` has the command line, `endpoints` creates the clients, and this
-//! file has the commands that end after one answer. `streams` has `watch` and `lock`, and `bench` the load generator.
+//! The commands use the same clients as a run. `args` has the command line, `endpoints` creates the clients, and
+//! `shell` explains their errors. This file has the commands that end after one answer, `streams` has `watch` and
+//! `lock`, and `bench` the load generator.
 //! `members`, `shards`, `snapshot` and `backup` have the commands for operators, and `programs` the client and the probe
 //! for a system file. `printer` prints results as text or JSON. Nothing here starts a node or records a history.
 
@@ -13,6 +14,7 @@ mod members;
 mod printer;
 mod programs;
 mod shards;
+mod shell;
 mod snapshot;
 mod streams;
 #[cfg(test)]
@@ -25,9 +27,10 @@ pub(super) use printer::failure_line;
 use crate::output::terminal::{print_value, to_stdout};
 use crate::values::exit::{Exit, Failure};
 use args::ClientCommand;
-use endpoints::{Endpoints, ShellClient};
+use endpoints::Endpoints;
 use printer::{Printer, entry_json, entry_line};
 use serde_json::{Value, json};
+use shell::ShellClient;
 use workloads::{Guard, StoreEntry, StoreStep};
 
 /// Executes a command. The exit code is 1 if a key is missing, a condition does not hold, a lock was lost, or the

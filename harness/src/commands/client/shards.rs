@@ -22,6 +22,8 @@ use tokio::time::{Instant, sleep};
 
 /// The pause before the nodes are asked again.
 const POLL: Duration = Duration::from_millis(100);
+/// How many shards without a leader a message names.
+const LEADERLESS_MAX: usize = 8;
 const HEADINGS: [&str; 8] = ["GROUP", "FROM", "UNTIL", "NODES", "LEADER", "TERM", "KEYS", "STATE"];
 const SEE_LIST: &str = "`harness client shards` shows the shards and the handover in progress";
 
@@ -84,7 +86,7 @@ pub(super) async fn execute(
     };
     let deadline = Instant::now() + args.wait;
     let progress = Progress::start(false, busy("Waiting", "for the handover to start"));
-    let group = start(endpoints, is_split, &args, deadline).await?;
+    let group = start(endpoints, is_split, &args, deadline, &progress).await?;
     progress.show(busy("Waiting", format!("for the handover to group {group}")));
     let listings = loop {
         match Listings::read(endpoints).await {
@@ -118,6 +120,7 @@ async fn start(
     is_split: bool,
     args: &HandoverArgs,
     deadline: Instant,
+    progress: &Progress,
 ) -> Result<u64, Failure> {
     let mut last_answer = Instant::now();
     loop {
@@ -132,7 +135,10 @@ async fn start(
         let request = (is_split, args.key.clone());
         match calls::hand_over(address, request, args.ids.clone(), endpoints.timeout).await {
             Ok(group) => return Ok(group),
-            Err(HandoverError::Busy(_)) if Instant::now() < deadline => sleep(POLL).await,
+            Err(HandoverError::Busy(why)) if Instant::now() < deadline => {
+                progress.show(busy("Waiting", format!("for the handover to start: {why}")));
+                sleep(POLL).await;
+            }
             Err(HandoverError::Busy(why) | HandoverError::Refused(why)) => {
                 let failure = Failure::environment(format!("refused: {why}"));
                 return Err(Failure { exit: Exit::Invalid, ..failure }.hint(SEE_LIST));
@@ -145,6 +151,11 @@ async fn start(
         }
         last_answer = Instant::now();
     }
+}
+
+/// Says for each shard without a leader what it needs. Empty if the cluster has no shards.
+pub(super) async fn leaderless(endpoints: &Endpoints, survey: &Survey) -> Vec<String> {
+    Listings::of(endpoints, survey).await.map(|all| all.leaderless()).unwrap_or_default()
 }
 
 impl Listings {
@@ -165,12 +176,16 @@ impl Listings {
     }
 
     async fn read(endpoints: &Endpoints) -> Result<Self, Failure> {
-        let (survey, limit) = (Survey::take(endpoints).await, endpoints.attempt());
+        Self::of(endpoints, &Survey::take(endpoints).await).await
+    }
+
+    async fn of(endpoints: &Endpoints, survey: &Survey) -> Result<Self, Failure> {
+        let limit = endpoints.attempt();
         let addresses = survey.views.iter().map(|(address, _): &(SocketAddr, _)| *address);
         let calls: JoinSet<_> = addresses.map(|address| calls::list(address, limit)).collect();
         let answers: Vec<_> = calls.join_all().await.into_iter().flatten().collect();
         if answers.is_empty() {
-            return Err(endpoints.failure("no node answered").details(survey.errors));
+            return Err(endpoints.failure("no node answered").details(survey.errors.clone()));
         }
         let mut listings: Vec<ListShardsResponse> = answers.into_iter().flatten().collect();
         listings.sort_by_key(|listing| std::cmp::Reverse(listing.version));
@@ -180,6 +195,21 @@ impl Listings {
             Some(newest) if newest.version == 0 => Err(endpoints.failure("no node has a map yet")),
             Some(_) => Ok(Self(listings)),
         }
+    }
+
+    /// Describes the first shards without a leader.
+    fn leaderless(&self) -> Vec<String> {
+        let describe = |ShardPlacement { group, nodes, .. }: &ShardPlacement| {
+            let is_silent = |id: &&u64| self.0.iter().all(|listing| listing.node != **id);
+            let silent: Vec<&u64> = nodes.iter().filter(is_silent).collect();
+            let line = format!("group {group} on nodes {nodes:?} has no leader");
+            match 2 * silent.len() >= nodes.len() {
+                true => format!("{line}: start nodes {silent:?}, even if they were removed"),
+                false => line,
+            }
+        };
+        let shards = self.0[0].shards.iter().filter(|shard| self.row(shard).leader.is_none());
+        shards.take(LEADERLESS_MAX).map(describe).collect()
     }
 
     fn in_transit(&self) -> Option<&ShardPlacement> {
@@ -231,6 +261,7 @@ impl Listings {
         )?;
         if rows.iter().any(|row| row.leader.is_none()) {
             to_stderr("no leader answered for some shards; their keys may be unavailable\n");
+            self.leaderless().iter().for_each(|line| to_stderr(&format!("  {line}\n")));
             return Ok(Exit::Invalid);
         }
         Ok(Exit::Valid)

@@ -33,7 +33,9 @@ pub(super) async fn execute(
                 nodes.push(json!({"address": address, "id": id, "index": index}));
                 format!("{address}  node {id} has a snapshot up to index {index}")
             }
-            Err(CallError::Definite(why)) => format!("{address}  no snapshot: {why}"),
+            Err(CallError::Definite(why) | CallError::Refused(why)) => {
+                format!("{address}  no snapshot: {why}")
+            }
             Err(CallError::Unknown(why)) => {
                 is_unknown = true;
                 format!("{address}  unknown: {why}")

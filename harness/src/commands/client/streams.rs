@@ -1,7 +1,7 @@
 //! The commands that run until interrupted: `watch` and `lock`.
 
-use super::endpoints::ShellClient;
 use super::printer::{Printer, entry_json, entry_line};
+use super::shell::ShellClient;
 use crate::output::terminal::to_stderr;
 use crate::values::exit::{Exit, Failure};
 use nix::poll::{PollFd, PollFlags, poll};

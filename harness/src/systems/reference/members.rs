@@ -8,7 +8,8 @@ use cluster::proto::admin_client::AdminClient;
 use cluster::proto::members_client::MembersClient;
 use cluster::proto::{
     self, AddLearner, ChangeRequest, ErrorCode, ListMembersRequest, ListMembersResponse,
-    MemberStatus, StatusRequest, TakeSnapshotRequest, TransferRequest, Voters, change_request,
+    MemberStatus, Reason, StatusRequest, TakeSnapshotRequest, TransferRequest, Voters,
+    change_request,
 };
 use serde::Serialize;
 use std::net::{IpAddr, SocketAddr};
@@ -94,6 +95,8 @@ pub(crate) enum LeaderRequest {
 pub(crate) enum CallError {
     /// The call had no effect.
     Definite(String),
+    /// The members do not allow the change, at least not now. The call had no effect.
+    Refused(String),
     /// The call may have had an effect, or may still have one.
     Unknown(String),
 }
@@ -187,7 +190,9 @@ async fn call<T>(
 
 fn outcome(error: Option<proto::Error>) -> Result<(), CallError> {
     let Some(error) = error else { return Ok(()) };
+    let is_about_members = matches!(error.reason(), Reason::InvalidChange | Reason::ChangePending);
     Err(match error.code() {
+        ErrorCode::DefinitelyNotApplied if is_about_members => CallError::Refused(error.message),
         ErrorCode::NotLeader | ErrorCode::DefinitelyNotApplied => {
             CallError::Definite(error.message)
         }

@@ -10,6 +10,7 @@ use super::endpoints::Endpoints;
 use super::printer::Printer;
 use crate::commands::node::backup_files::{self, BackupError, Source};
 use crate::values::exit::{Exit, Failure};
+use std::io::ErrorKind;
 use std::path::PathBuf;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -67,6 +68,11 @@ fn failure(error: BackupError) -> Failure {
             failure.hint("use another copy of this backup, or an older backup")
         }
         BackupError::Refused(_) => Failure::usage(message),
+        BackupError::Io { source, .. }
+            if matches!(source.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+        {
+            Failure::usage(message)
+        }
         BackupError::Unavailable(_) => Failure::environment(message).hint(
             "a majority of the nodes must run; if it is lost for good, see `harness backup salvage`",
         ),

@@ -54,8 +54,8 @@ pub(super) struct LeaderView<'a> {
     pub(super) elapsed: Duration,
     /// The leader's last index a moment ago. A member whose disk hangs answers heartbeats, but does not get this far.
     pub(super) required: u64,
-    /// The members that reported a full disk.
-    pub(super) full_disks: &'a [u64],
+    /// The members that reported a full disk, or have lost entries.
+    pub(super) impaired: &'a [u64],
 }
 
 impl Goal {
@@ -87,7 +87,7 @@ pub(super) fn refusal(message: String, hint: impl Into<String>) -> Failure {
 }
 
 /// Formats IDs as in "node 1" or "nodes 1, 2".
-pub(super) fn nodes(ids: &[u64]) -> String {
+pub(in crate::commands::client) fn nodes(ids: &[u64]) -> String {
     let numbers: Vec<String> = ids.iter().map(u64::to_string).collect();
     format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, numbers.join(", "))
 }
@@ -96,7 +96,7 @@ pub(super) fn nodes(ids: &[u64]) -> String {
 impl<'a> LeaderView<'a> {
     /// Creates a view that accepts any recent answer, for display.
     pub(super) fn new(view: &'a NodeView) -> Self {
-        Self { view, elapsed: Duration::MAX, required: 0, full_disks: &[] }
+        Self { view, elapsed: Duration::MAX, required: 0, impaired: &[] }
     }
 
     pub(super) fn answers(&self, member: &MemberView) -> bool {
@@ -111,7 +111,7 @@ impl<'a> LeaderView<'a> {
     pub(super) fn is_ready(&self, member: &MemberView) -> bool {
         self.follows(member)
             && member.stored >= self.required
-            && !self.full_disks.contains(&member.id)
+            && !self.impaired.contains(&member.id)
     }
 
     pub(super) fn voters(&self) -> impl Iterator<Item = &MemberView> {
@@ -157,6 +157,7 @@ impl<'a> LeaderView<'a> {
             return Err(Step::Refuse(refusal(format!("node {id} is the last voter"), hint)));
         }
         self.keeps_quorum(self.voters().filter(|voter| voter.id != id))?;
+        self.knows_who_runs(id)?;
         Ok(Step::Finish(LeaderRequest::Remove(id)))
     }
 
@@ -191,6 +192,7 @@ impl<'a> LeaderView<'a> {
         }
         let voters = || self.voters().filter(|voter| voter.id != old).chain([learner]);
         self.keeps_quorum(voters())?;
+        self.knows_who_runs(old)?;
         Ok(Step::Finish(LeaderRequest::SetVoters(voters().map(|voter| voter.id).collect())))
     }
 
@@ -242,11 +244,27 @@ impl<'a> LeaderView<'a> {
         Err(Step::Blocked(refusal(message, hint).details([detail])))
     }
 
+    /// Checks that every voter but the `leaving` one answers, or is known to be silent. The leader guards the majorities
+    /// of the shards, but it counts a node as running for two election timeouts after its death.
+    fn knows_who_runs(&self, leaving: u64) -> Result<(), Step> {
+        let is_doubtful = |voter: &&MemberView| {
+            voter.id != leaving && !self.answers(voter) && !self.is_gone(voter)
+        };
+        match self.voters().find(is_doubtful).filter(|_| self.view.shards.is_some()) {
+            Some(voter) => {
+                let message = format!("node {} has just stopped answering", voter.id);
+                Err(Step::Blocked(refusal(message, SEE_LIST)))
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn is_gone(&self, member: &MemberView) -> bool {
+        member.silent.is_none_or(|silent| silent > self.view.election * 2)
+    }
+
     /// Checks that no member has this address, except for a silent one that is being `replaced`.
     fn free_address(&self, address: SocketAddr, replaced: Option<u64>) -> Result<(), Step> {
-        let is_gone = |member: &MemberView| {
-            member.silent.is_none_or(|silent| silent > self.view.election * 2)
-        };
         for member in self.view.members.iter().filter(|member| member.peer == Some(address)) {
             let id = member.id;
             if replaced != Some(id) {
@@ -254,7 +272,7 @@ impl<'a> LeaderView<'a> {
                     "choose another address, or first run `harness client members remove {id}`"
                 );
                 return Err(Step::Refuse(refusal(format!("node {id} has {address}"), hint)));
-            } else if !is_gone(member) {
+            } else if !self.is_gone(member) {
                 let hint = "give the new node another `--address`, or stop the old node first";
                 return Err(Step::Blocked(refusal(format!("node {id} runs at {address}"), hint)));
             }

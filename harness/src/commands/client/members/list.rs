@@ -46,7 +46,7 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
         }
     };
     let rows: Vec<MemberRow> = view.members.iter().map(|one| row(one, view, &survey)).collect();
-    let leader = LeaderView { full_disks: &survey.full_disks(view), ..LeaderView::new(view) };
+    let leader = LeaderView { impaired: &survey.impaired(view), ..LeaderView::new(view) };
     let (voters, needed) = (leader.voters().count(), leader.voters().count() / 2 + 1);
     let spare = view.is_leader().then(|| {
         leader.voters().filter(|voter| leader.is_ready(voter)).count().saturating_sub(needed)
@@ -70,6 +70,13 @@ pub(super) async fn execute(endpoints: &Endpoints, printer: Printer) -> Result<E
         "members": rows,
     });
     printer.print(&text, &json)?;
+    for id in &survey.forgetful {
+        to_stderr(&format!(
+            "node {id} has lost entries that it had stored. If it runs on an old copy of its data \
+             directory, start it on the current one. Otherwise run \
+             `harness client members replace {id} NEW_ID`\n"
+        ));
+    }
     if !view.is_leader() {
         to_stderr("if a majority is lost for good, see `harness help operations`\n");
         return Ok(Exit::Invalid);
@@ -81,9 +88,11 @@ fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
     let mut views = survey.views.iter().map(|(_, own)| own);
     let own = views.find(|own| own.id == member.id && view.knows(own));
     let leader = LeaderView::new(view);
+    let forgetful = own.filter(|own| survey.forgetful.contains(&own.id));
+    let stored = forgetful.map_or(member.stored, |own| own.last);
     let state = match view.is_leader() {
         true if member.id == view.id => "leader",
-        true if leader.follows(member) => "following",
+        true if leader.follows(member) && forgetful.is_none() => "following",
         true if leader.answers(member) => "lagging",
         false if own.is_some() => "running",
         _ => "silent",
@@ -94,8 +103,7 @@ fn row(member: &MemberView, view: &NodeView, survey: &Survey) -> MemberRow {
         state,
         peer_address: member.peer,
         client_address: member.client,
-        lag: (view.is_leader() && member.stored > 0)
-            .then(|| view.last.saturating_sub(member.stored)),
+        lag: (view.is_leader() && member.stored > 0).then(|| view.last.saturating_sub(stored)),
         last_index: own.map(|own| own.last),
         last_term: own.map(|own| own.last_term),
         version: own.map(|own| own.version.clone()),

@@ -14,6 +14,7 @@ mod survey;
 mod tests;
 
 pub(super) use args::MembersArgs;
+pub(super) use goal::nodes;
 pub(super) use list::table;
 pub(super) use survey::Survey;
 
@@ -54,9 +55,9 @@ pub(super) async fn execute(
             (format!("node {id} is a voter"), json!({"id": id, "kind": "voter"}))
         }
         MembersCommand::Remove { id } => {
-            procedure.complete(Goal::Remove(id), Duration::ZERO).await?;
+            let (view, _) = procedure.complete(Goal::Remove(id), Duration::ZERO).await?;
             let text = match procedure.has_changed {
-                true => format!("node {id} is removed; {}", retire(id)),
+                true => format!("node {id} is removed; {}", retire(id, &view)),
                 false => format!("node {id} is not a member"),
             };
             (text, json!({"id": id, "kind": null}))
@@ -67,13 +68,23 @@ pub(super) async fn execute(
                 return Err(Failure::usage(format!("node {old} cannot replace itself")).hint(hint));
             }
             let goal = Goal::Replace { old, new, address };
-            if let Milestone::CatchUp(view, _) = procedure.advance(goal).await? {
-                if let Some(address) = view.member(new).and_then(|learner| learner.peer) {
-                    print_learner(printer, &view, (new, address), &node, procedure.has_changed)?;
+            let view = match procedure.advance(goal).await? {
+                Milestone::Done(view, _) => view,
+                Milestone::CatchUp(view, _) => {
+                    if let Some(address) = view.member(new).and_then(|learner| learner.peer) {
+                        print_learner(
+                            printer,
+                            &view,
+                            (new, address),
+                            &node,
+                            procedure.has_changed,
+                        )?;
+                    }
+                    procedure.complete(goal, wait.wait).await?.0
                 }
-                procedure.complete(goal, wait.wait).await?;
-            }
-            let text = format!("node {new} is a voter in place of node {old}; {}", retire(old));
+            };
+            let text =
+                format!("node {new} is a voter in place of node {old}; {}", retire(old, &view));
             (text, json!({"id": new, "kind": "voter", "replaced": old}))
         }
     };
@@ -118,6 +129,13 @@ fn print_learner(
         .print(&text, &json!({"id": id, "kind": "learner", "start": words, "changed": has_changed}))
 }
 
-fn retire(id: u64) -> String {
-    format!("stop node {id} if it runs, and do not use its number again")
+/// Says what to do with a node that was removed.
+fn retire(id: u64, leader: &NodeView) -> String {
+    match leader.shards {
+        None => format!("stop node {id} if it runs, and do not use its number again"),
+        Some(_) => format!(
+            "if node {id} runs, keep it running until it holds no shard: `harness client shards` \
+             then no longer lists it. Stop it afterwards, and do not use its number again"
+        ),
+    }
 }

@@ -24,8 +24,8 @@ pub(super) struct Procedure<'a> {
     endpoints: &'a Endpoints,
     /// The client address of the leader, until it fails to answer as the leader.
     leader: Option<SocketAddr>,
-    /// The members that reported a full disk when the leader was searched.
-    full_disks: Vec<u64>,
+    /// The members that had a full disk or had lost entries when the leader was searched.
+    impaired: Vec<u64>,
     started: Instant,
     /// When the current obstacle first appeared.
     blocked_since: Option<Instant>,
@@ -48,7 +48,7 @@ impl<'a> Procedure<'a> {
         Self {
             endpoints,
             leader: None,
-            full_disks: Vec::new(),
+            impaired: Vec::new(),
             started: Instant::now(),
             blocked_since: None,
             in_doubt: None,
@@ -70,7 +70,7 @@ impl<'a> Procedure<'a> {
             self.leader = found.as_ref().ok().map(|(address, _)| *address);
             match found {
                 Ok((address, view)) => {
-                    self.full_disks = survey.full_disks(&view);
+                    self.impaired = survey.impaired(&view);
                     return Ok((address, view));
                 }
                 Err(failure) => self.pause(failure).await?,
@@ -86,8 +86,7 @@ impl<'a> Procedure<'a> {
             let elapsed = self.started.elapsed();
             let (address, view) = self.leader().await?;
             let required = *first_seen.entry(view.term).or_insert(view.last);
-            let leader =
-                LeaderView { view: &view, elapsed, required, full_disks: &self.full_disks };
+            let leader = LeaderView { view: &view, elapsed, required, impaired: &self.impaired };
             let (request, is_last) = match goal.next_step(leader) {
                 Step::Done => return Ok(Milestone::Done(view, None)),
                 Step::CatchUp(id) => {
@@ -114,6 +113,11 @@ impl<'a> Procedure<'a> {
                     continue;
                 }
                 Err(CallError::Definite(why)) => why,
+                Err(CallError::Refused(why)) => {
+                    let hint = "repeat the command afterwards";
+                    self.pause(refusal(format!("refused: {why}"), hint)).await?;
+                    continue;
+                }
                 Err(CallError::Unknown(why)) => {
                     // The first doubt gets a whole timeout to be resolved.
                     if self.in_doubt.replace((request, why.clone())).is_none() {

@@ -16,6 +16,8 @@ pub(in crate::commands::client) struct Survey {
     pub(in crate::commands::client) views: Vec<(SocketAddr, NodeView)>,
     /// Why the other addresses of `--nodes` did not answer.
     pub(in crate::commands::client) errors: Vec<String>,
+    /// The members whose logs end before an entry that they have confirmed to the leader.
+    pub(super) forgetful: Vec<u64>,
 }
 
 impl Survey {
@@ -30,6 +32,13 @@ impl Survey {
         let mut others = Self::ask(&(&reported - &given), endpoints.attempt()).await.views;
         others.retain(|(_, other)| survey.views.iter().any(|(_, view)| view.knows(other)));
         survey.views.append(&mut others);
+        if let Ok((_, leader)) = survey.leader(endpoints) {
+            let lacks_entries = |(_, own): &&(SocketAddr, NodeView)| has_lost_entries(own, leader);
+            let suspects = survey.views.iter().filter(lacks_entries).map(|(address, _)| *address);
+            // Only an answer that is later than the leader's proves the loss.
+            let again = Self::ask(&suspects.collect(), endpoints.attempt()).await.views;
+            survey.forgetful = again.iter().filter(lacks_entries).map(|(_, own)| own.id).collect();
+        }
         survey
     }
 
@@ -39,7 +48,7 @@ impl Survey {
             calls.map(|address| async move { (address, members::view(address, limit).await) });
         let mut answers = calls.collect::<JoinSet<_>>().join_all().await;
         answers.sort_by_key(|(address, _)| *address);
-        let mut survey = Self { views: Vec::new(), errors: Vec::new() };
+        let mut survey = Self { views: Vec::new(), errors: Vec::new(), forgetful: Vec::new() };
         for (address, answer) in answers {
             match answer {
                 Ok(view) => survey.views.push((address, view)),
@@ -49,10 +58,11 @@ impl Survey {
         survey
     }
 
-    /// Returns the members of `view` that report a full disk.
-    pub(super) fn full_disks(&self, view: &NodeView) -> Vec<u64> {
+    /// Returns the members of `view` that report a full disk or have lost entries.
+    pub(super) fn impaired(&self, view: &NodeView) -> Vec<u64> {
         let views = self.views.iter().map(|(_, own)| own);
-        views.filter(|own| own.is_disk_full && view.knows(own)).map(|own| own.id).collect()
+        let full = views.filter(|own| own.is_disk_full && view.knows(own)).map(|own| own.id);
+        full.chain(self.forgetful.iter().copied()).collect()
     }
 
     /// Returns the leader of the highest term.
@@ -85,4 +95,11 @@ impl Survey {
         let hint = "if a majority is lost for good, see `harness help operations`";
         failure.details(answers.chain(self.errors.iter().cloned())).hint(hint)
     }
+}
+
+/// Checks whether a follower's `own` log is shorter than its leader believes.
+fn has_lost_entries(own: &NodeView, leader: &NodeView) -> bool {
+    leader.knows(own)
+        && own.term <= leader.term
+        && leader.member(own.id).is_some_and(|member| member.stored > own.last)
 }

@@ -116,10 +116,9 @@ fn a_member_counts_only_if_it_answered_after_the_command_began() {
 fn a_voter_that_answers_but_cannot_write_does_not_count() {
     let mut view = view("vvv");
     (view.members[0].stored, view.members[1].stored, view.members[2].stored) = (8, 8, 7);
-    for (required, full_disks, is_allowed) in
-        [(7, &[][..], true), (8, &[], false), (7, &[3], false)]
+    for (required, impaired, is_allowed) in [(7, &[][..], true), (8, &[], false), (7, &[3], false)]
     {
-        let leader = LeaderView { required, full_disks, ..LeaderView::new(&view) };
+        let leader = LeaderView { required, impaired, ..LeaderView::new(&view) };
         for goal in [Goal::Remove(2), Goal::Lead(3)] {
             assert_eq!(matches!(goal.next_step(leader), Step::Finish(_)), is_allowed, "{goal:?}");
         }
@@ -144,4 +143,14 @@ fn a_new_node_gets_the_settings_of_the_leader_and_the_addresses_of_the_old_node(
          --listen-peer 127.0.0.1:7103 --dial 1=127.0.0.1:7101 --dial 2=127.0.0.1:7102 \
          --cluster 77 --heartbeat 200ms --election 1s --shards 4 --lease-drift 500"
     );
+}
+
+#[test]
+fn with_shards_a_removal_waits_until_a_voter_answers_or_counts_as_silent() {
+    let mut view = NodeView { shards: Some(4), ..view("vvvvv") };
+    for (silent_ms, waits) in [(10, false), (500, true), (5000, false)] {
+        view.members[1].silent = Some(Duration::from_millis(silent_ms));
+        let leader = LeaderView { elapsed: Duration::from_millis(100), ..LeaderView::new(&view) };
+        assert_eq!(matches!(Goal::Remove(3).next_step(leader), Step::Blocked(_)), waits);
+    }
 }
