@@ -67,7 +67,7 @@ pub trait Workload: Sync {
     }
 
     /// Returns how long to wait before the final reads, so that eventually consistent nodes can
-    /// converge.
+    /// converge, or leases can expire.
     fn quiet(&self) -> Duration {
         Duration::ZERO
     }

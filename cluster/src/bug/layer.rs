@@ -74,6 +74,10 @@ layer_bugs! {
     /// A handover does not send the keys that changed during the copy (in `shard/handover.rs`).
     HandoverMissesChanges = "handover-misses-changes",
         "a split or a move forgets the keys that changed while it copied them: acknowledged writes are lost";
+    /// A new leader never ends the transactions that it has inherited (in `shard/replica.rs`).
+    PreparedStaysLocked = "prepared-stays-locked",
+        "the new leader of a shard ignores the decisions about transactions that were prepared before it led: their \
+         keys stay locked for ever, and no split or move of these keys ends";
 }
 
 const _: () = assert!(

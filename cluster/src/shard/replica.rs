@@ -65,6 +65,8 @@ pub(crate) struct Replica {
     next_tag: u64,
     /// When this leader will ask for the decision about each prepared transaction.
     patience: BTreeMap<TransactionId, Time>,
+    /// What was prepared before this leader's term. Only the bug `prepared-stays-locked` fills it.
+    inherited: Vec<TransactionId>,
     senders: BTreeMap<NodeId, SnapshotSender>,
     receiver: Option<SnapshotReceiver>,
 }
@@ -96,6 +98,7 @@ impl Replica {
             appended: BTreeMap::new(),
             next_tag: 0,
             patience: BTreeMap::new(),
+            inherited: Vec::new(),
             senders: BTreeMap::new(),
             receiver: None,
         };
@@ -130,6 +133,9 @@ impl Replica {
         context: &mut Context,
     ) {
         let call = Call { from, id, request, until: context.now + context.settings.election / 2 };
+        if matches!(&call.request, Request::Resolve { id, .. } if self.inherited.contains(id)) {
+            return call.reply(Ok(Response::Done), context);
+        }
         let waiting =
             self.queued.len() + self.blocked.len() + self.submitted.len() + self.appended.len();
         if waiting >= CALLS_MAX {
@@ -161,7 +167,8 @@ impl Replica {
         while let Some((&to, _)) = self.senders.iter().find(|(_, sender)| sender.until <= now) {
             self.end_snapshot(to, false, context);
         }
-        let prepared = self.machine.prepared.keys().filter(|_| self.leads());
+        let prepared = self.machine.prepared.keys();
+        let prepared = prepared.filter(|id| self.leads() && !self.inherited.contains(id));
         let limit = context.after_elections(PREPARED_ELECTIONS);
         self.patience =
             prepared.map(|id| (*id, *self.patience.get(id).unwrap_or(&limit))).collect();
@@ -340,7 +347,7 @@ impl Replica {
         if !self.leads() {
             self.step_down(context);
         }
-        let Some(request) = request_of(entry) else { return };
+        let Some(request) = request_of(entry) else { return self.inherit(context) };
         let reply = self.machine.execute(&request, &mut context.bugs);
         if let (Request::Commit(commit), Ok(Response::Executed(Some(_)))) = (&request, &reply)
             && context.settings.reports_commits
@@ -352,6 +359,14 @@ impl Replica {
         }
         if let Some(call) = self.appended.remove(&entry.index) {
             self.answer(call, reply, context);
+        }
+    }
+
+    /// Implements the bug `prepared-stays-locked`, when a leader applies the empty entry of its term.
+    fn inherit(&mut self, context: &mut Context) {
+        let prepared = &self.machine.prepared;
+        if self.leads() && context.bugs.apply(LayerBug::PreparedStaysLocked, !prepared.is_empty()) {
+            self.inherited = prepared.keys().copied().collect();
         }
     }
 

@@ -19,7 +19,9 @@
 //! that differs between a run with clients and one with only programs.
 //!
 //! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The run then heals,
-//! stops and judges what it has. Every wait has a limit. If something outside the system under test fails, the run
+//! stops and judges what it has. A system that is proven to be stuck ends steps 3 and 4 (`load::stuck`).
+//!
+//! Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
 //! recorded before the failure is still judged, because a violation in it is real. Nothing is judged if nodes
 //! connected to each other without the proxies, or if a host of the nodes was lost (`audits`).
@@ -69,6 +71,8 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 const EARLY_STOP_GRACE: Duration = Duration::from_secs(1);
 /// The time limit of the final audit after an interruption.
 const EARLY_AUDIT_LIMIT: Duration = Duration::from_secs(1);
+/// How long nodes may take to apply the last entries, even if one of them has used up the recovery limit.
+const LEAST_CATCH_UP: Duration = Duration::from_secs(2);
 /// How long judging may take after an interruption.
 const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
 /// How long a run in a test waits for its threads to end.
@@ -140,6 +144,8 @@ enum EndReason {
     Interrupted,
     /// The history recorded so far contains a violation.
     Violated,
+    /// The system has missed its recovery limit.
+    Stuck,
 }
 
 /// Executes `plan` in `folder`, which exists and is empty.
@@ -305,20 +311,23 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     let (ending, played) = work::work(run, &drivers).await?;
     debug!(reason = ?ending, "the work has ended");
     drop(comparisons);
-    report_heal(run, played);
+    if ending != EndReason::Stuck {
+        report_heal(run, played);
+    }
     if ending != EndReason::Complete {
         return Ok(ending);
     }
     if let Some(failure) = run.notes.never_answered() {
         return Err(failure);
     }
-    let interrupted = run.signals.reached(1);
+    let (interrupted, stuck) = (run.signals.reached(1), load::stuck::proven(run));
     tokio::select! {
         biased;
         () = interrupted => {
             run.emit(Event::Stopping);
             Ok(EndReason::Interrupted)
         }
+        () = stuck => Ok(EndReason::Stuck),
         ended = conclude(run, &programs, drivers) => ended.map(|()| EndReason::Complete),
     }
 }
@@ -340,7 +349,8 @@ async fn conclude(
     if live.len() > 1 {
         let nodes: Arc<dyn Nodes> = Arc::new(run.deployment.clone());
         // A system file does not promise that followers catch up in the absence of writes.
-        let limit = (!run.plan.has_client_program()).then_some(run.plan.recovery_limit);
+        let left = run.plan.recovery_limit.saturating_sub(run.nemesis_hooks.time_behind(&live));
+        let limit = (!run.plan.has_client_program()).then_some(left.max(LEAST_CATCH_UP));
         debug!(?limit, "asking the nodes for digests");
         let observed = replicas::observe(&nodes, &live, limit).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));
@@ -353,9 +363,19 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
         run.warn("healing did not end in time; what was left was released".to_owned());
         return;
     };
-    for (id, why) in &played.unhealed {
-        run.warn(format!("fault {id} was not healed: {why}"));
+    // The first fault that cannot be healed is mostly the cause of the others.
+    let Some(((id, why), others)) = played.unhealed.split_first() else { return };
+    let mut text = format!("fault {id} was not healed: {why}");
+    let nodes = played.receipts.iter().filter(|one| one.id == *id).flat_map(|one| &one.nodes);
+    let live = run.deployment.live();
+    let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));
+    if let Some((node, line)) = nodes.filter(|node| !live.contains(node)).find_map(last_line) {
+        text += &format!("; the last line of {node} is `{line}`");
     }
+    if !others.is_empty() {
+        text += &format!("; {} more could not be healed either", others.len());
+    }
+    run.warn(text);
 }
 
 /// Writes a verdict document with the error to the run folder, if possible.

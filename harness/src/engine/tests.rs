@@ -2,7 +2,7 @@
 
 use super::load::{final_reads, settle};
 use super::{EARLY_AUDIT_LIMIT, fail_fast, unless_interrupted};
-use crate::engine::worker::{Clients, WorkerContext, with_reuse};
+use crate::engine::worker::{Clients, WorkerContext, suspects, with_reuse};
 use crate::records::recorder::Recorder;
 use history::{Header, NodeId};
 use serde_json::{Value, json};
@@ -87,12 +87,45 @@ async fn final_reads_ask_every_node_and_count_what_got_no_answer() {
     let read =
         |key: usize| Invocation { f: "read", key: Some(format!("k{key}")), value: Value::Null };
     let keys = (0..20).map(read).collect();
-    let read = final_reads::final_reads(&context, &nodes(), keys, LIMIT).await.unwrap();
+    let read = final_reads::final_reads(&context, &nodes(), keys, LIMIT, None).await.unwrap();
     assert_eq!(read, final_reads::ReadCounts { ok: 20, asked: 60 });
     assert!(start.elapsed() < LIMIT + Duration::from_secs(4));
     let asked = context.recorder.events_from(0);
     let refused = asked.iter().filter(|e| e.error.as_deref() == Some("no-leader")).count();
     assert_eq!(refused, 60, "three attempts each");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_key_that_no_node_serves_is_read_for_the_whole_patience() {
+    for (nodes, rounds) in [([NodeId(2), NodeId(3)], 1), ([NodeId(1), NodeId(2)], 0)] {
+        let (context, start) = (context(), tokio::time::Instant::now());
+        let keys = ["a", "b"].map(|key| Invocation::on_key("read", key, Value::Null)).into();
+        final_reads::final_reads(&context, &nodes, keys, LIMIT, Some(LIMIT * 2)).await.unwrap();
+        assert_eq!(start.elapsed().as_secs() / (LIMIT * 2).as_secs(), rounds, "{nodes:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_whose_last_writes_failed_is_tried_again() {
+    let context = context();
+    let recorder = &context.recorder;
+    for (key, outcomes) in [("healed", "---+"), ("unlucky", "+--"), ("stuck", "+---")] {
+        for outcome in outcomes.chars() {
+            let write = Invocation::on_key("write", key, json!(1));
+            let open = recorder.invoke(recorder.new_process(), &write, None).unwrap();
+            let completion = match outcome {
+                '+' => Completion::Ok(json!(1)),
+                _ => Completion::Fail { error: "locked".to_owned() },
+            };
+            recorder.complete(open, &completion, None).unwrap();
+        }
+    }
+    let (before, start) = (recorder.events_from(0).len(), tokio::time::Instant::now());
+    suspects::try_keys(&context, LIMIT, LIMIT).await.unwrap();
+    assert!(start.elapsed().is_zero(), "no key has failed for that long");
+    suspects::try_keys(&context, Duration::ZERO, LIMIT).await.unwrap();
+    assert!(start.elapsed() >= LIMIT);
+    assert!(recorder.events_from(before).iter().all(|one| one.key.as_deref() == Some("stuck")));
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,7 +139,8 @@ async fn a_redirect_counts_only_if_the_system_allows_it_and_another_node_serves(
         let settled = settle::settle(&context, context.workload, &ids(nodes), LIMIT).await.unwrap();
         assert_eq!(settled.late, ids(late));
         let keys = vec![Invocation { f: "read", key: Some("k".to_owned()), value: Value::Null }];
-        let read = final_reads::final_reads(&context, &ids(nodes), keys, LIMIT).await.unwrap();
+        let read =
+            final_reads::final_reads(&context, &ids(nodes), keys, LIMIT, None).await.unwrap();
         assert_eq!(read.asked, asked, "{nodes:?}");
     }
 }

@@ -3,6 +3,7 @@
 use super::EndReason;
 use super::context::{PROGRESS_INTERVAL, RunContext};
 use super::fail_fast::{self, WatchResult};
+use super::load::stuck;
 use super::promises::Drivers;
 use crate::deployment::RealEnvironment;
 use crate::engine::worker::{ReadyWorker, WorkerContext, handover, prepare};
@@ -59,6 +60,12 @@ pub(super) async fn work(
     let interrupted = run.signals.reached(1);
     let played = tokio::select! {
         played = tokio::time::timeout(limit, &mut nemesis) => played,
+        // A handover cannot be cancelled, so the nemesis waits for its end.
+        () = stuck::proven(run), if ending == EndReason::Complete => {
+            nemesis.abort();
+            let _ = nemesis.await;
+            return Ok((EndReason::Stuck, None));
+        }
         () = interrupted, if ending == EndReason::Complete => {
             ending = EndReason::Interrupted;
             run.emit(Event::Stopping);

@@ -33,9 +33,11 @@ pub(crate) struct ShardRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
 pub(crate) enum ShardEvent {
-    /// A node reported a newer map than all nodes before it, or another map with the same version.
+    /// A node reported a newer map than all nodes before it, or another map with the same version. The line is
+    /// repeated while a handover lasts long.
     Map { node: NodeId, map: ShardMap },
-    /// A replica changed its role, term, leader or phase, or reported a digest.
+    /// A replica changed its role, term, leader or phase, or reported a digest. The line of a leader is repeated while
+    /// its group is busy for long.
     Replica { node: NodeId, replica: ReplicaReport },
     /// A fault began, while shards held this many prepared transactions.
     Fault { id: u64, prepared: u64, in_transit: bool },
@@ -43,6 +45,9 @@ pub(crate) enum ShardEvent {
     End {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         unfinished: Option<String>,
+        /// Whether all nodes answered throughout the wait, and showed the same unfinished thing.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_stuck: bool,
     },
 }
 
@@ -60,6 +65,9 @@ pub(crate) struct ReplicaReport {
     pub(crate) undelivered: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) digest: Option<u32>,
+    /// Since when every answer of the group's leaders has shown an open transaction. The observer adds this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) busy_since: Option<Nanos>,
 }
 
 /// Reads the file of a run.

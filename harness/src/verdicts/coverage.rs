@@ -42,7 +42,7 @@ pub(super) fn coverage_of(
         if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
             missing.push("no operation succeeded during a fault".to_owned());
         }
-        if coverage.ok_after_heal == 0 {
+        if facts.last_heal().is_some() && coverage.ok_after_heal == 0 {
             missing.push("no operation succeeded after the last heal".to_owned());
         }
     }
@@ -87,7 +87,12 @@ fn untested_classes(
         }
         _ => Some(format!("no {class} was injected")),
     };
-    facts.requested.iter().filter_map(untested).collect()
+    // No fault follows one that could not be healed, so that alone explains what is missing.
+    let mut unhealed = facts.injections.iter().filter(|one| one.end.is_none());
+    match unhealed.next() {
+        Some(one) => vec![format!("the faults ended with a {} that was not healed", one.fault)],
+        None => facts.requested.iter().filter_map(untested).collect(),
+    }
 }
 
 fn conclude(
@@ -165,13 +170,13 @@ fn with_warnings(mut check: Check, facts: &Facts<'_>, coverage: &Coverage) -> Ch
 }
 
 /// Sets the `coverage` verdict to unknown if the next round kept waiting for the cluster to recover, so that most of
-/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time.
+/// the work phase had no faults, or `--fail-fast` ended the work before the `planned` time. Returns whether it did.
 pub(super) fn note_stalled_rounds(
     check: &mut Check,
     facts: &Facts<'_>,
     rounds: &[faults::Round],
     planned: Duration,
-) {
+) -> bool {
     /// How long the fault-free tail of a run may exceed the longest round before it counts as a stall.
     const USUAL_REST_SECONDS: f64 = 5.0;
     let longest = rounds.iter().map(faults::Round::length).max();
@@ -179,7 +184,7 @@ pub(super) fn note_stalled_rounds(
     let (Some(longest), [Some(start), Some(healed), Some(end)]) =
         (longest, times.map(|time| time.map(|time| time.as_seconds())))
     else {
-        return;
+        return false;
     };
     let is_mostly_idle =
         end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS);
@@ -193,6 +198,7 @@ pub(super) fn note_stalled_rounds(
             "the cluster was not seen to recover after {healed:.1} s, so no further fault was injected"
         );
     }
+    is_mostly_idle || has_ended_early
 }
 
 /// Names the nodes that were never killed. If the leader is unknown, one of them may be the node that holds the data.

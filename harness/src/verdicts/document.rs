@@ -52,6 +52,10 @@ pub(crate) enum Reason {
     WrongAnswer,
     NodeBehind,
     StuckChange,
+    StuckKey,
+    StuckTransaction,
+    StuckHandover,
+    StuckShard,
     NotServed,
     DifferentStates,
     EndedEarly,
@@ -226,6 +230,12 @@ impl Check {
         let of_time = self.facts.get(TIME_WARNINGS).and_then(Value::as_array);
         let is_other = move |at: &usize| of_time.is_none_or(|all| !all.contains(&json!(at)));
         (0..self.warnings.len()).filter(is_other).map(|at| &self.warnings[at])
+    }
+
+    /// Removes the warnings that come from [`Self::warn_of_time`].
+    pub(crate) fn drop_time_warnings(&mut self) {
+        self.warnings = self.other_warnings().cloned().collect();
+        self.facts.remove(TIME_WARNINGS);
     }
 
     fn push_fact(&mut self, name: &str, number: u64) {

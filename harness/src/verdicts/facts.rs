@@ -80,6 +80,12 @@ impl Facts<'_> {
         ends?.into_iter().max()
     }
 
+    /// Like [`Self::last_heal`], but a handover that has not ended counts from its start, because it disables nothing.
+    pub(super) fn calm_since(&self) -> Option<Nanos> {
+        let end = |one: &Injection| one.end.or(is_handover(&one.fault).then_some(one.start));
+        self.injections.iter().map(end).collect::<Option<Vec<Nanos>>>()?.into_iter().max()
+    }
+
     /// Returns when a phase began, or `None` if it was not reached.
     #[must_use]
     pub fn phase(&self, wanted: Phase) -> Option<Nanos> {
@@ -125,6 +131,11 @@ impl Facts<'_> {
         }
         changes
     }
+}
+
+/// Returns whether faults of this class hand keys over to another shard.
+pub(crate) fn is_handover(class: &str) -> bool {
+    faults::registry::by_name(class).is_some_and(faults::Fault::needs_shards)
 }
 
 /// Returns when the client got an answer or gave up.

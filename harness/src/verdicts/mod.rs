@@ -40,6 +40,7 @@ pub use document::{
     UnknownKey, VerdictDocument, Violation,
 };
 pub(crate) use document::{CheckName, Reason};
+pub(crate) use facts::is_handover;
 pub use facts::{Facts, Injection};
 pub use injection::{detail, injections};
 pub use planted::planted;

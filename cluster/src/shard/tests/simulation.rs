@@ -48,6 +48,7 @@ fn every_bug_of_the_shards_is_found() {
         SplitDropsSessions,
         HandoverSkipsLocks,
         HandoverMissesChanges,
+        PreparedStaysLocked,
     ] {
         let mut outcomes =
             episodes(1, 5, 4, 6000, Bugs::NONE.with_layer(bug)).map(|p| simulate(&p));
@@ -55,6 +56,7 @@ fn every_bug_of_the_shards_is_found() {
         let (episode, found) = found.unwrap_or_else(|| panic!("{bug} is not found"));
         println!("{bug}: episode {episode}");
         assert!(found.triggered > 0, "{bug}: {found:?}");
-        assert_ne!(found.violation.unwrap().promise, "recovery", "{bug}");
+        let is_stuck = found.violation.unwrap().promise == "recovery";
+        assert_eq!(is_stuck, bug == PreparedStaysLocked, "{bug}");
     }
 }

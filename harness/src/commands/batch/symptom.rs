@@ -67,6 +67,10 @@ fn kind(check: &Check) -> String {
         (Some(Linearizable), Some(Reason::WrongAnswer)) => "an answer does not fit its request",
         (_, Some(Reason::NodeBehind)) => "a node did not catch up",
         (_, Some(Reason::StuckChange)) => "a change of members did not complete",
+        (_, Some(Reason::StuckKey)) => "a key was not served after the last fault",
+        (_, Some(Reason::StuckTransaction)) => "a transaction across shards did not end",
+        (_, Some(Reason::StuckHandover)) => "a split or a move did not end",
+        (_, Some(Reason::StuckShard)) => "a shard did not come to rest",
         (Some(Recovery), _) => "clients were not served after the last fault",
         (_, Some(Reason::DifferentStates)) => "nodes hold different states after the same entries",
         // The message quotes the assertion or the program, whose name may hold digits and colons.

@@ -3,12 +3,14 @@
 //! These reads reveal data that a node lost or did not replicate. They are recorded like all other
 //! operations. One process per node begins, and a few more join it if the reads take long, because
 //! a client may be expensive to start. Reads that do not fit in the time limit are counted and reported.
+//!
+//! If no node serves a key, one process per node keeps asking for it. The check `recovery` then sees whether it is stuck.
 
 use crate::engine::worker::{Session, WorkerContext};
 use crate::records::recorder::RecordError;
 use history::NodeId;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -18,7 +20,7 @@ use workloads::{Completion, Invocation};
 const READERS_PER_NODE: usize = 3;
 /// How long the reads through a node go on before further processes join.
 const JOIN_AFTER: Duration = Duration::from_secs(2);
-/// The maximum number of attempts per read.
+/// The usual number of attempts per read.
 const ATTEMPTS: u32 = 3;
 /// Time between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -32,16 +34,18 @@ pub(in crate::engine) struct ReadCounts {
     pub(in crate::engine) asked: u64,
 }
 
-/// Reads each of `keys` through each of `nodes`. The reads through a node end `limit` after its client is ready. Then
-/// ends all idle clients, because no operation follows.
+/// Reads each of `keys` through each of `nodes`. The reads through a node end `limit` after its client is ready. Only
+/// a key that no node serves is asked for longer, for `patience`. Then ends all idle clients, because no operation follows.
 pub(in crate::engine) async fn final_reads(
     context: &WorkerContext,
     nodes: &[NodeId],
     keys: Vec<Invocation>,
     limit: Duration,
+    patience: Option<Duration>,
 ) -> Result<ReadCounts, RecordError> {
     let keys: Arc<[FinalRead]> = keys.into_iter().map(FinalRead::new).collect();
-    let through = |node: &NodeId| read_through(context.clone(), *node, Arc::clone(&keys), limit);
+    let through =
+        |node: &NodeId| read_through(context.clone(), *node, Arc::clone(&keys), limit, patience);
     let ended = join_all(nodes.iter().filter(|_| !keys.is_empty()).map(through).collect()).await;
     context.clients.close_idle();
     ended?;
@@ -73,6 +77,9 @@ struct NodeReads {
     keys: Arc<[FinalRead]>,
     next: AtomicUsize,
     end: Instant,
+    patience: Option<Duration>,
+    /// Whether a process keeps asking for a key, or has done so in vain.
+    has_insisted: AtomicBool,
 }
 
 async fn read_through(
@@ -80,11 +87,13 @@ async fn read_through(
     node: NodeId,
     keys: Arc<[FinalRead]>,
     limit: Duration,
+    patience: Option<Duration>,
 ) -> Result<(), RecordError> {
     let mut first = Session::open(context.clone(), Some(node));
     first.ready().await;
-    let reads =
-        Arc::new(NodeReads { keys, next: AtomicUsize::new(0), end: Instant::now() + limit });
+    let (next, end, has_insisted) =
+        (AtomicUsize::new(0), Instant::now() + limit, AtomicBool::new(false));
+    let reads = Arc::new(NodeReads { keys, next, end, patience, has_insisted });
     let mut tasks = JoinSet::new();
     tasks.spawn(read_all(first, Arc::clone(&reads)));
     if let Ok(Some(ended)) = tokio::time::timeout(JOIN_AFTER, tasks.join_next()).await {
@@ -124,8 +133,32 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
             }
             if attempt < ATTEMPTS {
                 tokio::time::sleep(PAUSE).await;
+            } else if let Some(patience) = reads.patience
+                && !reads.has_insisted.swap(true, Ordering::Relaxed)
+            {
+                let is_served = insist(&mut session, read, Instant::now() + patience).await?;
+                reads.has_insisted.store(!is_served, Ordering::Relaxed);
             }
         }
     }
     Ok(())
+}
+
+/// Repeats a read until some node has served it, or until `end`. Returns whether a node has served it.
+async fn insist(
+    session: &mut Session,
+    read: &FinalRead,
+    end: Instant,
+) -> Result<bool, RecordError> {
+    while read.ok.load(Ordering::Relaxed) == 0 {
+        tokio::time::sleep(PAUSE).await;
+        let _ = tokio::time::timeout_at(end, session.ready()).await;
+        if Instant::now() >= end {
+            return Ok(false);
+        }
+        if let Completion::Ok(_) = session.perform(&read.invocation).await? {
+            read.ok.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+    Ok(true)
 }

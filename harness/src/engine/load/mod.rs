@@ -1,18 +1,20 @@
 //! The two kinds of run: the harness's clients work and leave a history, or only the user's programs work.
 //!
 //! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle` and `final_reads` are the last
-//! operations of the clients.
+//! operations of the clients, and `stuck` cuts them short.
 
 pub(super) mod final_reads;
 pub(super) mod settle;
+pub(super) mod stuck;
 
 use super::context::RunContext;
 use super::opening;
 use super::promises::{self, Program};
-use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles};
+use super::worker::{Pace, Worker, WorkerContext, makes_single_attempts, roles, suspects};
 use crate::plans::Plan;
 use crate::records::event::{Event, WorkProgress};
 use crate::values::exit::Failure;
+use std::cell::Cell;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -45,7 +47,7 @@ pub(super) trait Load {
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event;
 
     /// Waits until the system is seen to serve again. Returns how long checks must wait because that cannot be seen.
-    fn settle<'a>(&self, run: &'a RunContext<'_>) -> Step<'a, Duration>;
+    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration>;
 
     /// Reads every key through every node.
     fn final_reads<'a>(&'a self, _run: &'a RunContext<'_>) -> Step<'a> {
@@ -78,7 +80,7 @@ impl Load for ProgramLoad {
         Event::Busy { word: "Working", with, elapsed }
     }
 
-    fn settle<'a>(&self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
+    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
         let rest = LEAST_REST.max(run.plan.pacing.failover.unwrap_or_default() * 2);
         Box::pin(async move { Ok(if run.plan.faults.is_empty() { Duration::ZERO } else { rest }) })
     }
@@ -93,6 +95,8 @@ impl Load for ProgramLoad {
 struct ClientLoad {
     /// The generator of the work, which knows the keys for the final reads.
     generator: OnceLock<SharedGenerator>,
+    /// Whether some nodes did not serve in time. That explains final reads without an answer.
+    has_late_nodes: Cell<bool>,
 }
 
 impl Load for ClientLoad {
@@ -106,7 +110,8 @@ impl Load for ClientLoad {
         let pace = Pace::new(f64::from(plan.rate_per_second), plan.seed.stream("pace"));
         let pace = Arc::new(if plan.has_fast_rounds() { pace.in_bursts() } else { pace });
         let (roles, context) = (roles(plan.clients, &run.nodes), &run.worker_context);
-        run.nemesis_hooks.set_pinned(roles.iter().filter_map(|role| role.node()).collect());
+        let prober = (!plan.recovery_unclaimed).then(|| context.clone());
+        run.nemesis_hooks.set_clients(roles.clone(), Arc::clone(&pace), prober);
         let workers = roles.into_iter().enumerate().map(|(number, role)| Worker {
             number,
             role,
@@ -133,16 +138,18 @@ impl Load for ClientLoad {
     }
 
     /// Also waits until the nodes must agree.
-    fn settle<'a>(&self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
+    fn settle<'a>(&'a self, run: &'a RunContext<'_>) -> Step<'a, Duration> {
         Box::pin(async move {
             let (live, limit) = (run.deployment.live(), run.plan.recovery_limit);
             tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
             let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
             run.emit(Event::AllHealed { first_ok: settled.first_ok });
-            for node in &settled.late {
+            if let Some(node) = settled.late.first() {
                 let asked = run.workload.recovery(*node, 1);
                 let asked = Vec::from_iter(asked.iter().map(|step| step.f)).join(" and a ");
-                run.warn(format!("{node} did not serve a {asked} within {} s", limit.as_secs()));
+                let late = Vec::from_iter(settled.late.iter().map(ToString::to_string)).join(", ");
+                self.has_late_nodes.set(true);
+                run.warn(format!("{late} did not serve a {asked} within {} s", limit.as_secs()));
             }
             tracing::debug!(time = ?run.workload.quiet(), "waiting for the nodes to agree");
             tokio::time::sleep(run.workload.quiet()).await;
@@ -155,11 +162,18 @@ impl Load for ClientLoad {
             let Some(generator) = self.generator.get() else { return Ok(()) };
             let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
             let (context, live) = (&run.worker_context, run.deployment.live());
+            let can_be_stuck = !run.plan.recovery_unclaimed && !run.plan.faults.is_empty();
+            let patience = can_be_stuck.then_some(run.plan.recovery_limit + run.plan.deadline);
             let final_reads::ReadCounts { ok, asked } =
-                final_reads::final_reads(context, &live, reads, FINAL_READS_LIMIT).await?;
+                final_reads::final_reads(context, &live, reads, FINAL_READS_LIMIT, patience)
+                    .await?;
             run.emit(Event::FinalReads { ok, asked });
-            if ok < asked {
+            if ok < asked && !self.has_late_nodes.get() {
                 run.warn(format!("{} of {asked} final reads got no answer", asked - ok));
+            }
+            if let Some(patience) = patience.filter(|_| ok == asked) {
+                suspects::try_keys(context, Duration::ZERO, patience).await?;
+                context.clients.close_idle();
             }
             Ok(())
         })

@@ -6,17 +6,18 @@ mod signs;
 use crate::deployment::RunObserver;
 use crate::engine::observer::ClusterView;
 use crate::engine::observer::groups::Groups;
+use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
 use crate::records::event::{Event, Sink};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::systems::NodeStatus;
-use crate::verdicts::detail;
 use crate::verdicts::judging::failover::FAILOVER_EVIDENCE;
+use crate::verdicts::{detail, is_handover};
 use faults::{BoxFuture, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use serde_json::Value;
 use signs::{HealthyCluster, Takeover, TakeoverWatch};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -27,6 +28,10 @@ const RECOVERY_POLL: Duration = Duration::from_millis(5);
 const FIRST_LOOK: Duration = Duration::from_millis(500);
 /// The least time between two rounds if nothing shows that the cluster has recovered.
 const LEAST_REST: Duration = Duration::from_secs(1);
+/// A cluster with shards mostly serves again within this time.
+const USUAL_RECOVERY: Duration = Duration::from_secs(3);
+/// A key that has failed for this long is tried before the next round.
+const SUSPICIOUS_SPAN: Duration = Duration::from_secs(4);
 /// How long a round waits for the usual roles once clients are served. The number of leaders may change for good.
 const ROLES_LIMIT: Duration = Duration::from_secs(10);
 /// The minimum time between two heal notifications in a run with rounds. Each notification starts an audit, which
@@ -55,8 +60,16 @@ struct HookState {
     next_announcement: Option<Instant>,
     /// Since when the next round has been waiting for the cluster to recover.
     waiting_since: Option<Instant>,
-    /// The nodes that have clients of their own.
-    pinned: Vec<NodeId>,
+    /// The commit index that the nodes must reach before the next round.
+    awaited_commit: Option<u64>,
+    /// The ids of the active faults that are handovers. These disable nothing.
+    handovers: BTreeSet<u64>,
+    /// When a fault last began, or one that is no handover ended.
+    last_change: Option<Instant>,
+    clients: Vec<ClientRole>,
+    pace: Option<Arc<Pace>>,
+    /// The means to try keys that may be stuck, if the system claims that none stays so.
+    prober: Option<WorkerContext>,
     /// How the cluster looked before the first round, if the nodes report no log indexes.
     healthy: Option<HealthyCluster>,
     /// How long the cluster is left alone between rounds, if no client can show that it has recovered.
@@ -95,16 +108,38 @@ impl NemesisHooks {
         failure.or_else(|| self.state.lock().failure.clone())
     }
 
-    /// Returns how long the next round has been waiting for the cluster to recover; zero if no round waits.
+    /// Returns how long the next round has been waiting for the cluster to recover or for a handover to end; zero if no
+    /// round waits.
     pub(super) fn waiting_time(&self) -> Duration {
-        self.state.lock().waiting_since.map_or(Duration::ZERO, |since| since.elapsed())
+        let calm = self.calm_time();
+        let state = self.state.lock();
+        let for_handover = if state.handovers.is_empty() { Duration::ZERO } else { calm };
+        state.waiting_since.map_or(for_handover, |since| since.elapsed())
     }
 
-    /// Names the nodes that have clients of their own. Only these nodes are sure to be asked after a fault.
-    pub(super) fn set_pinned(&self, mut nodes: Vec<NodeId>) {
-        nodes.sort_unstable();
-        nodes.dedup();
-        self.state.lock().pinned = nodes;
+    /// Returns how long no fault but a handover has been in effect; zero before the first fault.
+    pub(super) fn calm_time(&self) -> Duration {
+        let state = self.state.lock();
+        let since = state.last_change.filter(|_| state.active.len() == state.handovers.len());
+        since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// Returns how long one of `nodes` has lacked entries for which the next round waits.
+    pub(super) fn time_behind(&self, nodes: &[NodeId]) -> Duration {
+        let awaited = self.state.lock().awaited_commit.unwrap_or(0);
+        let mut statuses = nodes.iter().filter_map(|node| self.view.status(*node));
+        if statuses.any(|one| one.applied < awaited) { self.waiting_time() } else { Duration::ZERO }
+    }
+
+    /// Names the clients and their pace. Only nodes with clients of their own are sure to be asked after a fault.
+    pub(super) fn set_clients(
+        &self,
+        clients: Vec<ClientRole>,
+        pace: Arc<Pace>,
+        prober: Option<WorkerContext>,
+    ) {
+        let mut state = self.state.lock();
+        (state.clients, state.pace, state.prober) = (clients, Some(pace), prober);
     }
 
     /// Says that no client of the harness works. Only a probe can then show a failover, and nothing shows a recovery.
@@ -145,7 +180,30 @@ impl NemesisHooks {
         if commit == 0 {
             return self.await_usual_signs(nodes, since).await;
         }
+        self.state.lock().awaited_commit = Some(commit);
         until(|| statuses().all(|one| one.is_some_and(|one| one.applied >= commit))).await;
+        self.state.lock().awaited_commit = None;
+    }
+
+    /// Holds the clients back until transactions that have lasted long have ended. Under load, a busy shard cannot be
+    /// told from a stuck one.
+    async fn await_transactions(&self) {
+        let pace = self.state.lock().pace.clone();
+        if let Some(pace) = pace.filter(|_| self.groups.has_lasting_transactions()) {
+            tracing::debug!(
+                "holding the clients back until the shards have ended their transactions"
+            );
+            let _held = pace.hold().await;
+            until(|| !self.groups.has_lasting_transactions()).await;
+        }
+    }
+
+    /// Waits until the keys that have failed for long are served again.
+    async fn await_keys(&self) {
+        let Some(prober) = self.state.lock().prober.clone() else { return };
+        if let Err(error) = suspects::try_keys(&prober, SUSPICIOUS_SPAN, Duration::MAX).await {
+            self.state.lock().failure.get_or_insert(error.to_string());
+        }
     }
 
     /// Waits until the nodes serve and report their roles as they did before the first round.
@@ -165,8 +223,9 @@ impl NemesisHooks {
         tokio::time::sleep(FIRST_LOOK).await;
         let second = self.recorder.service();
         let serves = |node| first.has_served(node, since) && second.has_served(node, middle);
+        let reads = |node| first.has_read(node, since) && second.has_read(node, middle);
         let mut state = self.state.lock();
-        state.healthy = Some(HealthyCluster::new(nodes, &state.pinned, serves, &self.view));
+        state.healthy = Some(HealthyCluster::new(nodes, &state.clients, serves, reads, &self.view));
     }
 
     /// Returns how many reads and how many other operations have succeeded.
@@ -186,13 +245,20 @@ impl NemesisHooks {
         let detail = detail(&nodes, &cut, shape);
         let id = value.get("id").and_then(Value::as_u64).unwrap_or_default();
         let fault = fault.to_owned();
+        let mut state = self.state.lock();
         let event = if value.get("phase").and_then(Value::as_str) == Some("start") {
-            self.state.lock().active.insert(id, format!("{fault} {detail}"));
+            state.last_change = Some(Instant::now());
+            state.active.insert(id, format!("{fault} {detail}"));
+            state.handovers.extend(is_handover(&fault).then_some(id));
             Event::Injected { fault, detail }
         } else {
-            self.state.lock().active.remove(&id);
+            state.active.remove(&id);
+            if !state.handovers.remove(&id) {
+                state.last_change = Some(Instant::now());
+            }
             Event::Healed { fault, detail }
         };
+        drop(state);
         tracing::debug!(id, ?event, "a fault has begun or ended");
         self.sink.emit(Duration::from_nanos(self.recorder.now().0), event);
     }
@@ -237,8 +303,15 @@ impl RunObserver for NemesisHooks {
         Box::pin(async move {
             self.state.lock().waiting_since = Some(Instant::now());
             tracing::debug!("waiting for the cluster to recover before the next round");
-            self.await_recovery(&nodes).await;
+            let mut recovery = std::pin::pin!(self.await_recovery(&nodes));
+            // Lasting locks may keep every client from being served.
+            if tokio::time::timeout(USUAL_RECOVERY, &mut recovery).await.is_err() {
+                self.await_transactions().await;
+                recovery.await;
+            }
             self.groups.await_leaders().await;
+            self.await_transactions().await;
+            self.await_keys().await;
             self.groups.refocus();
             let mut state = self.state.lock();
             (state.waiting_since, state.rounds) = (None, state.rounds + 1);

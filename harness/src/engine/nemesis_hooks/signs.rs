@@ -1,9 +1,11 @@
 //! Recognizes a failover and a recovery from what clients and probes see, for systems that report no log indexes.
 
 use crate::engine::observer::ClusterView;
+use crate::engine::worker::ClientRole;
 use crate::records::recorder::Service;
 use crate::systems::Role;
 use history::{Nanos, NodeId};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long after its announcement a fault is surely in effect. Earlier writes say nothing about it.
@@ -21,25 +23,34 @@ pub(super) struct HealthyCluster {
 }
 
 impl HealthyCluster {
-    /// Describes a cluster of `nodes`. Those in `pinned` have clients of their own, and `serves` says which served them.
+    /// Describes a cluster of `nodes` with these `clients`. `serves` says which nodes served clients, and `reads` which
+    /// served reads.
     pub(super) fn new(
         nodes: &[NodeId],
-        pinned: &[NodeId],
+        clients: &[ClientRole],
         serves: impl Fn(NodeId) -> bool,
+        reads: impl Fn(NodeId) -> bool,
         view: &ClusterView,
     ) -> Self {
+        let pinned = BTreeSet::from_iter(clients.iter().filter_map(|client| client.node()));
         // A few nodes that serve may all be leaders, and need not serve once they have been replaced.
         let all_serve = pinned.len() > nodes.len() / 2 && pinned.iter().all(|node| serves(*node));
+        // Likewise for reads: if only a leader serves them, a node that is only asked to read need not serve again.
+        let all_read = pinned.iter().all(|node| reads(*node));
+        let must_serve =
+            |node: &NodeId| all_serve && (all_read || clients.contains(&ClientRole::Pinned(*node)));
         let has_roles = nodes.iter().all(|node| view.status(*node).is_some());
         Self {
-            serving: if all_serve { pinned.to_vec() } else { Vec::new() },
+            serving: pinned.into_iter().filter(must_serve).collect(),
             leaders: has_roles.then(|| view.leaders().len()),
         }
     }
 
-    /// Returns whether every node that served clients has done so again after `since`.
+    /// Returns whether every node that served clients has done so again after `since`, or has redirected them.
     pub(super) fn serves_again(&self, service: &Service, since: Nanos) -> bool {
-        self.serving.iter().all(|node| service.has_served(*node, since))
+        self.serving
+            .iter()
+            .all(|node| service.has_served(*node, since) || service.has_redirected(*node, since))
     }
 
     /// Returns whether every node has a settled role, and every deposed leader has stepped down.
@@ -134,12 +145,29 @@ mod tests {
         service.add(Some(NODES[0]), true, Kind::Ok, ms(10));
         service.add(Some(NODES[1]), false, Kind::Ok, ms(10));
         service.add(Some(NODES[2]), false, Kind::Ok, ms(1));
-        let healthy = |pinned, serving: usize| {
-            HealthyCluster::new(&NODES, pinned, |node| NODES[..serving].contains(&node), &view)
+        let healthy = |pinned: &[NodeId], serving: usize| {
+            let clients = Vec::from_iter(pinned.iter().copied().map(ClientRole::Reader));
+            let serves = |node| NODES[..serving].contains(&node);
+            HealthyCluster::new(&NODES, &clients, serves, serves, &view)
         };
         assert!(!healthy(&NODES, 3).serves_again(&service, ms(5)));
         assert!(healthy(&NODES, 3).serves_again(&service, ms(0)));
         assert!(healthy(&NODES, 1).serves_again(&service, ms(20)));
         assert!(healthy(&NODES[..1], 1).serves_again(&service, ms(20)));
+        service.add_redirect(NODES[2], ms(10));
+        assert!(healthy(&NODES, 3).serves_again(&service, ms(5)));
+    }
+
+    #[test]
+    fn a_deposed_leader_need_not_read_if_only_leaders_do() {
+        use ClientRole::{Pinned, Reader};
+        let (view, mut service) = (ClusterView::new(), Service::default());
+        let clients = [Reader(NODES[0]), Pinned(NODES[1]), Pinned(NODES[2])];
+        let healthy =
+            HealthyCluster::new(&NODES, &clients, |_| true, |node| node == NODES[0], &view);
+        service.add(Some(NODES[1]), true, Kind::Ok, ms(10));
+        assert!(!healthy.serves_again(&service, ms(5)), "n3 took writes before");
+        service.add(Some(NODES[2]), true, Kind::Ok, ms(10));
+        assert!(healthy.serves_again(&service, ms(5)));
     }
 }

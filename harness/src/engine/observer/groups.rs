@@ -14,6 +14,11 @@ pub(in crate::engine) trait Groups: Send + Sync {
         Box::pin(async {})
     }
 
+    /// Returns whether some group has had open transactions without a break for an unusually long time.
+    fn has_lasting_transactions(&self) -> bool {
+        false
+    }
+
     /// Returns the leader of the group that faults aim at, or `None` if they aim at the leader of the cluster.
     fn focused_leader(&self) -> Option<NodeId> {
         None

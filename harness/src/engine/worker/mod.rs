@@ -14,6 +14,7 @@ mod pace;
 mod reuse;
 mod role;
 mod session;
+pub(crate) mod suspects;
 
 pub use pace::Pace;
 pub(crate) use reuse::with_reuse;
@@ -77,7 +78,7 @@ impl Worker {
             let turn = async {
                 // A worker takes a start time only when it can keep it, so that the others keep up the rate.
                 session.ready().await;
-                tokio::time::sleep_until(self.pace.take(Instant::now())).await;
+                self.pace.await_turn().await;
             };
             tokio::select! {
                 biased;

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::RngCore;
 use std::time::Duration;
+use tokio::sync::{RwLock, RwLockWriteGuard};
 use tokio::time::Instant;
 
 /// The cap on a gap, as a multiple of the mean. One draw in 3,000 exceeds it.
@@ -24,6 +25,8 @@ pub struct Pace {
     /// The mean burst size.
     burst: u32,
     state: Mutex<PaceState>,
+    /// Locked for writing while no operation may start.
+    gate: RwLock<()>,
 }
 
 #[derive(Debug)]
@@ -39,7 +42,8 @@ impl Pace {
     #[must_use]
     pub fn new(rate_per_second: f64, rng: ChaCha8Rng) -> Self {
         let mean = if rate_per_second > 0.0 { rate_per_second.recip() } else { 0.0 };
-        Self { mean_seconds: mean, burst: 1, state: Mutex::new(PaceState { rng, next: None }) }
+        let state = Mutex::new(PaceState { rng, next: None });
+        Self { mean_seconds: mean, burst: 1, state, gate: RwLock::new(()) }
     }
 
     /// Starts operations in bursts of random size, at the same mean rate. More operations then overlap, and nodes
@@ -47,6 +51,17 @@ impl Pace {
     #[must_use]
     pub fn in_bursts(self) -> Self {
         Self { mean_seconds: self.mean_seconds * f64::from(BURST), burst: BURST, ..self }
+    }
+
+    /// Keeps the workers from taking start times until the result is dropped.
+    pub(crate) async fn hold(&self) -> RwLockWriteGuard<'_, ()> {
+        self.gate.write().await
+    }
+
+    /// Waits until the caller's next operation starts.
+    pub(super) async fn await_turn(&self) {
+        drop(self.gate.read().await);
+        tokio::time::sleep_until(self.take(Instant::now())).await;
     }
 
     /// Returns the time at which the caller's next operation starts.

@@ -157,6 +157,12 @@ impl Session {
             Err(_) => Completion::Info { error: "timeout".to_owned() },
         };
         let node = self.client.node().or(asked);
+        if let Some(own) = self.node.filter(|_| self.context.clients.may_redirect()) {
+            let has_followed = matches!(completion, Completion::Ok(_)) && node != Some(own);
+            if has_followed || self.was_redirected(&completion) {
+                self.context.recorder.note_redirect(own, &operation);
+            }
+        }
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
         let is_refused = matches!(&completion, Completion::Fail { error } if is_refusal(error));
         self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };

@@ -21,6 +21,7 @@
 //! judge, and it never waits for a disk: lines go to the page cache, which survives the death of this process but not
 //! of the machine.
 
+mod failing_keys;
 mod journal;
 mod json_lines;
 mod live_counts;
@@ -35,12 +36,13 @@ pub use revisions::RevisionLog;
 pub(crate) use service::Service;
 
 use crate::values::secrets::Secrets;
+use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use workloads::{Completion, Invocation, Properties, Workload};
 
 /// An event could not be recorded. This ends the run with an error, and nothing is judged.
@@ -85,6 +87,7 @@ struct RecorderState {
     /// All events, if [`Recorder::keep_events`] was called.
     events: Option<Vec<Event>>,
     keys: BTreeSet<String>,
+    failing_keys: FailingKeys,
     /// Whether the system gave a malformed answer to an operation.
     has_wrong_answer: bool,
     /// How many `message` faults have started.
@@ -147,6 +150,7 @@ impl Recorder {
                 recorded: 0,
                 events: None,
                 keys: BTreeSet::new(),
+                failing_keys: FailingKeys::default(),
                 has_wrong_answer: false,
                 message_faults_started: 0,
                 message_faults_ended: 0,
@@ -266,6 +270,7 @@ impl Recorder {
             let is_write = state.service.is_write(operation.f, &value);
             state.service.add(node, is_write, kind, operation.invoked);
         }
+        state.failing_keys.add(operation.key.as_deref(), operation.f, kind, operation.invoked);
         let retired = kind == Kind::Info;
         if retired {
             state.retired.insert(operation.process);
@@ -287,6 +292,11 @@ impl Recorder {
         let latency = Nanos(time.0 - operation.invoked.0);
         state.live_counts.completed(operation.f, kind, latency);
         Ok(Completed { latency, retired })
+    }
+
+    /// Notes that `node` has sent `operation` to the node in charge. That shows in [`Self::service`] only.
+    pub(crate) fn note_redirect(&self, node: NodeId, operation: &OpenOperation) {
+        self.lock().service.add_redirect(node, operation.invoked);
     }
 
     /// Records one step of a fault, as an info event of the nemesis, and returns its timestamp.
@@ -349,6 +359,11 @@ impl Recorder {
     #[must_use]
     pub fn keys(&self) -> u64 {
         self.lock().keys.len() as u64
+    }
+
+    /// Returns the keys whose last reads or writes all failed, over at least `span`. The worst come first.
+    pub(crate) fn failing_keys(&self, span: Duration) -> Vec<String> {
+        self.lock().failing_keys.suspects(span)
     }
 
     /// Returns whether the system has given a malformed answer to any operation.

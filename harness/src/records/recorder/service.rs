@@ -18,9 +18,10 @@ pub(crate) struct Service {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct LatestOperations {
-    ok: Option<Nanos>,
+    ok_read: Option<Nanos>,
     ok_write: Option<Nanos>,
     failed_write: Option<Nanos>,
+    redirect: Option<Nanos>,
 }
 
 impl Service {
@@ -39,19 +40,35 @@ impl Service {
     pub(crate) fn add(&mut self, node: Option<NodeId>, is_write: bool, kind: Kind, invoked: Nanos) {
         let latest = self.nodes.entry(node).or_default();
         let raise = |time: &mut Option<Nanos>| *time = (*time).max(Some(invoked));
-        if kind == Kind::Ok {
-            raise(&mut latest.ok);
-        }
         match (is_write, kind) {
             (true, Kind::Ok) => raise(&mut latest.ok_write),
             (true, _) => raise(&mut latest.failed_write),
+            (false, Kind::Ok) => raise(&mut latest.ok_read),
             (false, _) => {}
         }
     }
 
+    /// Records that `node` has sent an operation to the node in charge.
+    pub(crate) fn add_redirect(&mut self, node: NodeId, invoked: Nanos) {
+        let latest = self.nodes.entry(Some(node)).or_default();
+        latest.redirect = latest.redirect.max(Some(invoked));
+    }
+
     /// Returns whether `node` has served an operation that was invoked after `since`.
     pub(crate) fn has_served(&self, node: NodeId, since: Nanos) -> bool {
-        self.nodes.get(&Some(node)).is_some_and(|latest| latest.ok > Some(since))
+        self.nodes
+            .get(&Some(node))
+            .is_some_and(|latest| latest.ok_read.max(latest.ok_write) > Some(since))
+    }
+
+    /// Returns whether `node` has served a read that was invoked after `since`.
+    pub(crate) fn has_read(&self, node: NodeId, since: Nanos) -> bool {
+        self.nodes.get(&Some(node)).is_some_and(|latest| latest.ok_read > Some(since))
+    }
+
+    /// Returns whether `node` has redirected an operation that was invoked after `since`.
+    pub(crate) fn has_redirected(&self, node: NodeId, since: Nanos) -> bool {
+        self.nodes.get(&Some(node)).is_some_and(|latest| latest.redirect > Some(since))
     }
 
     /// Returns whether a write that was invoked after `since` has succeeded without being answered by `node`.

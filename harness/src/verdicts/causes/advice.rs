@@ -2,7 +2,8 @@
 
 use crate::records::event::Phase;
 use crate::records::{NO_PEER_TRAFFIC, Observation, Observed};
-use crate::verdicts::{Coverage, Facts, FaultCoverage, Injection};
+use crate::verdicts::power::TIME_HINT;
+use crate::verdicts::{Check, CheckName, Coverage, Facts, FaultCoverage, Injection};
 use faults::Receipt;
 
 /// After this many faults of a class without a result, more of them are unlikely to give one.
@@ -29,6 +30,24 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
             && (1..ENOUGH_FAULTS).contains(&effective);
     let hints = [(!idle.is_empty()).then_some(NO_PEERS), is_short.then_some(LONGER)];
     hints.into_iter().flatten().map(str::to_owned).collect()
+}
+
+/// Removes the advice to run for longer if the system did not recover, because no further fault would be injected.
+/// `is_stalled` says whether the rounds waited for a recovery in vain.
+pub(in crate::verdicts) fn drop_useless_time(
+    checks: &mut [Check],
+    facts: &Facts<'_>,
+    is_stalled: bool,
+) {
+    let is_late = checks.iter().any(|one| one.is(CheckName::Recovery) && one.reason().is_some());
+    if !is_stalled && !is_late && facts.injections.iter().all(|one| one.end.is_some()) {
+        return;
+    }
+    for check in checks {
+        check.drop_time_warnings();
+        let is_about_faults = check.is(CheckName::Coverage);
+        check.hints.retain(|hint| !is_about_faults && hint != TIME_HINT);
+    }
 }
 
 fn had_no_traffic(class: &FaultCoverage) -> bool {

@@ -105,7 +105,7 @@ fn redirects_are_no_recovery_if_no_node_serves() {
     let check = recovery(&Run::new(&[reads, writes].concat()).facts());
     assert_eq!(check.verdict, Verdict::Invalid);
     assert!(check.message.starts_with("no write through any node"), "{check:?}");
-    assert!(check.warnings[0].ends_with("most often `not-leader` (2)"), "{check:?}");
+    assert!(check.violations[0].sentences[1].ends_with("often `not-leader` (2)."), "{check:?}");
 }
 
 #[test]

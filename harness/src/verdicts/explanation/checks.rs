@@ -10,14 +10,18 @@ pub(crate) struct ShownChecks {
     pub(crate) rows: Vec<Check>,
     /// The warnings of checks that get no row.
     pub(crate) warnings: Vec<String>,
-    /// One line for the checks that could not run, because a failed run ended early.
+    /// One line for the checks that could not run, because a failed run ended early or the system was stuck.
     pub(crate) skipped: Option<String>,
 }
 
 impl ShownChecks {
     pub(crate) fn new(checks: &[Check]) -> Self {
-        let is_cut_short = checks.iter().any(|check| check.verdict == Verdict::Invalid)
-            && checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+        let failed = || checks.iter().filter(|check| check.verdict == Verdict::Invalid);
+        let is_stuck = failed().any(|check| check.is(CheckName::Recovery));
+        let is_cut_short = is_stuck
+            || failed().next().is_some()
+                && checks.iter().any(|check| check.reason() == Some(Reason::EndedEarly));
+        let cause = if is_stuck { "the system was stuck" } else { "the run ended early" };
         let (skipped, rows): (Vec<&Check>, Vec<&Check>) = checks.iter().partition(|check| {
             is_cut_short && check.verdict == Verdict::Unknown && needs_the_end(check)
         });
@@ -28,7 +32,7 @@ impl ShownChecks {
             rows: rows.into_iter().map(row).collect(),
             warnings: warning.flat_map(|check| check.other_warnings()).cloned().collect(),
             skipped: (!names.is_empty())
-                .then(|| format!("Not judged, because the run ended early: {}", names.join(", "))),
+                .then(|| format!("Not judged, because {cause}: {}", names.join(", "))),
         }
     }
 

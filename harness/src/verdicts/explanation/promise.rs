@@ -1,6 +1,6 @@
 //! What each check requires of a system, in one sentence.
 
-use crate::verdicts::document::{Check, CheckName};
+use crate::verdicts::document::{Check, CheckName, Reason};
 use workloads::Workload;
 
 /// Returns the promise that an invalid verdict of this check shows to be broken.
@@ -24,7 +24,13 @@ pub(crate) fn promise(check: &Check, workload: Option<&dyn Workload>) -> String 
         Some(Assertions) => "Every `always` holds, and no `unreachable` is reached.",
         Some(Programs) => "Your check passes once all faults have ended.",
         Some(Crashes) => "A node keeps running unless a fault stops it.",
-        Some(Recovery) => "Every node serves clients again after the last fault has ended.",
+        Some(Recovery) => match check.reason() {
+            Some(Reason::StuckKey) => "Every key is served again after the last fault has ended.",
+            Some(Reason::StuckTransaction | Reason::StuckHandover | Reason::StuckShard) => {
+                "Shards finish their transactions and handovers after the last fault has ended."
+            }
+            _ => "Every node serves clients again after the last fault has ended.",
+        },
         Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",
         Some(Shards) => "Each group has one leader per term, and its replicas agree on its state.",
         Some(Restores) => {

@@ -12,6 +12,7 @@ use crate::records::{
 };
 use crate::systems;
 use crate::values::exit::{Exit, Failure};
+use crate::verdicts::{Facts, Injection};
 use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -70,6 +71,27 @@ impl CheckInput {
             observations: Vec::new(),
             revisions: None,
             statements: Vec::new(),
+        }
+    }
+
+    /// Returns the input of the checks, given what was derived from the files.
+    pub(super) fn facts<'a>(
+        &'a self,
+        requested: &'a [String],
+        functions: &'a [&'static str],
+        injections: &'a [Injection],
+    ) -> Facts<'a> {
+        let plan = self.plan.as_ref();
+        Facts {
+            requested,
+            nodes: plan.map_or(0, |plan| plan.nodes),
+            own_clients: plan.is_some_and(|plan| !plan.has_client_program()),
+            recovery_claimed: plan.is_none_or(|plan| !plan.recovery_unclaimed),
+            recovery_limit: plan.map(|plan| plan.recovery_limit).unwrap_or_default(),
+            functions,
+            history: &self.history,
+            injections,
+            observations: &self.observations,
         }
     }
 

@@ -29,10 +29,10 @@ pub(crate) use memory::resident as resident_bytes;
 
 use super::causes::advice;
 use super::coverage::{coverage_of, note_stalled_rounds};
-use super::{explanation::add_shards, promises, recovery::recovery_of};
+use super::{explanation::add_shards, promises, recovery};
 use super::{replicas::shards, workload::restores::restores};
 use crate::plans::Subject;
-use crate::records::{Observed, RunFolder, write_json};
+use crate::records::{self, Observed, RunFolder, write_json};
 use crate::systems::{self, KnownBug};
 use crate::values::duration;
 use crate::values::exit::Failure;
@@ -196,6 +196,18 @@ pub(crate) fn judge_folder_of(
     judge_run(folder, recorded, options, Instant::now())
 }
 
+/// Returns whether the files of a run in progress already prove that the system has missed its recovery limit.
+pub(crate) fn is_stuck(folder: &RunFolder, subject: Subject) -> bool {
+    let Ok(mut recorded) = CheckInput::from_folder(folder) else { return false };
+    recorded.plan.iter_mut().for_each(|plan| plan.subject = subject.clone());
+    let workload = find_workload(&recorded, &CheckOptions::default());
+    let (Some(plan), Ok(workload)) = (&recorded.plan, workload) else { return false };
+    let injections = verdicts::injections(&recorded.receipts, &recorded.history.nemesis);
+    let (functions, shards) = (plan.functions(workload), records::shards::read(folder));
+    let facts = recorded.facts(&[], &functions, &injections);
+    recovery::is_stuck(&facts, &workload.properties(), &shards.unwrap_or_default())
+}
+
 /// Judges a run whose files have been read. The time limit counts from `since`.
 pub(crate) fn judge_run(
     folder: &RunFolder,
@@ -311,17 +323,7 @@ fn judge_since(
         Some(plan) => plan.functions(workload),
         None => workload.functions().to_vec(),
     };
-    let facts = Facts {
-        requested: &requested,
-        nodes: recorded.plan.as_ref().map_or(0, |plan| plan.nodes),
-        own_clients: recorded.plan.as_ref().is_some_and(|plan| !plan.has_client_program()),
-        recovery_claimed: recorded.plan.as_ref().is_none_or(|plan| !plan.recovery_unclaimed),
-        recovery_limit: recorded.plan.as_ref().map_or(Duration::ZERO, |plan| plan.recovery_limit),
-        functions: &functions,
-        history: &recorded.history,
-        injections: &injections,
-        observations: &recorded.observations,
-    };
+    let facts = recorded.facts(&requested, &functions, &injections);
     let has_operations = recorded.plan.as_ref().is_none_or(|plan| !plan.has_only_programs());
     let started = Instant::now();
     let judged =
@@ -369,13 +371,17 @@ fn list_checks(
     let CheckInput { plan, receipts, statements, revisions, history, .. } = recorded;
     let (has_operations, properties) = (own.is_some(), workload.properties());
     let (mut checks, mut figures) = (Vec::from_iter(own), Coverage::default());
+    let sharded = plan.as_ref().filter(|plan| plan.shards.is_some());
+    let sharded = sharded.zip(folder).map(|(plan, folder)| (plan, records::shards::read(folder)));
+    let shard_records = sharded.as_ref().and_then(|(_, records)| records.as_deref().ok());
+    let shard_records = shard_records.unwrap_or_default();
     if let Some(plan) = plan {
         let mut coverage;
         (coverage, figures) = match has_operations {
             true => coverage_of(facts, &properties, receipts),
             false => promises::coverage(statements, facts),
         };
-        note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
+        let is_stalled = note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
         failover::add_to_coverage(&mut coverage, facts, plan, receipts);
         if has_operations {
             outages::note_durability(&mut coverage, facts, receipts, &plan.fault_budget);
@@ -383,22 +389,24 @@ fn list_checks(
         let reads = figures.reads_across_leader_change;
         checks.extend(promises::checks(statements, facts));
         checks.push(verdicts::crashes(facts));
-        checks.extend(has_operations.then(|| recovery_of(facts, &properties)));
+        checks.extend(
+            has_operations.then(|| recovery::recovery_of(facts, &properties, shard_records)),
+        );
         checks.push(coverage);
         checks.extend(has_operations.then(|| verdicts::power(facts, reads)));
         checks.extend(verdicts::replicas(facts));
         checks.extend(has_operations.then(|| restores(facts, receipts)).flatten());
         checks.extend((has_operations && !facts.own_clients).then(|| verdicts::clients(facts)));
         checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(facts)));
+        advice::drop_useless_time(&mut checks, facts, is_stalled);
     }
     checks.extend(revisions.as_deref().filter(|_| has_operations).map(verdicts::revisions));
     checks.extend(planted);
     if let Some(folder) = folder {
         checks.extend(super::spread::check(folder, history));
-        if let Some(plan) = plan.as_ref().filter(|plan| plan.shards.is_some()) {
-            let records = crate::records::shards::read(folder);
-            add_shards(&mut checks, records.as_deref().unwrap_or_default());
-            let mut check = shards::shards(&records, plan.nodes);
+        if let Some((plan, records)) = &sharded {
+            add_shards(&mut checks, shard_records);
+            let mut check = shards::shards(records, plan.nodes);
             check.warnings.extend(shards::map_only_warning(plan));
             checks.push(check);
         }

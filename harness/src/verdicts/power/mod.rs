@@ -14,7 +14,7 @@ const ENOUGH_ERRORS: u64 = 20;
 /// What messages call the operations that were invoked while clients worked.
 const WORK: &str = "operations of the work";
 
-const TIME_HINT: &str = "a longer `--time` gives every function more chances";
+pub(super) const TIME_HINT: &str = "a longer `--time` gives every function more chances";
 const ERRORS_HINT: &str = "the clients' errors and the nodes' logs may say why; `--faults none` shows whether the \
     system and its client work without faults";
 
@@ -90,7 +90,7 @@ pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     let has_ended_early =
         facts.phase(Phase::Work).is_some() && facts.phase(Phase::FinalReads).is_none();
     for f in power.never_issued.iter().filter(|_| !has_ended_early) {
-        check.warnings.push(format!("no {f} was issued; try a longer `--time`"));
+        check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
     }
     check
 }

@@ -102,16 +102,16 @@ fn redirects(operation: &Operation, node: NodeId) -> bool {
     operation.node != Some(node) || error.as_deref().is_some_and(is_redirect)
 }
 
-fn is_ok(operation: &Operation) -> bool {
+pub(super) fn is_ok(operation: &Operation) -> bool {
     matches!(operation.outcome, Outcome::Ok { .. })
 }
 
-fn was_sent(operation: &Operation) -> bool {
+pub(super) fn was_sent(operation: &Operation) -> bool {
     !matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if error.starts_with(NOT_SENT))
 }
 
 /// Returns whether an operation is a subscription, such as a watch, or a read-only transaction.
-fn changes_nothing(operation: &Operation, subscriptions: &[&str]) -> bool {
+pub(super) fn changes_nothing(operation: &Operation, subscriptions: &[&str]) -> bool {
     match operation.f.as_str() {
         "txn" => operation.input.as_array().into_iter().flatten().all(|step| step[0] == "r"),
         f => subscriptions.contains(&f),

@@ -3,20 +3,28 @@
 //!
 //! The limit is measured from the first attempt after the heal. In a long run, minutes may pass after the heal before a
 //! client writes through a given node. These minutes do not count as a delay.
+//!
+//! A system may also be stuck only in part: `keys` and `shards` look for that.
 
 mod attempts;
+mod keys;
+mod shards;
+#[cfg(test)]
+mod tests;
 
 pub(super) use attempts::asked;
 
 use super::causes::errors::ErrorCounts;
 use super::causes::starvation::{self, Wait};
-use super::{Check, CheckName, Facts, Reason, Verdict};
+use super::{Check, CheckName, Facts, Reason, Verdict, Violation};
 use crate::records::MEMBERS_UNCHANGED;
 use crate::records::event::Phase;
+use crate::records::shards::ShardRecord;
 use crate::records::{ExitCause, Observed};
 use crate::values::duration::short;
+use crate::values::text::capitalized;
 use attempts::Requirement;
-use history::NodeId;
+use history::{Nanos, NodeId};
 use std::time::Duration;
 use workloads::Properties;
 
@@ -26,11 +34,62 @@ use workloads::Properties;
 /// system states no limit.
 #[must_use]
 pub fn recovery(facts: &Facts<'_>) -> Check {
-    recovery_of(facts, &facts.properties())
+    recovery_of(facts, &facts.properties(), &[])
 }
 
-/// Like [`recovery`], for a workload that need not be built in.
-pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
+/// Something that did not happen within the limit.
+struct Delay {
+    reason: Reason,
+    message: String,
+    /// What was seen, as sentences without capitals and full stops.
+    evidence: Vec<String>,
+    waits: Vec<Wait>,
+}
+
+/// Like [`recovery`], for a workload that need not be built in, and with the lines of `shards.jsonl`.
+pub(super) fn recovery_of(
+    facts: &Facts<'_>,
+    properties: &Properties,
+    shards: &[ShardRecord],
+) -> Check {
+    let (mut checks, mut key) = (Vec::new(), None);
+    // A node that is down may rightly take its keys with it.
+    let is_whole = live_and_down(facts).0.len() == usize::from(facts.nodes);
+    if let Some(calm) = facts.calm_since().filter(|_| is_whole) {
+        checks.extend(shards::delays(facts, shards, calm).into_iter().map(|one| one.judge(facts)));
+        key = keys::stuck_key(facts, properties, calm).map(|one| one.judge(facts));
+    }
+    checks.push(whole_system(facts, properties));
+    checks.extend(key);
+    let rank = |check: &Check| (check.verdict, check.reason().is_some());
+    let worse = |first, next| if rank(&next) > rank(&first) { next } else { first };
+    checks.into_iter().reduce(worse).expect("one check was pushed")
+}
+
+/// Returns whether the check is invalid for a run in progress, and no further attempts can change that.
+pub(super) fn is_stuck(facts: &Facts<'_>, properties: &Properties, shards: &[ShardRecord]) -> bool {
+    let check = recovery_of(facts, properties, shards);
+    let is_overdue = |one: &Requirement<'_>| {
+        one.wait.is_some_and(|wait| {
+            !wait.has_ended && time_between(wait.from, wait.to) >= facts.recovery_limit
+        })
+    };
+    // The whole system fails the check as soon as anything is unanswered, even if it was only just asked for.
+    let has_had_its_time = |healed| {
+        let live = live_and_down(facts).0;
+        attempts::requirements(facts, properties, &live, healed).iter().any(is_overdue)
+    };
+    check.verdict == Verdict::Invalid
+        && (check.reason() != Some(Reason::NotServed)
+            || facts.last_heal().is_some_and(has_had_its_time))
+}
+
+fn time_between(from: Nanos, to: Nanos) -> Duration {
+    Duration::from_nanos(to.0.saturating_sub(from.0))
+}
+
+/// Judges whether every node has served again and caught up, and whether the members have changed as asked.
+fn whole_system(facts: &Facts<'_>, properties: &Properties) -> Check {
     let limit = facts.recovery_limit;
     let check = |ruling, message| with_limit(facts, ruling, message);
     if facts.injections.is_empty() {
@@ -40,7 +99,7 @@ pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
     if let Some(((wait, message), reason)) =
         stuck.or_else(|| node_behind(facts).zip(Some(Reason::NodeBehind)))
     {
-        return missed_limit(facts, &[wait], reason, message);
+        return Delay { reason, message, evidence: Vec::new(), waits: vec![wait] }.judge(facts);
     }
     let Some(healed) = facts.last_heal() else {
         return check(Verdict::Unknown, unhealed(facts));
@@ -62,7 +121,9 @@ pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
         );
     }
     let waits: Vec<Wait> = missed.iter().filter_map(|one| one.wait).collect();
-    if waits.len() == required.len() && waits.iter().all(|wait| !wait.has_ended) {
+    let is_silent = waits.len() == required.len() && waits.iter().all(|wait| !wait.has_ended);
+    // If faults keep all nodes down, nothing can be answered.
+    if is_silent && (!live.is_empty() || down.is_empty()) {
         missing = vec!["nothing was answered".to_owned()];
     }
     if missing.is_empty() && !down.is_empty() {
@@ -75,7 +136,7 @@ pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
         let message = format!("{} after the last heal, limit {}", short(last), short(limit));
         return check(Verdict::Valid, message).fact("seconds", last.as_secs_f64());
     }
-    let watched = Duration::from_nanos(facts.end().0.saturating_sub(healed.0));
+    let watched = time_between(healed, facts.end());
     let missing = missing.join(", ");
     if watched < limit {
         let message = format!(
@@ -85,9 +146,8 @@ pub(super) fn recovery_of(facts: &Facts<'_>, properties: &Properties) -> Check {
         return check(Verdict::Unknown, message);
     }
     let message = format!("{missing} within {} of the last heal", short(limit));
-    let mut check = missed_limit(facts, &waits, Reason::NotServed, message);
-    check.warnings.extend(missed.first().and_then(|one| errors_of(one)));
-    check
+    let evidence = Vec::from_iter(missed.first().and_then(|one| errors_of(one)));
+    Delay { reason: Reason::NotServed, message, evidence, waits }.judge(facts)
 }
 
 /// The requirements, sorted by how they ended.
@@ -113,7 +173,7 @@ impl<'a> Outcomes<'a> {
                 outcomes.untried.push(format!("no {}", one.what));
                 continue;
             };
-            let took = Duration::from_nanos(wait.to.0.saturating_sub(wait.from.0));
+            let took = time_between(wait.from, wait.to);
             // A client program may take long to start, also because it waits for the node.
             let unasked = settle.map_or(0, |settle| wait.from.0.saturating_sub(settle.0));
             let was_asked_late = !facts.own_clients && Duration::from_nanos(unasked) > limit;
@@ -144,20 +204,39 @@ fn with_limit(facts: &Facts<'_>, verdict: Verdict, message: String) -> Check {
     Check::of(CheckName::Recovery, verdict, message).fact("limit_seconds", limit)
 }
 
-/// Judges the waits that missed the recovery limit.
-fn missed_limit(facts: &Facts<'_>, waits: &[Wait], reason: Reason, message: String) -> Check {
-    let (verdict, excuse) = if !waits.is_empty()
-        && waits.iter().all(|wait| starvation::explains(facts, *wait, facts.recovery_limit))
-    {
-        (Verdict::Unknown, "; but a machine of the run was starved")
-    } else if !facts.recovery_claimed {
-        (Verdict::Unknown, "; but the system claims no limit")
-    } else {
-        (Verdict::Invalid, "")
-    };
-    let mut check = with_limit(facts, verdict, message + excuse);
-    check.set_reason(Some(reason));
-    check
+impl Delay {
+    /// Returns the check, with a proof if the delay is a violation.
+    fn judge(self, facts: &Facts<'_>) -> Check {
+        let Self { reason, message, evidence, waits } = self;
+        let limit = facts.recovery_limit;
+        let (verdict, excuse) = if !waits.is_empty()
+            && waits.iter().all(|wait| starvation::explains(facts, *wait, limit))
+        {
+            (Verdict::Unknown, "; but a machine of the run was starved")
+        } else if !facts.recovery_claimed {
+            (Verdict::Unknown, "; but the system claims no limit")
+        } else {
+            (Verdict::Invalid, "")
+        };
+        let mut check = with_limit(facts, verdict, message + excuse);
+        check.set_reason(Some(reason));
+        if verdict != Verdict::Invalid {
+            check.warnings = evidence;
+            return check;
+        }
+        let since = waits.iter().map(|wait| wait.from).min().unwrap_or_default();
+        let calm = facts.calm_since().unwrap_or(since);
+        let claim = format!(
+            "the system claims to recover within {}, and nothing disturbed it after {:.1} s",
+            short(limit),
+            calm.as_seconds()
+        );
+        let machine = "no load on the machine explains the delay".to_owned();
+        let sentences = [claim].into_iter().chain(evidence).chain([machine]);
+        let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
+        check.add_violation_at(since, Violation { exact: true, sentences, ..Violation::default() });
+        check
+    }
 }
 
 /// Finds a node that did not catch up although all faults were healed. Also returns the wait for it.
@@ -182,7 +261,7 @@ fn stuck_change(facts: &Facts<'_>) -> Option<(Wait, String)> {
     let given_up = facts.history.nemesis.last()?.time;
     let (node, limit) = (&change.detail, short(facts.recovery_limit));
     let wait = Wait { from: since, to: given_up, has_ended: false };
-    (Duration::from_nanos(given_up.0.saturating_sub(since.0)) >= facts.recovery_limit)
+    (time_between(since, given_up) >= facts.recovery_limit)
         .then(|| (wait, format!("{node} could not be replaced within {limit} of the last heal")))
 }
 

@@ -1,8 +1,8 @@
 //! The check `shards`: every group has one leader per term, and its replicas agree.
 //!
 //! Two replicas of a group that have applied the same entries must report the same digest, and two maps with the same
-//! version must be equal. After the clients have stopped, all handovers and transactions must end. A late end is no
-//! violation, because a busy machine may explain it, but the verdict is then unknown.
+//! version must be equal. After the clients have stopped, all handovers and transactions must end. Otherwise the
+//! verdict is unknown, and the check `recovery` decides whether that is a violation.
 
 use crate::plans::Plan;
 use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord, groups};
@@ -91,7 +91,7 @@ pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, no
             return check(Verdict::Invalid, message).fact("differences", vec![text]);
         }
         match what {
-            ShardEvent::End { unfinished } => end = Some(unfinished),
+            ShardEvent::End { unfinished, .. } => end = Some(unfinished),
             ShardEvent::Fault { prepared, in_transit, .. } => {
                 has_faults = true;
                 while_prepared += u64::from(*prepared > 0);
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
     use crate::records::shards::tests::{leading, split, timed};
 
-    const END: ShardEvent = ShardEvent::End { unfinished: None };
+    const END: ShardEvent = ShardEvent::End { unfinished: None, is_stuck: false };
 
     fn holding(node: u16, group: u64, applied: u64, digest: u32) -> ShardEvent {
         let replica = ReplicaReport { group, applied, digest: Some(digest), ..Default::default() };
@@ -204,7 +204,10 @@ mod tests {
     fn a_missing_file_or_end_is_unknown() {
         let equal = [holding(1, 1, 9, 7), holding(2, 1, 9, 7)];
         assert!(judged(&equal).starts_with("unknown: the run ended"));
-        let stuck = ShardEvent::End { unfinished: Some("group 1 had no leader".to_owned()) };
+        let stuck = ShardEvent::End {
+            unfinished: Some("group 1 had no leader".to_owned()),
+            is_stuck: false,
+        };
         assert!(judged(&[&equal[..], &[stuck]].concat()).starts_with("unknown: group 1 had no"));
         assert_eq!(shards(&Err("gone".to_owned()), 3).verdict, Verdict::Unknown);
     }

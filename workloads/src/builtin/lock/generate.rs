@@ -12,6 +12,9 @@ use std::collections::HashMap;
 
 /// The TTL of a lease. It is longer than an election, so that leases have to survive one.
 const TTL_MS: u64 = 1500;
+/// How long the final reads wait, so that they see abandoned leases expire. Each new leader restarts the timers, so no
+/// lease may have expired during frequent faults.
+pub(super) const EXPIRY_TIME: std::time::Duration = std::time::Duration::from_millis(TTL_MS + 500);
 /// One in this many holders lets its lease expire.
 const HOLDERS_PER_EXPIRY: u64 = 12;
 

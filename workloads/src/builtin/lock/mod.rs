@@ -65,6 +65,10 @@ impl Workload for Locks {
         vec![generate::grant(), generate::read(&format!("recovery-{node}"))]
     }
 
+    fn quiet(&self) -> std::time::Duration {
+        generate::EXPIRY_TIME
+    }
+
     fn on_store(&self) -> Option<StoreProgram> {
         Some(|store, invocation| Box::pin(operation::perform(store, invocation)))
     }

@@ -90,12 +90,13 @@ impl ShardObserver {
         }
     }
 
+    /// Returns whether the node has answered.
     async fn poll(
         &self,
         node: NodeId,
         connection: &mut Option<(SocketAddr, ShardReader)>,
         with_digests: bool,
-    ) {
+    ) -> bool {
         let mut answer = None;
         if let Some(address) = self.deployment.address(node) {
             let open = connection.take().filter(|(known, _)| *known == address);
@@ -107,7 +108,13 @@ impl ShardObserver {
         }
         // The lock keeps the lines in the order of the updates.
         let mut view = self.view.lock();
-        view.update(node, answer).into_iter().for_each(|event| self.write(event));
+        let has_answered = answer.is_some();
+        let mut events = view.update(node, answer);
+        if has_answered {
+            events.extend(view.lasting(node, self.recorder.now()));
+        }
+        events.into_iter().for_each(|event| self.write(event));
+        has_answered
     }
 
     fn write(&self, what: ShardEvent) {
@@ -130,6 +137,10 @@ impl Groups for ShardObserver {
                 sleep(PERIOD / 3).await;
             }
         })
+    }
+
+    fn has_lasting_transactions(&self) -> bool {
+        self.view.lock().has_lasting_transactions(self.recorder.now())
     }
 
     fn focused_leader(&self) -> Option<NodeId> {
@@ -158,18 +169,21 @@ impl Groups for ShardObserver {
         Box::pin(async move {
             self.stop();
             let end = Instant::now() + limit;
+            let (mut first, mut is_stuck) = (None, true);
             let unfinished = loop {
                 let live = self.deployment.live();
                 for node in self.deployment.nodes() {
-                    self.poll(node, &mut None, true).await;
+                    is_stuck &= self.poll(node, &mut None, true).await;
                 }
                 let unfinished = self.view.lock().unfinished(&live);
+                is_stuck &= unfinished.is_some()
+                    && *first.get_or_insert_with(|| unfinished.clone()) == unfinished;
                 if unfinished.is_none() || Instant::now() >= end {
                     break unfinished;
                 }
                 sleep(DIGEST_PERIOD / 5).await;
             };
-            self.write(ShardEvent::End { unfinished });
+            self.write(ShardEvent::End { unfinished, is_stuck });
         })
     }
 

@@ -7,16 +7,44 @@
 use crate::records::shards::{ReplicaReport, ShardEvent};
 use crate::systems::NodeShards;
 use faults::{Random, Shard, ShardMap};
-use history::NodeId;
+use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
 
 /// The share of turns in which faults aim at the group that keeps the map.
 const MAP_PERCENT: u64 = 20;
 /// The weight of a prepared transaction, in applied entries, each time that a poll shows it.
 const PREPARED_WEIGHT: u64 = 2;
+/// After this many nanoseconds, open transactions or a handover have lasted unusually long.
+const LASTING_NANOS: u64 = 4_000_000_000;
+/// The time between two lines about something that lasts, in nanoseconds.
+const REPEAT_NANOS: u64 = 1_000_000_000;
+
+/// Something that every answer has shown since some time.
+#[derive(Clone, Copy)]
+struct Spell {
+    since: Nanos,
+    next_line: u64,
+}
+
+impl Spell {
+    fn new(since: Nanos) -> Self {
+        Self { since, next_line: since.0 + LASTING_NANOS }
+    }
+
+    /// Returns whether a line is due, and then puts off the next one.
+    fn take_line(&mut self, now: Nanos) -> bool {
+        let is_due = now.0 >= self.next_line;
+        if is_due {
+            self.next_line = now.0 + REPEAT_NANOS;
+        }
+        is_due
+    }
+}
 
 pub(super) struct ShardView {
     map: ShardMap,
+    /// The version of the map in each node's last answer.
+    versions: BTreeMap<NodeId, u64>,
     founding_shards: usize,
     /// The replicas of the nodes that answered their last poll, by group.
     replicas: BTreeMap<u64, BTreeMap<NodeId, ReplicaReport>>,
@@ -28,6 +56,10 @@ pub(super) struct ShardView {
     activity: BTreeMap<String, u64>,
     /// The first key of the shard in focus, so that the focus follows a move.
     focus: Option<String>,
+    /// The groups whose leaders have open transactions.
+    busy: BTreeMap<u64, Spell>,
+    /// The current map, if it has a handover.
+    transit: Option<Spell>,
     leader_changes: u64,
     random: Random,
 }
@@ -36,12 +68,15 @@ impl ShardView {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             map: ShardMap::default(),
+            versions: BTreeMap::new(),
             founding_shards: 0,
             replicas: BTreeMap::new(),
             digests: BTreeMap::new(),
             terms: BTreeMap::new(),
             activity: BTreeMap::new(),
             focus: None,
+            busy: BTreeMap::new(),
+            transit: None,
             leader_changes: 0,
             random: Random::new(seed, 0),
         }
@@ -63,11 +98,12 @@ impl ShardView {
     pub(super) fn update(&mut self, node: NodeId, answer: Option<NodeShards>) -> Vec<ShardEvent> {
         let NodeShards { map, replicas } = answer.unwrap_or_default();
         let mut events = Vec::new();
+        self.versions.insert(node, map.version);
         if map.version >= self.map.version.max(1) && map != self.map {
             if self.founding_shards == 0 {
                 self.founding_shards = map.shards.len();
             }
-            self.map = map.clone();
+            (self.map, self.transit) = (map.clone(), None);
             events.push(ShardEvent::Map { node, map });
         }
         let mut earlier = BTreeMap::new();
@@ -90,6 +126,38 @@ impl ShardView {
             self.replicas.entry(replica.group).or_default().insert(node, replica);
         }
         events
+    }
+
+    /// Follows an [`update`](Self::update) with an answer of `node`. Returns the lines about what has lasted long.
+    pub(super) fn lasting(&mut self, node: NodeId, now: Nanos) -> Vec<ShardEvent> {
+        let mut events = Vec::new();
+        if self.map.in_transit.is_some()
+            && self.versions.get(&node) == Some(&self.map.version)
+            && self.transit.get_or_insert(Spell::new(now)).take_line(now)
+        {
+            events.push(ShardEvent::Map { node, map: self.map.clone() });
+        }
+        let shards = &self.map.shards;
+        self.busy.retain(|group, _| shards.iter().any(|shard| shard.group == *group));
+        let leaders = shards.iter().filter_map(|shard| self.leader(shard.group));
+        let led = leaders.filter(|(leader, _)| *leader == node);
+        for replica in Vec::from_iter(led.map(|(_, replica)| replica.clone())) {
+            if replica.prepared + replica.undelivered == 0 {
+                self.busy.remove(&replica.group);
+                continue;
+            }
+            let spell = self.busy.entry(replica.group).or_insert(Spell::new(now));
+            if spell.take_line(now) {
+                let replica =
+                    ReplicaReport { busy_since: Some(spell.since), digest: None, ..replica };
+                events.push(ShardEvent::Replica { node, replica });
+            }
+        }
+        events
+    }
+
+    pub(super) fn has_lasting_transactions(&self, now: Nanos) -> bool {
+        self.busy.values().any(|spell| spell.since.0 + LASTING_NANOS <= now.0)
     }
 
     fn note_leader(&mut self, leader: &ReplicaReport, old: Option<&ReplicaReport>) {
@@ -222,6 +290,23 @@ mod tests {
         let with_digest =
             |replica: &mut ReplicaReport| (replica.term, replica.digest) = (1, Some(7));
         assert_eq!([answer(view, 1, with_digest), answer(view, 1, with_digest)], [2, 0]);
+    }
+
+    #[test]
+    fn open_transactions_last_until_the_leader_has_none() {
+        let (mut view, second) = (healthy(), |number: u64| Nanos(number * 1_000_000_000));
+        let mut poll = |node: u16, at, prepared| {
+            answer(&mut view, node, |replica| replica.prepared = prepared);
+            let lines = view.lasting(NodeId(node), second(at)).len();
+            (lines, view.has_lasting_transactions(second(at)))
+        };
+        assert_eq!([poll(1, 1, 1), poll(1, 4, 3)], [(0, false); 2]);
+        assert_eq!(
+            [poll(1, 5, 1), poll(1, 5, 1), poll(1, 6, 1)],
+            [(1, true), (0, true), (1, true)]
+        );
+        assert_eq!(poll(2, 7, 0), (0, true), "n2 only follows in group 1");
+        assert_eq!([poll(1, 8, 0), poll(1, 9, 1)], [(0, false); 2]);
     }
 
     #[test]

@@ -132,6 +132,7 @@ fn node_shards(response: ListShardsResponse) -> NodeShards {
         prepared: replica.prepared,
         undelivered: replica.undelivered,
         digest: replica.digest,
+        busy_since: None,
     };
     let in_transit = response.handover.and_then(|handover| handover.target.as_ref().map(shard));
     NodeShards {

@@ -75,9 +75,10 @@ fn profile() -> Profile {
 pub(super) fn workloads_for(bug: LayerBug) -> &'static [&'static str] {
     match bug {
         LayerBug::LockReleasedEarly | LayerBug::ReadPassesPrepare => &["append", "rw-register"],
-        LayerBug::PrepareNotDurable | LayerBug::ShardAbortsAlone | LayerBug::HandoverSkipsLocks => {
-            &["append", "rw-register", "bank", "bank-overdraft"]
-        }
+        LayerBug::PrepareNotDurable
+        | LayerBug::ShardAbortsAlone
+        | LayerBug::HandoverSkipsLocks
+        | LayerBug::PreparedStaysLocked => &["append", "rw-register", "bank", "bank-overdraft"],
         LayerBug::SplitDropsSessions => &["append", "kv", "register"],
         LayerBug::MovedRangeServes => {
             &["append", "rw-register", "kv", "register", "set", "counter"]

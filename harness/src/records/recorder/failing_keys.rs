@@ -1,0 +1,48 @@
+//! Tracks the keys whose reads or writes keep failing.
+
+use history::{Kind, Nanos};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// After this many failures in a row, a key may be stuck.
+const SUSPICIOUS_FAILURES: u64 = 3;
+
+/// The failures since the last success, by key and function.
+#[derive(Debug, Default)]
+pub(super) struct FailingKeys(BTreeMap<(String, &'static str), Failures>);
+
+#[derive(Debug)]
+struct Failures {
+    count: u64,
+    first: Nanos,
+    last: Nanos,
+}
+
+impl FailingKeys {
+    /// Records an operation that has ended.
+    pub(super) fn add(&mut self, key: Option<&str>, f: &'static str, kind: Kind, invoked: Nanos) {
+        let matters = matches!(f, "read" | "write") && (kind != Kind::Ok || !self.0.is_empty());
+        let Some(subject) = key.filter(|_| matters).map(|key| (key.to_owned(), f)) else { return };
+        if kind == Kind::Ok {
+            self.0.remove(&subject);
+            return;
+        }
+        let failures =
+            self.0.entry(subject).or_insert(Failures { count: 0, first: invoked, last: invoked });
+        (failures.count, failures.last) = (failures.count + 1, failures.last.max(invoked));
+    }
+
+    /// Returns the keys that have failed several times over at least `span`, those with the most failures first.
+    pub(super) fn suspects(&self, span: Duration) -> Vec<String> {
+        let mut suspects = BTreeMap::new();
+        for ((key, _), Failures { count, first, last }) in &self.0 {
+            if *count >= SUSPICIOUS_FAILURES && Duration::from_nanos(last.0 - first.0) >= span {
+                *suspects.entry(key).or_insert(0) += count;
+            }
+        }
+        let mut suspects = Vec::from_iter(suspects);
+        suspects.sort_by_key(|(_, count)| Reverse(*count));
+        suspects.into_iter().map(|(key, _)| key.clone()).collect()
+    }
+}
