@@ -18,6 +18,7 @@ const ARP_REPLY: u8 = 2;
 const ICMP: u8 = 1;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
+const DNS_PORT: u16 = 53;
 
 pub(super) const FIN: u8 = 0x01;
 pub(super) const SYN: u8 = 0x02;
@@ -178,6 +179,21 @@ pub(super) fn unreachable(frame: &[u8], packet: &Packet) -> Vec<u8> {
     let sum = checksum(&body);
     body[2..4].copy_from_slice(&sum);
     ip_frame(*packet.destination.ip(), *packet.source.ip(), ICMP, &body)
+}
+
+/// Returns the answer that a name does not exist, if the packet is a question to a name server.
+pub(super) fn no_such_name(frame: &[u8], packet: &Packet) -> Option<Vec<u8>> {
+    let is_lookup = packet.segment.is_none() && packet.destination.port() == DNS_PORT;
+    let ip = ip_packet(frame).filter(|_| is_lookup)?;
+    let mut body = ip.get(usize::from(ip[0] & 15) * 4..usize::from(short(ip, 2)))?.to_vec();
+    // The headers of UDP and of DNS. The first bit of the flags marks an answer.
+    let headers = body.get_mut(..20).filter(|headers| headers[10] & 0x80 == 0)?;
+    headers[..4].rotate_left(2);
+    // No checksum.
+    headers[6..8].fill(0);
+    // An authoritative answer, with recursion available and the code NXDOMAIN.
+    (headers[10], headers[11]) = (headers[10] | 0x84, 0x83);
+    Some(ip_frame(*packet.destination.ip(), *packet.source.ip(), UDP, &body))
 }
 
 /// Returns a frame with an IPv4 packet. The receiver's hardware address is filled in when the frame is sent.

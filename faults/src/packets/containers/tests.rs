@@ -135,6 +135,25 @@ fn a_packet_stays_in_the_subnet_of_its_sender() {
 }
 
 #[test]
+fn the_gateway_of_a_container_knows_no_name() {
+    let mut switch = switch(NetworkPlan::default());
+    let datagram = |flags: [u8; 2], ports: [u8; 4]| {
+        [&ports[..], &[0, 20, 0, 0, 7, 7], &flags, &[0; 8]].concat()
+    };
+    let (gateway, question) = (Ipv4Addr::new(10, 1, 0, 1), datagram([1, 0], [0, 99, 0, 53]));
+    let mut ask = |to, body: &[u8]| {
+        let frame = frame::ip_frame(N1_FRONT, to, 17, body);
+        switch.receive(N1_FRONT, &frame, Instant::now());
+        let (_, reply) = switch.ports.packets.pop().unwrap();
+        (reply.destination.port() == 99)
+            .then(|| frame::no_such_name(&frame, &Packet::parse(&frame)?))?
+    };
+    let answer = datagram([0x85, 0x83], [0, 53, 0, 99]);
+    assert_eq!(ask(gateway, &question), Some(frame::ip_frame(gateway, N1_FRONT, 17, &answer)));
+    assert_eq!((ask(STORE, &question), ask(gateway, &question[..19])), (None, None));
+}
+
+#[test]
 fn faults_of_clients_act_on_their_container_but_not_on_probes_and_services() {
     let hold = LinkRule::hold(Heal::Deliver);
     let clients = [(N1, ClientRule { inward: hold, outward: hold })].into();

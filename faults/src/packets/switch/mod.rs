@@ -8,7 +8,7 @@ use super::disturbance::Disturbances;
 use super::frame::{self, FIN, Packet, RST};
 use super::lane::{Lane, Parcel};
 use super::parts::trunk::Label;
-use super::table::Table;
+use super::table::{Port, Table};
 use super::traffic::{Fate, Monitor};
 use super::{CLIENTS, PacketTotals};
 use crate::environment::AppliedPlan;
@@ -106,7 +106,11 @@ impl<P: Ports> Switch<P> {
                 self.totals.outside.insert(packet.destination);
             }
             self.monitor.capture(frame, Fate::Dropped("no host has this address"));
-            self.forge(from, &frame::unreachable(frame, &packet));
+            // An engine passes the lookups of a container on to its gateway. Older engines do not pass a refusal back,
+            // so each lookup would last until its timeout.
+            let is_near = matches!(sender.port, Port::Uplink(_)) && sender.subnet.contains(to);
+            let answer = is_near.then(|| frame::no_such_name(frame, &packet)).flatten();
+            self.forge(from, &answer.unwrap_or_else(|| frame::unreachable(frame, &packet)));
         }
     }
 

@@ -5,8 +5,9 @@
 use super::docker::Docker;
 use crate::systems::call;
 use crate::systems::compose::{Hook, InlineFile, Provisions};
+use crate::values::secrets::{MaskedWriter, Secret, Secrets};
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
@@ -31,6 +32,8 @@ pub(super) struct Hooks {
     pub(super) networks: Vec<Vec<String>>,
     /// The file to which the output of the hooks is appended.
     pub(super) log: PathBuf,
+    /// What is masked in the log.
+    pub(super) secrets: Vec<Secret>,
     /// How long the hooks of one start may take.
     pub(super) limit: Duration,
 }
@@ -80,11 +83,9 @@ impl Hooks {
                 let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
                 self.docker.call(&[&["network", "connect"], &arguments[..], &[id]].concat())?;
             }
-            self.run(
-                Command::new(&self.docker.program).args(["start", "--attach", id]),
-                Vec::new(),
-                limit,
-            )?;
+            let mut start = Command::new(&self.docker.program);
+            start.args(["start", "--attach", id]);
+            self.run(start, Vec::new(), limit)?;
             self.docker.call(&["rm", "--volumes", id]).map(drop)
         })
     }
@@ -119,15 +120,31 @@ impl Hooks {
     fn execute(&self, hook: &Hook, limit: Duration) -> Result<(), String> {
         let (variables, mut command) = (Variables::of(hook), Command::new(&self.docker.program));
         command.arg("exec").args(options(hook)).arg(&self.id).args(&hook.words);
-        self.run(command.envs(variables.others), variables.lines, limit)
+        command.envs(variables.others);
+        self.run(command, variables.lines, limit)
     }
 
     /// Runs `docker` with its output in the log.
-    fn run(&self, command: &mut Command, input: Vec<u8>, limit: Duration) -> Result<(), String> {
-        let log = || File::options().create(true).append(true).open(&self.log);
-        let output = log().and_then(|stdout| {
-            let command = command.stdout(stdout).stderr(log()?).process_group(0);
-            call::run_with_input(command, Some(input), limit)
+    fn run(&self, mut command: Command, input: Vec<u8>, limit: Duration) -> Result<(), String> {
+        let output = std::thread::scope(|scope| {
+            let log = File::options().create(true).append(true).open(&self.log)?;
+            let mut log = MaskedWriter::new(log, Secrets::new(self.secrets.clone()));
+            let (mut reader, writer) = io::pipe()?;
+            command.stdout(writer.try_clone()?).stderr(writer).process_group(0);
+            std::thread::Builder::new().name("output".to_owned()).spawn_scoped(
+                scope,
+                move || {
+                    let mut buffer = [0; 8192];
+                    while let Ok(count @ 1..) = reader.read(&mut buffer) {
+                        // A full disk must not block the hook.
+                        let _ = log.append(&buffer[..count]);
+                    }
+                },
+            )?;
+            let output = call::run_with_input(&mut command, Some(input), limit);
+            // The command holds the pipe open, and the scope waits for the pipe's end.
+            drop(command);
+            output
         });
         match output.map_err(|error| error.to_string())?.status.code() {
             Some(0) => Ok(()),

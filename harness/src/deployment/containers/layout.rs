@@ -22,7 +22,7 @@ pub(super) struct Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Network {
     pub(super) subnet: Subnet,
-    /// Where the default route leads. The switch refuses all that is sent to it or through it.
+    /// Where the default route leads. The switch passes nothing on from there.
     pub(super) gateway: Ipv4Addr,
 }
 
@@ -98,8 +98,8 @@ impl Layout {
         names.map(|name| format!("{alias_option}={name}")).chain([address]).collect()
     }
 
-    /// Returns the address of a container's name server, at which nothing answers. The engine answers for the names of
-    /// containers. Without this, it would pass other names on to the machine's own resolver, outside the test's network.
+    /// Returns the address of a container's name server, where the switch says that no name exists. The engine answers
+    /// for the names of containers, and would pass others on to the machine's own resolver, outside the test's network.
     pub(super) fn name_server(&self, container: &Container) -> Option<Ipv4Addr> {
         Some(self.networks[self.addresses.get(container)?.keys().next()?].gateway)
     }

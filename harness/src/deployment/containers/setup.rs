@@ -263,6 +263,7 @@ impl Setup<'_> {
             options,
             networks: keys.map(further).collect(),
             log: self.folder.container_log(&format!("{container}.hooks")),
+            secrets: project.secrets.clone(),
             limit: self.hook_limit,
         }
     }

@@ -37,12 +37,15 @@ const HEAD_BYTES: u64 = 400;
 /// How much of the beginning of a log is searched for the cause of a failure, in bytes.
 const SEARCHED_BYTES: u64 = 1 << 20;
 /// What programs print, in lower case, if they cannot reach a host.
-const NO_NETWORK: [&str; 8] = [
+const NO_NETWORK: [&str; 11] = [
     "temporary failure in name resolution",
     "temporary failure resolving",
     "temporary error",
     "could not resolve",
-    "eai_again",
+    "name or service not known",
+    "no such host",
+    "dns lookup error",
+    "enotfound",
     "bad address",
     "network is unreachable",
     "no route to host",

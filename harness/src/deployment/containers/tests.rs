@@ -18,6 +18,7 @@ use crate::systems::compose::{
     Service, Volume,
 };
 use crate::values::exit::Failure;
+use crate::values::secrets::Secret;
 use faults::packets::Subnet;
 use history::NodeId;
 use parking_lot::Mutex;
@@ -253,7 +254,7 @@ fn a_failure_says_if_the_run_has_forbidden_what_the_container_tried() {
 fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
     let folder = tempfile::tempdir().unwrap();
     let body = r#"{ echo "$*"; cat; printf %s "$KEY"; } >> calls
-        case "$*" in create*) echo new;; *fail) echo why; exit 3;; esac"#;
+        case "$*" in create*) echo new;; *fail) echo why s3cret; exit 3;; esac"#;
     let hook = |word: &str| Hook { words: vec![word.to_owned()], ..Hook::default() };
     let environment =
         [("KEY", "a\nb\n"), ("PW", "s3cret")].map(|(name, value)| (name.into(), value.into()));
@@ -270,6 +271,7 @@ fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
         options: vec!["--network=a".to_owned()],
         networks: vec![vec!["b".to_owned()]],
         log: folder.path().join("log"),
+        secrets: vec![Secret { name: "PW".to_owned(), value: "s3cret".to_owned() }],
         limit: LIMIT,
     };
     hooks.pre_start().unwrap();
@@ -278,7 +280,7 @@ fn hooks_run_in_order_until_one_fails_and_no_value_is_an_argument() {
     let calls = "create --network=a --volumes-from=db store migrate\nnetwork connect b new\nstart --attach new\n\
         rm --volumes new\nexec --user=7 db one\nKEY\nPW=s3cret\na\nb\nexec db fail\n";
     assert_eq!(read("calls").replace(" --env-file=/dev/stdin", ""), calls);
-    assert_eq!(read("log"), "why\n");
+    assert_eq!(read("log"), "why [masked PW]\n");
 }
 
 #[test]
