@@ -20,8 +20,10 @@ use std::time::Duration;
 
 use cluster::backup::{self, Target};
 use cluster::node::{Config, NodeError};
-use cluster::proto::AddLearner;
 use cluster::proto::change_request::Change;
+use cluster::proto::request::Operation;
+use cluster::proto::response::Outcome;
+use cluster::proto::{AddLearner, Range};
 use cluster::raft::NodeId;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -30,7 +32,7 @@ use tokio::time::sleep;
 use super::advice::{Flags, SHARDS, remove_first};
 use super::testbed::{ELECTION, Testbed, attempt, try_start, until};
 use super::{downgrade, found, patient};
-use crate::node::nodes::{Answer, read, write};
+use crate::node::nodes::{Answer, read, request, write};
 use crate::print_uncaptured;
 
 /// The name of the cluster under test.
@@ -373,7 +375,7 @@ impl Operator {
     }
 
     async fn pause(&mut self) {
-        sleep(Duration::from_millis(100 + self.below(600))).await;
+        sleep(Duration::from_millis(50 + self.below(550))).await;
     }
 
     /// Stops these nodes, and starts them again in a random order.
@@ -395,14 +397,19 @@ impl Operator {
 
     /// Starts all nodes with the right settings, and reads what each cluster has acknowledged.
     async fn verify(&mut self, ids: &[NodeId]) {
-        for id in ids {
-            self.stop(*id).await;
+        for (id, result) in self.testbed.end_all().await {
+            let is_healthy = matches!(self.started[&id], Start::Right | Start::LoneCluster);
+            assert!(result.is_ok() || !is_healthy, "{id} stopped: {result:?}: {:?}", self.history);
         }
+        self.started.clear();
         self.make_right(ids).await;
+        let everything = request(Operation::Range(Range::default()));
+        let answer = self.testbed.execute(ids[0], everything).await;
+        let Answer::Other(Outcome::Range(range)) = answer else { panic!("{answer:?}") };
         let keys = std::mem::take(&mut *self.writes.acknowledged.lock().unwrap());
         for key in &keys {
-            let value = self.testbed.execute(ids[0], read(key)).await;
-            assert_eq!(value, Answer::value(key), "a write was lost: {:?}", self.history);
+            let is_kept = range.entries.iter().any(|one| one.key == *key && one.value == *key);
+            assert!(is_kept, "the write of {key} was lost: {:?}", self.history);
         }
         for id in ids {
             assert_eq!(self.testbed.execute(*id, read("owner")).await, Answer::value(OWN));

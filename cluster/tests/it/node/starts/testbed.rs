@@ -147,10 +147,16 @@ impl Testbed {
 
     /// Stops all nodes at once, and checks that none had stopped by itself.
     pub(super) async fn stop_all(&mut self) {
+        self.end_all().await.into_iter().for_each(|(_, result)| result.unwrap());
+    }
+
+    /// Stops all nodes at once. Returns the errors of those that had stopped by themselves.
+    pub(super) async fn end_all(&mut self) -> Vec<(Place, Result<(), NodeError>)> {
+        let places: Vec<Place> = self.running.keys().copied().collect();
         let threads = self.signal_all();
         let are_finished = async || threads.iter().all(JoinHandle::is_finished).then_some(());
         until("the nodes stop", are_finished).await;
-        threads.into_iter().for_each(|thread| thread.join().unwrap().unwrap());
+        places.into_iter().zip(threads.into_iter().map(|thread| thread.join().unwrap())).collect()
     }
 
     /// Tells all nodes to stop, and returns their threads.
