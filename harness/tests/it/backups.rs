@@ -40,6 +40,8 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
     for (words, code, expected) in [
         ("backup verify archive", 0, "archive: cluster 1, revisions "),
         ("backup verify cut --json", 1, r#"{"error":"#),
+        ("backup verify missing", 254, "cannot read missing"),
+        ("backup restore archive --data cut", 254, "is not a directory"),
         ("backup restore cut --data new", 1, "it was cut after"),
         ("backup restore archive --data data", 254, "is not empty"),
         ("backup restore archive --data new --revision 999", 254, "not revision 999"),

@@ -148,6 +148,15 @@ fn a_lock_passes_on_and_its_old_token_is_refused() {
 }
 
 #[test]
+fn a_start_that_fails_leaves_no_directory() {
+    let (place, taken) = (Place::new(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let taken = taken.local_addr().unwrap();
+    let left = place.harness(&format!("node --id 1 --data new/data --listen-client {taken}"));
+    assert!(left.stderr.contains("cannot listen"), "{left:?}");
+    assert!(!place.directory.path().join("new").exists());
+}
+
+#[test]
 fn a_silent_cluster_is_named() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = silent.local_addr().unwrap();

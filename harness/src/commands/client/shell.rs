@@ -76,10 +76,16 @@ async fn diagnose(endpoints: &Endpoints) -> Option<Failure> {
     let full: Vec<u64> = views().filter(|view| view.is_disk_full).map(|view| view.id).collect();
     let disk = format!("the disk is full on {}", nodes(&full));
     let free = "free some space there, but delete nothing in the data directory";
-    let Ok((_, leader)) = survey.leader(endpoints) else {
+    let Ok((address, leader)) = survey.leader(endpoints) else {
         let has_majority = views().any(|view| 2 * survey.views.len() > view.members.len());
         return (has_majority && !full.is_empty()).then(|| Failure::environment(disk).hint(free));
     };
+    // Only a single address forwards requests.
+    if endpoints.addresses.len() > 1 && !endpoints.addresses.contains(address) {
+        let failure =
+            Failure::environment(format!("node {} leads, and is not in `--nodes`", leader.id));
+        return Some(failure.hint(format!("add {address} to `--nodes`")));
+    }
     if !full.is_empty() && leader.shards.is_some() {
         let leaderless = shards::leaderless(endpoints, &survey).await;
         return Some(Failure::environment(disk).details(leaderless).hint(free));

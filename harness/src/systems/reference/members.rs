@@ -256,6 +256,9 @@ mod tests {
         for code in [ErrorCode::NotLeader, ErrorCode::DefinitelyNotApplied] {
             assert_eq!(error(code), Err(CallError::Definite(String::new())));
         }
+        let (code, reason) = (ErrorCode::DefinitelyNotApplied.into(), Reason::ChangePending.into());
+        let refused = outcome(Some(proto::Error { code, reason, ..proto::Error::default() }));
+        assert_eq!(refused, Err(CallError::Refused(String::new())));
         for code in [ErrorCode::UnknownOutcome, ErrorCode::Unspecified] {
             assert_eq!(error(code), Err(CallError::Unknown(String::new())));
         }
