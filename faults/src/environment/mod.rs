@@ -81,6 +81,12 @@ pub trait Environment: Send + Sync {
         Box::pin(async {})
     }
 
+    /// Returns a flag that is set while the workload wants no faults. The nemesis then heals all faults at once, and
+    /// leaves out those that become due.
+    fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {
+        None
+    }
+
     /// Returns what the system claims to survive. With a budget, the nemesis shrinks or skips faults while nodes are down
     /// that the schedule expects to run.
     fn budget(&self) -> Option<Budget> {

@@ -16,6 +16,7 @@
 //! no effect ([`Nemesis::play_repeating`]), and while nodes are down that the schedule expects to run (`admission`).
 
 mod admission;
+mod quiet;
 mod rounds;
 
 use crate::classes::registry;
@@ -222,6 +223,18 @@ impl<'a> Player<'a> {
         if repeats.is_some_and(|repeats| repeats.is_skipped(entry)) {
             return None;
         }
+        let inject = |ended| self.inject_and_heal(entry, fault, event_seen, ended);
+        quiet::unless_quiet(self.environment.quiet(), stopped, inject).await
+    }
+
+    /// Plays a fault that is due. It is healed early when `stopped` is set.
+    async fn inject_and_heal(
+        &self,
+        entry: &Entry,
+        fault: &dyn Fault,
+        event_seen: Option<Nanos>,
+        stopped: watch::Receiver<bool>,
+    ) -> EndedFault {
         let (receipt, is_skipped) = self.begin(entry, fault, event_seen);
         let context = Context {
             environment: self.environment,
@@ -233,11 +246,8 @@ impl<'a> Player<'a> {
         };
         if is_skipped {
             let reason = receipt.note.clone().unwrap_or_default();
-            return Some(self.end(
-                entry.id,
-                None,
-                Ok(Evidence { effective: false, reason, evidence: Value::Null }),
-            ));
+            let evidence = Evidence { effective: false, reason, evidence: Value::Null };
+            return self.end(entry.id, None, Ok(evidence));
         }
         let restarts = restart_time(self.environment.restart_limit(), receipt.nodes.len());
         let injected =
@@ -254,7 +264,7 @@ impl<'a> Player<'a> {
             failure = went_on.err().map(|error| format!("could not continue: {error}"));
         }
         let healed = heal(fault, &context, &seen, HEAL_LIMIT + restarts).await;
-        Some(self.end(entry.id, failure, healed))
+        self.end(entry.id, failure, healed)
     }
 
     /// Waits until the entry is due. If the entry waited for an event and saw it, returns the time of the event.

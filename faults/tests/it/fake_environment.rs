@@ -48,6 +48,7 @@ pub(crate) struct FakeState {
     pub(crate) refuses_second_kill: bool,
     /// How long the cluster takes to recover.
     pub(crate) recovery: Duration,
+    pub(crate) quiet: tokio::sync::watch::Sender<bool>,
     pids: BTreeMap<NodeId, u32>,
 }
 
@@ -285,6 +286,10 @@ impl Environment for FakeEnvironment {
 
     fn recovered(&self) -> BoxFuture<'_, ()> {
         Box::pin(sleep(self.seen.lock().unwrap().recovery))
+    }
+
+    fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {
+        Some(self.seen.lock().unwrap().quiet.subscribe())
     }
 
     fn budget(&self) -> Option<faults::Budget> {

@@ -45,6 +45,21 @@ async fn play(stage: &FakeEnvironment, schedule: &Schedule) -> PlayedSchedule {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_quiet_period_heals_faults_and_leaves_out_those_that_become_due() {
+    let stage = FakeEnvironment::new(3);
+    let kill = |id, time| entry(id, "kill", at(time), 900, Target::One);
+    let schedule = schedule_of([kill(1, 0), kill(2, 1000), kill(3, 2000)]);
+    let (played, ()) = tokio::join!(play(&stage, &schedule), async {
+        for (pause, is_quiet) in [(300, true), (1500, false)] {
+            sleep(ms(pause)).await;
+            stage.seen.lock().unwrap().quiet.send_replace(is_quiet);
+        }
+    });
+    let healed = played.receipts.iter().map(|one| (one.id, one.healed.unwrap().0 / 100_000_000));
+    assert_eq!(Vec::from_iter(healed), [(1, 3), (3, 29)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_schedule_is_played_as_written() {
     let stage = FakeEnvironment::new(3);
     stage.lead(2);

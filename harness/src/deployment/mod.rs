@@ -13,6 +13,7 @@
 //! | `starting`, `stopping` | the beginning and the end of a deployment |
 //! | `environment`, `evidence`, `administration` | what faults do to it |
 //! | `process_log`, `logs`, `record` | what it reports |
+//! | `assertions` | how the assertions of nodes and programs are read |
 //! | `audit` | which processes of this machine hold which sockets |
 //!
 //! Any number of deployments can run on one machine, because they share neither ports nor folders.
@@ -30,6 +31,7 @@
 //! decide whether an unexplained exit is a violation; the verdict does.
 
 mod administration;
+pub(crate) mod assertions;
 mod audit;
 pub(crate) mod containers;
 mod environment;
@@ -130,11 +132,6 @@ impl Deployment {
 
     pub(crate) fn traffic(&self) -> &dyn Traffic {
         &*self.inner.traffic
-    }
-
-    /// Returns the files to which assertions are written, each with the name and the node of its writer.
-    pub(crate) fn assertion_files(&self) -> Vec<(String, Option<NodeId>, PathBuf)> {
-        self.launcher().assertion_files(&self.inner.settings)
     }
 
     /// Returns how much longer a call to a node may take than on one machine, including a new connection.

@@ -340,10 +340,10 @@ async fn conclude(
 ) -> Result<(), Failure> {
     run.enter(Phase::Settle);
     let rest = run.load.settle(run).await?;
-    let are_drivers_done = programs.settle(run, drivers, rest).await;
+    programs.settle(run, drivers, rest).await;
     run.enter(Phase::FinalReads);
     run.load.final_reads(run).await?;
-    programs.check(run, are_drivers_done).await;
+    programs.check(run).await;
     run.nemesis_hooks.groups.conclude(run.plan.recovery_limit).await;
     let live = run.deployment.live();
     if live.len() > 1 {

@@ -75,9 +75,9 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
+    let collector = super::promises::collect(&settings, folder, Arc::clone(&recorder));
     let deployment = deploy(supervisor, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
     sampler.include(deployment.clone());
-    let collector = super::promises::collect(&deployment, folder, Arc::clone(&recorder));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
 

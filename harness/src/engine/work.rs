@@ -123,7 +123,8 @@ fn spawn_nemesis(
     let (repeats, budget) = (run.plan.repeat_ineffective, run.plan.fault_budget);
     let (pacing, settings) = (run.plan.pacing, run.plan.schedule_settings());
     let hooks = run.nemesis_hooks.clone();
-    let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone());
+    let environment = RealEnvironment::new(run.deployment.clone(), run.nemesis_hooks.clone())
+        .with_quiet(run.collector.quiet.flag());
     let mut stopped = stopped.clone();
     tokio::spawn(async move {
         let stop = async move {

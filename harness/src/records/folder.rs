@@ -166,9 +166,14 @@ impl RunFolder {
         self.root.join("assertions.jsonl")
     }
 
-    /// Returns the path to which one execution of a program writes its assertions. It is removed afterwards.
+    /// Returns the folder to which one execution of a program writes its assertions. It is removed afterwards.
     pub(crate) fn program_assertions(&self, execution: u64) -> PathBuf {
-        self.root.join(format!("program-{execution}.jsonl"))
+        self.root.join(format!("program-{execution}"))
+    }
+
+    /// Returns the path of the program that asks for a quiet period. It is removed after the run.
+    pub(crate) fn stop_faults(&self) -> PathBuf {
+        self.root.join("stop-faults")
     }
 
     /// Returns the path of the history, which holds what the clients saw.
@@ -270,6 +275,11 @@ impl RunFolder {
     /// Returns the path of the link by which the replicas of a service reach their own folders.
     pub(crate) fn replica_link(&self, service: &str) -> PathBuf {
         self.containers().join(format!("{service}.link"))
+    }
+
+    /// Returns the path of the library that replaces that of the Antithesis SDKs in containers.
+    pub(crate) fn sdk_library(&self) -> PathBuf {
+        self.containers().join("libvoidstar.so")
     }
 
     /// Returns the path of the folder that a container sees as `/run/harness`.

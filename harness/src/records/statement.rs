@@ -28,6 +28,8 @@ pub(crate) enum Stated {
     Assertion(Assertion),
     /// A program has ended.
     Program(ProgramRun),
+    /// A period without faults was asked for.
+    Quiet { seconds: f64 },
     /// Something could not be read or run, so a violation may have been missed.
     Gap { text: String },
 }
@@ -119,7 +121,7 @@ pub(crate) enum ProgramRole {
     Anytime,
     /// After the last heal.
     Eventually,
-    /// After the last heal, if no driver had to be stopped.
+    /// After the last heal, if every program has run to its end.
     Finally,
 }
 

@@ -51,6 +51,28 @@ fn a_template_runs_in_the_order_of_its_names() {
 }
 
 #[test]
+fn a_quiet_period_heals_a_fault_and_a_killed_driver_rules_out_the_finally_program() {
+    let place = Place::new();
+    place.file(
+        "pause.toml",
+        "[[entry]]\nat = '100ms'\nfault = 'pause'\ntarget = 'n1'\nfor = '2s'\n",
+    );
+    let body = r#"has() { grep -q "\"phase\":\"$1\"" results/latest/history.jsonl; }
+        until has start; do sleep 0.02; done
+        "$ANTITHESIS_STOP_FAULTS" 60 && has end && healed=true
+        ANTITHESIS_SDK_LOCAL_OUTPUT=$ANTITHESIS_OUTPUT_DIR/sdk.jsonl
+        state always ${healed:-false} healed; kill -KILL $$"#;
+    script(&place, "t/singleton_driver_a", body);
+    script(&place, "t/finally_b", "exit 1");
+    let left = place.harness("run --workload ./t --nodes 3 --schedule pause.toml --time 3s");
+    assert_eq!(left.code, 2, "{left:?}");
+    let stated = place.read("results/latest/assertions.jsonl");
+    for part in [r#""seconds":60"#, r#""holds":true"#, "it needs all drivers to run to their end"] {
+        assert!(stated.contains(part), "{stated}");
+    }
+}
+
+#[test]
 fn a_false_always_ends_the_run_and_is_explained() {
     let place = Place::new();
     script(&place, "load", "state always false '<b>one</b> owner'; exec sleep 600");

@@ -4,6 +4,7 @@ use crate::deployment::launcher::Location;
 use crate::records::ASSERTIONS_VARIABLE;
 use crate::systems::{NodeCommand, RetriedCommand};
 use history::NodeId;
+use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,8 @@ pub(super) struct Container {
     pub(super) name: String,
     pub(super) service: String,
     pub(super) node: Option<NodeId>,
+    /// Whether its name or its command says that it is a workload.
+    pub(super) is_driver: bool,
     /// The folder of the run that the container sees as `/run/harness`.
     pub(super) folder: PathBuf,
     /// The file to which the container's output is appended.
@@ -28,8 +31,6 @@ pub(super) struct Container {
 impl Container {
     /// Where a container sees its [`folder`](Self::folder).
     pub(super) const FOLDER: &str = "/run/harness";
-    /// The file in that folder to which the container's own processes write assertions.
-    pub(super) const ASSERTIONS: &str = "sdk.jsonl";
 
     /// Returns the command that runs `words` in this container, with further variables. The values are not arguments,
     /// so other users cannot see them. Killing the command does not end the program in the container.
@@ -55,14 +56,18 @@ impl Location for Container {
         self.node
     }
 
-    fn prepare(&self, command: NodeCommand, execution: u64) -> (RetriedCommand, PathBuf) {
+    fn prepare(
+        &self,
+        command: NodeCommand,
+        execution: u64,
+    ) -> io::Result<(RetriedCommand, Vec<PathBuf>)> {
         let NodeCommand { program, args, mut env } = command;
         let (folder, file) = (Self::FOLDER, format!("{execution}.jsonl"));
         env.push((ASSERTIONS_VARIABLE.to_owned(), format!("{folder}/{file}")));
         let line = format!(r#"echo $$ >{folder}/{execution}.pid && exec "$@""#);
         let words = ["sh", "-c", &line, "sh", &program.to_string_lossy()].map(str::to_owned);
         let words: Vec<String> = words.into_iter().chain(args).collect();
-        (self.command(&words, env), self.folder.join(file))
+        Ok((self.command(&words, env), vec![self.folder.join(file)]))
     }
 
     fn finish(&self, execution: u64, is_cancelled: bool) -> bool {

@@ -8,12 +8,13 @@ use super::container::Container;
 use super::docker::{ContainerState, Docker, Inspected};
 use super::hooks::{Hooks, Task};
 use super::removal::Removal;
+use crate::deployment::assertions::STOP_FAULTS;
 use crate::deployment::launcher::{
-    DiskSet, ExitHook, ExitStatus, LaunchError, Launcher, Location, NodeDisks, NodeSignal,
-    ProcessExit, Step,
+    DiskSet, EntryPoint, ExitHook, ExitStatus, LaunchError, Launcher, Location, NodeDisks,
+    NodeSignal, ProcessExit, Step,
 };
 use crate::deployment::supervisor::{Spawn, Supervisor, evidence};
-use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess, StartSettings};
+use crate::deployment::{DeployError, KILL_LIMIT, NodeProcess};
 use crate::systems::{NodeSpec, System};
 use faults::netns::Namespaces;
 use faults::{CpuShare, ProcessState, ProcessUsage};
@@ -441,14 +442,9 @@ impl Launcher for Arc<ContainerLauncher> {
     /// Removes the folders that took assertions. A folder stays if a container has left other files in it.
     fn leave(&self) {
         let own = self.containers().iter().map(|container| container.folder.as_path());
+        own.clone().for_each(|folder| drop(std::fs::remove_file(folder.join(STOP_FAULTS))));
         let all = own.clone().chain(own.filter_map(Path::parent));
         all.for_each(|folder| drop(std::fs::remove_dir(folder)));
-    }
-
-    fn assertion_files(&self, _: &StartSettings) -> Vec<(String, Option<NodeId>, PathBuf)> {
-        let of =
-            |one: &Container| (one.name.clone(), one.node, one.folder.join(Container::ASSERTIONS));
-        self.containers().iter().map(of).collect()
     }
 
     fn service(&self, name: &str) -> Option<Arc<dyn Location>> {
@@ -460,6 +456,18 @@ impl Launcher for Arc<ContainerLauncher> {
         let run =
             |one: &Container| Some((Arc::new(one.clone()) as Arc<dyn Location>, one.shell(line)?));
         super::side_by_side(self.containers().iter(), run).into_iter().flatten().collect()
+    }
+
+    fn entry_points(&self) -> Vec<EntryPoint> {
+        let others = self.containers().iter().enumerate().filter(|(_, one)| one.node.is_none());
+        let describe = |(index, one): (usize, &Container)| {
+            let exit = match self.phase(index) {
+                Phase::Ended(status) => Some(status),
+                Phase::Starting | Phase::Up(_) => None,
+            };
+            EntryPoint { name: one.name.clone(), is_driver: one.is_driver, exit }
+        };
+        others.map(describe).collect()
     }
 
     fn warnings(&self) -> Vec<String> {

@@ -20,6 +20,7 @@ mod container;
 mod creation;
 mod docker;
 mod hooks;
+mod instrumented;
 mod labels;
 mod launcher;
 mod layout;

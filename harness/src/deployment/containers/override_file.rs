@@ -8,11 +8,11 @@
 use super::container;
 use super::labels::{self, Owner};
 use super::layout::{Layout, aliases};
-use crate::records::ASSERTIONS_VARIABLE;
+use crate::deployment::assertions::{self, LIBRARY, SDK_FILE, STOP_FAULTS, STOP_FAULTS_VARIABLE};
 use crate::systems::compose::{Container, Project, Service};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Where every container finds its folder of the run.
 const SHARED_FOLDER: &str = container::Container::FOLDER;
@@ -28,6 +28,8 @@ pub(super) struct Override<'a> {
     pub(super) shared: BTreeMap<&'a str, PathBuf>,
     /// The folders of the volumes that lie in the run folder.
     pub(super) volumes: BTreeMap<&'a str, PathBuf>,
+    /// The file that replaces [`LIBRARY`], for each service that has this library.
+    pub(super) libraries: BTreeMap<String, PathBuf>,
 }
 
 impl Override<'_> {
@@ -62,12 +64,19 @@ impl Override<'_> {
         let mut entry = json!({
             "image": service.image,
             "labels": self.labels(),
-            "environment": {
-                ASSERTIONS_VARIABLE: format!("{SHARED_FOLDER}/{}", container::Container::ASSERTIONS),
-                "ANTITHESIS_OUTPUT_DIR": SHARED_FOLDER,
-            },
+            "environment": {STOP_FAULTS_VARIABLE: format!("{SHARED_FOLDER}/{STOP_FAULTS}")},
             "volumes": volumes,
         });
+        for (variable, value) in assertions::variables(&Path::new(SHARED_FOLDER).join(SDK_FILE)) {
+            entry["environment"][variable] = json!(value);
+        }
+        if let Some((path, mounts)) = self.libraries.get(name).zip(entry["volumes"].as_array_mut())
+        {
+            let path = path.to_string_lossy();
+            mounts.push(
+                json!({"type": "bind", "source": path, "target": LIBRARY, "read_only": true}),
+            );
+        }
         let first = Container { service: name.to_owned(), replica: 1 };
         if service.container_name.is_some() {
             entry["container_name"] = json!(self.layout.container_name(self.project, &first));

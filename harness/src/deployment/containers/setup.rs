@@ -8,7 +8,8 @@ use super::launcher::{ContainerLauncher, Guardian, LaunchDetails};
 use super::layout::{Layout, Neighbours, aliases};
 use super::override_file::Override;
 use super::removal::Removal;
-use super::{creation, disk_obstacle, subnets, volumes};
+use super::{creation, disk_obstacle, instrumented, subnets, volumes};
+use crate::deployment::assertions::{self, STOP_FAULTS};
 use crate::deployment::launcher::{DiskSet, OnWait};
 use crate::deployment::supervisor::Supervisor;
 use crate::deployment::traffic::{self, Helper, Role, Traffic, Uplinks};
@@ -78,19 +79,18 @@ pub(super) fn create(
 
 impl Setup<'_> {
     fn create(&self, mut guardian: Guardian, on_wait: OnWait<'_>) -> Result<Created, Failure> {
-        let Self { project, settings, folder, owner, layout, .. } = self;
+        let Self { project, settings, owner, layout, .. } = self;
         let disks = DiskSet::new(&guardian.supervisor, &*settings.system, &settings.nodes)
             .map_err(DeployError::Disk)?;
         let uplinks = self.uplinks(&guardian.docker)?;
         let (shared, volumes) = (self.shared_folders()?, self.volume_folders(&guardian)?);
         let owner = &owner.with_device(uplinks.devices().first());
-        let file = Override { project, layout, owner, devices: uplinks.devices(), shared, volumes };
-        write_text(&folder.compose_override(), &file.text())?;
+        let (devices, libraries) = (&uplinks.devices().to_vec(), BTreeMap::new());
+        let file = Override { project, layout, owner, devices, shared, volumes, libraries };
         let traffic = self.traffic(uplinks)?;
-        creation::compose_up(&guardian, project, &layout.name, folder, on_wait)?;
+        let found = self.create_containers(&guardian, file, on_wait)?;
         guardian.removal.is_unsettled = false;
         guardian.supervisor.run_at_end(guardian.removal.arguments()).map_err(DeployError::from)?;
-        let found = creation::find(&guardian.docker, layout).map_err(Failure::environment)?;
         creation::check_networks(project, layout, &found)?;
         creation::adjust(&guardian.docker, project, layout, &found)
             .map_err(Failure::environment)?;
@@ -109,6 +109,29 @@ impl Setup<'_> {
         copied.into_iter().collect::<Result<(), _>>()?;
         let launcher = ContainerLauncher::new(guardian, disks, containers, wiring);
         Ok(Created { launcher, traffic, policies })
+    }
+
+    /// Lets Compose create the containers, and create again those that turn out to need another library.
+    fn create_containers(
+        &self,
+        guardian: &Guardian,
+        mut file: Override<'_>,
+        on_wait: OnWait<'_>,
+    ) -> Result<BTreeMap<Container, Inspected>, Failure> {
+        let Self { project, folder, layout, .. } = self;
+        let create = |file: &Override<'_>| {
+            write_text(&folder.compose_override(), &file.text())?;
+            creation::compose_up(guardian, project, &layout.name, folder, on_wait)?;
+            creation::find(&guardian.docker, layout).map_err(Failure::environment)
+        };
+        let found = create(&file)?;
+        let services = instrumented::services(&guardian.docker, &found)?;
+        if services.is_empty() {
+            return Ok(found);
+        }
+        instrumented::write_replacement(&folder.sdk_library())?;
+        file.libraries = services.into_iter().map(|name| (name, folder.sdk_library())).collect();
+        create(&file)
     }
 
     fn node_of(&self, container: &Container) -> Option<NodeId> {
@@ -174,7 +197,10 @@ impl Setup<'_> {
     fn shared_folders(&self) -> Result<BTreeMap<&str, PathBuf>, Failure> {
         create_folder(&self.folder.containers(), 0o755)?;
         for container in self.layout.addresses.keys() {
-            create_folder(&self.folder.container_assertions(&container.to_string()), 0o777)?;
+            let folder = self.folder.container_assertions(&container.to_string());
+            create_folder(&folder, 0o777)?;
+            let program = folder.join(STOP_FAULTS);
+            assertions::write_stop_faults(&program).map_err(ResultsError::io("write", &program))?;
         }
         let mut shared = BTreeMap::new();
         for (name, service) in &self.project.services {
@@ -222,6 +248,7 @@ impl Setup<'_> {
         container::Container {
             service: container.service.clone(),
             node,
+            is_driver: self.project.drivers.contains(&container.service),
             folder: self.folder.container_assertions(&name),
             log: node.map_or_else(
                 || self.folder.container_log(&name),

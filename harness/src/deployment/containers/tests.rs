@@ -118,6 +118,7 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
         devices: &["up0".to_owned()],
         shared: [("db", PathBuf::from("/a$b"))].into(),
         volumes: [("data", PathBuf::from("/n1/data"))].into(),
+        libraries: [("db".to_owned(), PathBuf::from("/ours.so"))].into(),
     };
     let file: Value = serde_json::from_str(&file.text()).unwrap();
     let (db, net, name) = (&file["services"]["db"], &file["networks"]["net"], &layout.name);
@@ -129,6 +130,8 @@ fn the_override_renames_what_is_ours_and_leaves_out_what_is_the_users() {
     assert_eq!(db["volumes"][0]["source"], "/a$$b");
     assert!(db["volumes"].as_array().unwrap().contains(&json!("/mine:/conf:ro")));
     assert_eq!((&db["dns"], &net["internal"]), (&json!(["10.128.2.1"]), &json!(false)));
+    let has_library = |service: &Value| service["volumes"].to_string().contains("libvoidstar.so");
+    assert_eq!([db, &file["services"]["peer"]].map(has_library), [true, false]);
     assert_eq!(file["services"]["peer"].get("networks"), None);
     assert_eq!(net["driver_opts"], json!({"parent": "up0", "macvlan_mode": "vepa"}));
     assert_eq!(net["ipam"]["config"][0]["subnet"], "10.128.2.0/24");
@@ -160,6 +163,7 @@ fn container(name: &str, node: Option<u16>, folder: &Path) -> container::Contain
         name: name.to_owned(),
         service: name.split('-').next().unwrap().to_owned(),
         node: node.map(NodeId),
+        is_driver: false,
         folder: folder.to_owned(),
         log: folder.join(name),
         id: name.to_owned(),

@@ -16,6 +16,7 @@ use history::{Nanos, NodeId};
 use restores::RestoreLog;
 use serde_json::Value;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// What the environment needs from outside the deployment: the recorder's clock and files, and the
 /// observer's view of the leader.
@@ -55,6 +56,7 @@ pub struct RealEnvironment<W> {
     /// changes.
     pub(super) latest_members: tokio::sync::Mutex<Members>,
     restores: parking_lot::Mutex<RestoreLog>,
+    quiet: Option<watch::Receiver<bool>>,
 }
 
 impl<W: RunObserver> RealEnvironment<W> {
@@ -63,7 +65,12 @@ impl<W: RunObserver> RealEnvironment<W> {
     pub fn new(deployment: Deployment, observer: W) -> Self {
         let administrator = (deployment.tested_system().profile().administrator)().map(Arc::from);
         let (latest_members, restores) = Default::default();
-        Self { deployment, observer, administrator, latest_members, restores }
+        Self { deployment, observer, administrator, latest_members, restores, quiet: None }
+    }
+
+    /// Allows no faults while `flag` is set.
+    pub(crate) fn with_quiet(self, flag: watch::Receiver<bool>) -> Self {
+        Self { quiet: Some(flag), ..self }
     }
 
     pub(super) fn run_blocking<T: Send + 'static>(
@@ -95,7 +102,18 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
     }
 
     fn recovered(&self) -> BoxFuture<'_, ()> {
-        self.observer.recovered(self.nodes())
+        let recovered = self.observer.recovered(self.nodes());
+        Box::pin(async move {
+            recovered.await;
+            // A round that began now would lose its faults. An error means that the run has ended.
+            if let Some(mut quiet) = self.quiet() {
+                let _ = quiet.wait_for(|is_quiet| !is_quiet).await;
+            }
+        })
+    }
+
+    fn quiet(&self) -> Option<watch::Receiver<bool>> {
+        self.quiet.clone()
     }
 
     fn budget(&self) -> Option<Budget> {

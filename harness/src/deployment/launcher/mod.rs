@@ -21,13 +21,12 @@ pub(crate) use super::supervisor::{
 };
 pub(super) use disks::DiskSet;
 pub(super) use local::LocalLauncher;
-pub(crate) use location::{ClientsHost, Location};
+pub(crate) use location::{ClientsHost, EntryPoint, Location};
 pub(crate) use steps::{ReadyCheck, Step, assertion_file};
 
 use super::error::DeployError;
 use super::leak::NodeProcess;
 use super::record::HostRecord;
-use super::settings::{NodePaths, StartSettings};
 use crate::records::stall::Stalls;
 use crate::systems::{Lifecycle, NodeSpec, Probe, System};
 use crate::values::exit::Failure;
@@ -39,7 +38,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -177,14 +175,6 @@ pub(crate) trait Launcher: Send + Sync {
         watch::channel(None).1
     }
 
-    /// Returns the files to which assertions are written, each with the name and the node of its writer.
-    fn assertion_files(&self, settings: &StartSettings) -> Vec<(String, Option<NodeId>, PathBuf)> {
-        let of = |(node, paths): (&NodeId, &NodePaths)| {
-            (node.to_string(), Some(*node), assertion_file(&*settings.system, &paths.data))
-        };
-        settings.nodes.iter().map(of).collect()
-    }
-
     /// Returns the place in which programs of a service run, if there is such a service.
     fn service(&self, _name: &str) -> Option<Arc<dyn Location>> {
         None
@@ -192,6 +182,11 @@ pub(crate) trait Launcher: Send + Sync {
 
     /// Runs a shell line in every replica of every service. Returns its output from those in which it succeeds.
     fn run_in_services(&self, _line: &str) -> Vec<(Arc<dyn Location>, String)> {
+        Vec::new()
+    }
+
+    /// Returns the main processes of the services that are no nodes.
+    fn entry_points(&self) -> Vec<EntryPoint> {
         Vec::new()
     }
 

@@ -1,6 +1,7 @@
 //! What a launcher runs for a node, and what a `ready` command says about it.
 
-use crate::records::{ASSERTIONS_VARIABLE, node_assertions};
+use crate::deployment::assertions;
+use crate::records::node_assertions;
 use crate::systems::{CommandOutput, NodeCommand, NodeSpec, System};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -18,17 +19,16 @@ impl Step {
     /// Returns the command, as the machine that has the paths of `spec` runs it. `None` if there is nothing to prepare.
     pub(crate) fn command(self, system: &dyn System, spec: &NodeSpec) -> Option<NodeCommand> {
         let mut command = match (self, system.lifecycle()) {
-            (Self::Prepare, lifecycle) => return lifecycle?.prepare(spec),
+            (Self::Prepare, lifecycle) => lifecycle?.prepare(spec)?,
             (Self::Restart, Some(lifecycle)) => lifecycle.restart(spec),
             (Self::Start | Self::Restart, _) => system.command(spec),
         };
-        let assertions = assertion_file(system, &spec.data).display().to_string();
-        command.env.push((ASSERTIONS_VARIABLE.to_owned(), assertions));
+        command.env.extend(assertions::variables(&assertion_file(system, &spec.data)));
         Some(command)
     }
 }
 
-/// Returns the file to which the process of the node with this data folder writes its assertions.
+/// Returns the file to which the SDK of the node with this data folder writes its assertions.
 pub(crate) fn assertion_file(system: &dyn System, data: &Path) -> PathBuf {
     node_assertions(data, system.lifecycle().and_then(|one| one.workplace(data)).is_some())
 }

@@ -2,16 +2,17 @@
 //!
 //! A script may state the same assertion millions of times, so only its first few evaluations are recorded.
 
+use super::quiet::QuietPeriods;
 use super::sdk::{self, Line};
-use super::tail::{LINE_LIMIT_BYTES, Tail};
+use crate::deployment::assertions::{LINE_LIMIT_BYTES, LibraryWatch, Tail};
 use crate::records::recorder::{JsonLines, Recorder};
 use crate::records::{AssertionKind, Stated, Statement};
 use crate::values::text::label;
 use history::NodeId;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ const MAX_VIOLATIONS: u32 = 3;
 const MAX_ASSERTIONS: usize = 30_000;
 /// How many lines that cannot be read are recorded.
 const MAX_GAPS: u32 = 5;
+/// How many requests for quiet periods are recorded.
+const MAX_QUIET_PERIODS: u32 = 10_000;
 
 /// Who writes a file of assertions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +37,8 @@ pub(super) struct Source {
 /// The reader of all files of assertions in a run.
 pub(in crate::engine) struct Collector {
     state: Mutex<CollectorState>,
+    pub(in crate::engine) quiet: Arc<QuietPeriods>,
+    library: Option<LibraryWatch>,
 }
 
 struct CollectorState {
@@ -48,6 +53,10 @@ struct Output {
     lines: Option<Result<JsonLines, String>>,
     counts: BTreeMap<(String, AssertionKind, Option<bool>), u32>,
     gaps: u32,
+    quiet: Arc<QuietPeriods>,
+    quiet_periods: u32,
+    /// The names of the sources that have evaluated an assertion.
+    evaluators: BTreeSet<String>,
     has_violation: bool,
     is_set_up: bool,
 }
@@ -55,17 +64,21 @@ struct Output {
 impl Collector {
     /// Starts to read in the background, until the collector is dropped. It records to `path`.
     pub(super) fn start(recorder: Arc<Recorder>, path: PathBuf) -> Arc<Self> {
+        let quiet = Arc::<QuietPeriods>::default();
         let output = Output {
             recorder,
             path,
             lines: None,
             counts: BTreeMap::new(),
             gaps: 0,
+            quiet: Arc::clone(&quiet),
+            quiet_periods: 0,
+            evaluators: BTreeSet::new(),
             has_violation: false,
             is_set_up: false,
         };
-        let collector =
-            Arc::new(Self { state: Mutex::new(CollectorState { files: BTreeMap::new(), output }) });
+        let state = Mutex::new(CollectorState { files: BTreeMap::new(), output });
+        let collector = Arc::new(Self { state, quiet, library: LibraryWatch::start() });
         let weak = Arc::downgrade(&collector);
         tokio::spawn(async move {
             while let Some(collector) = weak.upgrade() {
@@ -86,24 +99,42 @@ impl Collector {
     pub(super) fn finish_program(&self, path: &PathBuf, is_whole: bool) {
         let CollectorState { files, output } = &mut *self.state.lock();
         if let Some((source, mut tail)) = files.remove(path) {
-            output.finish(&source, &mut tail, is_whole);
+            tail.finish(is_whole, &mut |line| output.add_line(&source, path, line));
         }
     }
 
-    /// Reads the rest of a node's file when its process has ended, because its next start may truncate the file.
+    /// Reads the rest of a node's files when its process has ended, because its next start may truncate them.
     pub(in crate::engine) fn finish_node(&self, node: NodeId) {
-        let CollectorState { files, output } = &mut *self.state.lock();
-        for (source, tail) in files.values_mut().filter(|(source, _)| source.node == Some(node)) {
-            output.finish(source, tail, false);
-        }
+        self.finish_where(|source| source.node == Some(node), false);
+    }
+
+    /// Does the same for a container that is no node.
+    pub(super) fn finish_source(&self, ended: &Source, is_whole: bool) {
+        self.finish_where(|source| source == ended, is_whole);
     }
 
     /// Reads the rest of all files, and removes them.
     pub(in crate::engine) fn finish(&self) {
+        self.finish_where(|_| true, false);
         let CollectorState { files, output } = &mut *self.state.lock();
-        for (source, mut tail) in std::mem::take(files).into_values() {
-            output.finish(&source, &mut tail, false);
+        files.clear();
+        if let Some(line) = self.library.as_ref().and_then(LibraryWatch::gap) {
+            let source = Source { name: "the run".to_owned(), node: None };
+            output.add_line(&source, Path::new(""), &line);
         }
+    }
+
+    fn finish_where(&self, has_ended: impl Fn(&Source) -> bool, is_whole: bool) {
+        let CollectorState { files, output } = &mut *self.state.lock();
+        for (path, (source, tail)) in files.iter_mut().filter(|(_, (source, _))| has_ended(source))
+        {
+            tail.finish(is_whole, &mut |line| output.add_line(source, path, line));
+        }
+    }
+
+    /// Returns whether the source with this name has evaluated an assertion.
+    pub(super) fn has_evaluated(&self, name: &str) -> bool {
+        self.state.lock().output.evaluators.contains(name)
     }
 
     pub(super) fn record(&self, source: &Source, what: Stated) {
@@ -134,28 +165,30 @@ impl Collector {
 
     fn read(&self) {
         let CollectorState { files, output } = &mut *self.state.lock();
-        for (source, tail) in files.values_mut() {
-            tail.read(&mut |line| output.add_line(source, line));
+        for (path, (source, tail)) in files {
+            tail.read(&mut |line| output.add_line(source, path, line));
         }
     }
 }
 
 impl Output {
-    fn finish(&mut self, source: &Source, tail: &mut Tail, is_whole: bool) {
-        tail.read(&mut |line| self.add_line(source, line));
-        if let Some(problem) = tail.problem() {
-            self.add_gap(source, problem.to_owned());
-        }
-        tail.finish(is_whole, &mut |line| self.add_line(source, line));
-    }
-
-    fn add_line(&mut self, source: &Source, line: &[u8]) {
+    /// Takes a line that `source` has written to the file at `path`.
+    fn add_line(&mut self, source: &Source, path: &Path, line: &[u8]) {
         if line.len() > LINE_LIMIT_BYTES {
             return self.add_gap(source, "it wrote a line of more than 1 MiB".to_owned());
         }
         let assertion = match sdk::parse(line) {
             Ok(Line::Assertion(assertion)) => assertion,
             Ok(Line::SetupComplete) => return self.is_set_up = true,
+            Ok(Line::Quiet { length, ticket, execution }) => {
+                self.quiet.request(
+                    path.with_file_name(format!("quiet-{ticket}")),
+                    length,
+                    execution,
+                );
+                return self.add_quiet_period(source, length);
+            }
+            Ok(Line::Gap(why)) => return self.add_gap(source, why),
             Ok(Line::Other) => return,
             Err(_) if line.trim_ascii().is_empty() => return,
             Err(why) => {
@@ -163,6 +196,9 @@ impl Output {
                 return self.add_gap(source, format!("it wrote `{line}`, but {why}"));
             }
         };
+        if assertion.holds.is_some() && !self.evaluators.contains(&source.name) {
+            self.evaluators.insert(source.name.clone());
+        }
         let key = (assertion.id.clone(), assertion.kind, assertion.holds);
         let is_first_violation = assertion.is_broken() && !self.has_violation;
         if self.counts.len() >= MAX_ASSERTIONS
@@ -177,6 +213,13 @@ impl Output {
             *count += 1;
             self.has_violation |= assertion.is_broken();
             self.record(source, Stated::Assertion(assertion));
+        }
+    }
+
+    fn add_quiet_period(&mut self, source: &Source, length: Duration) {
+        if self.quiet_periods < MAX_QUIET_PERIODS {
+            self.quiet_periods += 1;
+            self.record(source, Stated::Quiet { seconds: length.as_secs_f64() });
         }
     }
 

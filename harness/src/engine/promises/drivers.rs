@@ -1,5 +1,6 @@
 //! Keeps the drivers running while the faults are played.
 
+use super::entry_points::EntryPoints;
 use super::runner::{Program, Runner};
 use super::template::pick;
 use crate::records::{Ending, ProgramRole};
@@ -28,8 +29,7 @@ enum Stage {
 /// The programs that run during the work. Dropping this ends them.
 pub(in crate::engine) struct Drivers {
     stage: watch::Sender<Stage>,
-    /// Each task returns whether it had to stop a driver.
-    lanes: JoinSet<bool>,
+    lanes: JoinSet<()>,
 }
 
 /// A sequence of executions, one at a time.
@@ -65,34 +65,36 @@ impl Drivers {
         Self { lanes: lanes.collect(), stage }
     }
 
+    /// Also records what these entry points do, until the programs are ended.
+    pub(super) fn watch(&mut self, entry_points: Arc<EntryPoints>) {
+        let mut stage = self.stage.subscribe();
+        let is_over = async move { drop(stage.wait_for(|stage| *stage == Stage::Stopping).await) };
+        self.lanes.spawn(entry_points.watch(is_over));
+    }
+
     /// Starts no further program.
     pub(in crate::engine) fn end_work(&self) {
         self.stage.send_replace(Stage::Finishing);
     }
 
-    /// Gives running programs `grace` to end, and then ends them. Returns whether a driver had to be ended.
-    pub(super) async fn finish(mut self, grace: Duration) -> bool {
+    /// Gives running programs `grace` to end, and then ends them.
+    pub(super) async fn finish(mut self, grace: Duration) {
         self.end_work();
-        let deadline = tokio::time::Instant::now() + grace;
-        let mut has_stopped_one = false;
-        loop {
-            let is_waiting = *self.stage.borrow() < Stage::Stopping;
-            tokio::select! {
-                ended = self.lanes.join_next() => match ended {
-                    Some(ended) => has_stopped_one |= ended.unwrap_or(true),
-                    None => return has_stopped_one,
-                },
-                () = tokio::time::sleep_until(deadline), if is_waiting => {
-                    self.stage.send_replace(Stage::Stopping);
-                }
-            }
+        let all_ended = async { while self.lanes.join_next().await.is_some() {} };
+        if tokio::time::timeout(grace, all_ended).await.is_err() {
+            self.stage.send_replace(Stage::Stopping);
+            while self.lanes.join_next().await.is_some() {}
         }
     }
 }
 
 impl Lane {
-    async fn run(mut self) -> bool {
+    async fn run(mut self) {
         while let Some(program) = pick(self.programs.iter().collect(), &mut self.rng) {
+            if self.runner.holds_back(program) && *self.stage.borrow() == Stage::Working {
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
             let _turn = match program.role {
                 ProgramRole::SerialDriver => (Some(self.turn.write().await), None),
                 ProgramRole::ParallelDriver => (None, Some(self.turn.read().await)),
@@ -105,13 +107,12 @@ impl Lane {
             let is_over =
                 async { drop(self.stage.wait_for(|stage| *stage == Stage::Stopping).await) };
             let pause = match self.runner.run(program, is_over).await {
-                Ending::Stopped => return program.role != ProgramRole::Anytime,
+                Ending::Stopped => break,
                 _ if program.role == ProgramRole::SingletonDriver => break,
                 Ending::Passed => PAUSE,
                 Ending::Failed { .. } | Ending::Broken { .. } => PAUSE_AFTER_FAILURE,
             };
             tokio::time::sleep(pause).await;
         }
-        false
     }
 }

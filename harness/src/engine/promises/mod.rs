@@ -2,19 +2,23 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `collector` | reads the assertions of all sources and records them; `tail` follows one file, `sdk` parses one line |
+//! | `collector` | reads the assertions of all sources and records them; `sdk` parses one line, after `repair` if need be |
 //! | `template` | finds the programs of a test template |
 //! | `runner` | runs one program once |
 //! | `drivers` | repeats programs during the work |
+//! | `entry_points` | watches containers whose entry points are the workload |
+//! | `quiet` | stops the faults for a while, when a program asks for that |
 //!
 //! A single program is treated as a template with one serial driver, and a check as an `eventually_` program. This
 //! module only records; `verdicts::promises` judges.
 
 mod collector;
 mod drivers;
+mod entry_points;
+mod quiet;
+mod repair;
 mod runner;
 mod sdk;
-mod tail;
 mod template;
 
 pub(super) use collector::Collector;
@@ -23,14 +27,17 @@ pub(super) use runner::Program;
 
 use super::context::{RunContext, showing};
 use super::opening::{show_wait, wait};
-use crate::deployment::Deployment;
-use crate::deployment::launcher::ClientsHost;
+use crate::deployment::StartSettings;
+use crate::deployment::assertions;
+use crate::deployment::launcher::{ClientsHost, EntryPoint};
 use crate::records::recorder::Recorder;
-use crate::records::{Ending, ProgramRole, RunFolder, Stated};
+use crate::records::{Ending, ProgramRole, ResultsError, RunFolder, Stated};
 use crate::systems::compose::TEMPLATES;
 use crate::systems::{OwnCommand, PROGRAMS};
 use crate::values::exit::Failure;
+use crate::values::text::label;
 use collector::Source;
+use entry_points::EntryPoints;
 use runner::Runner;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -43,15 +50,18 @@ const GRACE: Duration = Duration::from_secs(2);
 /// The same if a `finally_` program needs them to end by themselves.
 const GRACE_FOR_FINALLY: Duration = Duration::from_secs(60);
 
-/// Starts to read the assertions of all nodes and containers.
+/// Starts to read the assertions of all nodes and containers. This must precede their start, because they may
+/// overwrite what they state first.
 pub(super) fn collect(
-    deployment: &Deployment,
+    settings: &StartSettings,
     folder: &RunFolder,
     recorder: Arc<Recorder>,
 ) -> Arc<Collector> {
     let collector = Collector::start(recorder, folder.assertions());
-    for (name, node, file) in deployment.assertion_files() {
-        collector.watch(file, Source { name, node });
+    for (name, node, file) in assertions::writers(settings, folder) {
+        for file in assertions::files(file) {
+            collector.watch(file, Source { name: name.clone(), node });
+        }
     }
     collector
 }
@@ -59,7 +69,11 @@ pub(super) fn collect(
 /// The user's programs of one run. There may be none.
 pub(super) struct Programs {
     runner: Arc<Runner>,
+    /// The programs of the workload.
     all: Vec<Program>,
+    /// The check of the command line or of the system's file.
+    check: Option<Program>,
+    entry_points: Option<Arc<EntryPoints>>,
 }
 
 impl Programs {
@@ -79,13 +93,26 @@ impl Programs {
             environment: environment(run),
             last_logged: parking_lot::Mutex::default(),
             executions: 0.into(),
+            cut_short: parking_lot::Mutex::default(),
+            askers: parking_lot::Mutex::default(),
         });
-        let mut all = run.load.programs(run, limit).await?;
+        let hooks = run.nemesis_hooks.clone();
+        run.collector.quiet.serve(move || !hooks.active().is_empty());
+        let all = run.load.programs(run, limit).await?;
+        let is_left_to_containers = all.is_empty() && run.plan.has_only_programs();
+        let entry_points = is_left_to_containers.then(|| Arc::new(entry_points(run)));
         let own = run.deployment.tested_system().profile().programs.check.as_ref();
-        match (run.plan.anchored_programs().check, own) {
-            (Some(path), _) => all.push(Program::at(&path, ProgramRole::Eventually)),
-            (None, Some(own)) => all.push(of_system(run, "check", own, ProgramRole::Eventually)?),
-            (None, None) => {}
+        let check = match (run.plan.anchored_programs().check, own) {
+            (Some(path), _) => Some(Program::at(&path, ProgramRole::Eventually)),
+            (None, Some(own)) => Some(of_system(run, "check", own, ProgramRole::Eventually)?),
+            (None, None) => None,
+        };
+        if !run.plan.has_only_programs() {
+            warn_of_unused_templates(run).await;
+        }
+        if all.iter().chain(&check).any(|one| one.service.is_none()) {
+            let path = run.folder.stop_faults();
+            runner.machine.open().map_err(ResultsError::io("write", &path))?;
         }
         for first in all.iter().filter(|one| one.role == ProgramRole::First) {
             let (name, ran) = (&first.name, runner.run(first, std::future::pending()));
@@ -97,45 +124,71 @@ impl Programs {
                     .hint(format!("its output is in {}", log.display())));
             }
         }
-        Ok(Self { runner, all })
+        Ok(Self { runner, all, check, entry_points })
     }
 
     /// Starts the programs that work beside the faults.
     pub(super) fn drive(&self, run: &RunContext<'_>) -> Drivers {
-        Drivers::start(&self.runner, &self.all, run.plan.clients.total(), run.plan.seed)
+        let mut drivers =
+            Drivers::start(&self.runner, &self.all, run.plan.clients.total(), run.plan.seed);
+        if let Some(entry_points) = &self.entry_points {
+            drivers.watch(Arc::clone(entry_points));
+        }
+        drivers
     }
 
-    /// Ends the drivers after the last heal, and lets the system `rest` if a check follows. Returns whether all drivers
-    /// ended by themselves.
-    pub(super) async fn settle(
-        &self,
-        run: &RunContext<'_>,
-        drivers: Drivers,
-        rest: Duration,
-    ) -> bool {
-        let has = |role| self.all.iter().any(|one| one.role == role);
-        let grace = if has(ProgramRole::Finally) { GRACE_FOR_FINALLY } else { GRACE };
-        let rest = if self.all.iter().any(|one| one.role.checks()) { rest } else { Duration::ZERO };
-        let both = async { tokio::join!(drivers.finish(grace), tokio::time::sleep(rest)) };
-        !shown(run, "for the programs to end and the nodes to recover", both).await.0
+    /// Ends the drivers after the last heal, and lets the system `rest` if a check follows.
+    pub(super) async fn settle(&self, run: &RunContext<'_>, drivers: Drivers, rest: Duration) {
+        let is_finally = self.last_check().is_some_and(|one| one.role == ProgramRole::Finally);
+        let grace = if is_finally { GRACE_FOR_FINALLY } else { GRACE };
+        let has_check = self.check.is_some() || self.last_check().is_some();
+        let rest = tokio::time::sleep(if has_check { rest } else { Duration::ZERO });
+        let both = async { tokio::join!(drivers.finish(grace), rest) };
+        shown(run, "for the programs to end and the nodes to recover", both).await;
     }
 
-    /// Runs the checks, one after the other. `are_drivers_done` is the result of [`Self::settle`].
-    pub(super) async fn check(&self, run: &RunContext<'_>, are_drivers_done: bool) {
+    /// Runs the checks. That of a template comes last, because it may destroy the state of the system.
+    pub(super) async fn check(&self, run: &RunContext<'_>) {
         let limit = CHECK_LIMIT.max(run.plan.recovery_limit);
-        for program in self.all.iter().filter(|one| one.role.checks()) {
-            if program.role == ProgramRole::Finally && !are_drivers_done {
-                let seconds = GRACE_FOR_FINALLY.as_secs();
-                let text = format!(
-                    "it was not run, because a driver did not end within {seconds} s of the last heal"
-                );
-                let source = Source { name: program.name.clone(), node: None };
-                run.collector.record(&source, Stated::Gap { text });
-                continue;
-            }
+        let last = self.last_check();
+        for program in self.check.iter().chain(last) {
             let ran = self.runner.run(program, tokio::time::sleep(limit));
             shown(run, &format!("for {}", program.name), ran).await;
         }
+        let left_out = self.all.iter().find(|one| one.role.checks() && last.is_none());
+        if let Some((program, why)) = left_out.zip(self.runner.cut_short.lock().clone()) {
+            let text = format!(
+                "it needs all drivers to run to their end, but {}; an `eventually_` program would run in its place",
+                label(&why, 120)
+            );
+            let source = Source { name: program.name.clone(), node: None };
+            run.collector.record(&source, Stated::Gap { text });
+        }
+    }
+
+    /// Returns the first check of the template that may run after what has happened so far.
+    fn last_check(&self) -> Option<&Program> {
+        let is_work_whole = self.runner.cut_short.lock().is_none();
+        let may_run = |role| {
+            role == ProgramRole::Eventually || (role == ProgramRole::Finally && is_work_whole)
+        };
+        self.all.iter().find(|one| may_run(one.role))
+    }
+}
+
+fn entry_points(run: &RunContext<'_>) -> EntryPoints {
+    EntryPoints {
+        deployment: run.deployment.clone(),
+        collector: Arc::clone(&run.collector),
+        recorder: Arc::clone(&run.worker_context.recorder),
+    }
+}
+
+async fn warn_of_unused_templates(run: &RunContext<'_>) {
+    if !files_in_services(run).await.is_empty() {
+        run.warn(format!(
+            "the test templates in {TEMPLATES} do not run beside a built-in workload; `--workload {PROGRAMS}` runs them"
+        ));
     }
 }
 
@@ -145,13 +198,15 @@ async fn shown<T>(run: &RunContext<'_>, what: &str, step: impl Future<Output = T
     showing(step, || show_wait(&*run.sink, run.elapsed(), began, what.to_owned())).await
 }
 
-/// Returns the programs of the workload: from the command line, from the system's file, or from its containers.
+/// Returns the programs of the workload: from the command line, from the system's file, or from its containers. Returns
+/// none if the entry points of containers are the workload.
 pub(super) async fn workload(
     run: &RunContext<'_>,
     limit: Duration,
 ) -> Result<Vec<Program>, Failure> {
     let own = &run.deployment.tested_system().profile().programs;
     let path = run.plan.anchored_programs().workload.or_else(|| own.template.clone());
+    let is_searched = path.is_none();
     let (place, files) = match (path, &own.workload) {
         (Some(path), _) if path.is_dir() => {
             (path.display().to_string(), template::files_on_machine(&path))
@@ -163,15 +218,40 @@ pub(super) async fn workload(
         (None, None) => (format!("{TEMPLATES}/* of any container"), files_in_services(run).await),
     };
     let is_in_containers = files.iter().any(|file| file.service.is_some());
+    let others = entry_points(run);
+    let is_candidate = |one: &EntryPoint| one.is_driver || one.exit.is_none();
+    if files.is_empty() && is_searched && others.all().iter().any(is_candidate) {
+        return await_setup(run, limit, others.at_work()).await.map(|()| Vec::new());
+    }
     let programs = template::choose(files, &mut run.plan.seed.stream("template")).map_err(|why| {
         Failure::usage(format!("workload `{PROGRAMS}` finds no test template to run in {place}: {why}"))
             .hint("`harness help promises` says how to name programs, and `harness help compose` how to add a client")
     })?;
-    let what = || "for a container to say `setup_complete`".to_owned();
-    if is_in_containers && wait(run, limit, what, run.collector.setup_complete()).await?.is_none() {
-        run.warn(format!("no container said `setup_complete` within {} s", limit.as_secs()));
+    if is_in_containers {
+        await_setup(run, limit, std::future::pending()).await?;
     }
     Ok(programs)
+}
+
+/// Waits until a container says `setup_complete`, or else until `is_useless` completes.
+async fn await_setup(
+    run: &RunContext<'_>,
+    limit: Duration,
+    is_useless: impl Future<Output = ()>,
+) -> Result<(), Failure> {
+    let (began, what) = (Instant::now(), || "for a container to say `setup_complete`".to_owned());
+    let is_said = async {
+        tokio::select! {
+            biased;
+            () = run.collector.setup_complete() => true,
+            () = is_useless => false,
+        }
+    };
+    if wait(run, limit, what, is_said).await? != Some(true) {
+        let seconds = began.elapsed().min(limit).as_secs();
+        run.warn(format!("no container said `setup_complete` within {seconds} s"));
+    }
+    Ok(())
 }
 
 async fn files_in_services(run: &RunContext<'_>) -> Vec<template::TemplateFile> {

@@ -6,6 +6,7 @@ use crate::records::recorder::Recorder;
 use crate::records::{Ending, ProgramRole, ProgramRun, Stated};
 use crate::systems::{ClientNotes, CommandOutput, NodeCommand};
 use parking_lot::Mutex;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -41,6 +42,10 @@ pub(super) struct Runner {
     pub(super) executions: AtomicU64,
     /// The execution that last wrote to the log.
     pub(super) last_logged: Mutex<Option<u64>>,
+    /// The first driver that did not run to its end, and how it ended.
+    pub(super) cut_short: Mutex<Option<String>>,
+    /// The names of the programs that have asked for a quiet period.
+    pub(super) askers: Mutex<BTreeSet<String>>,
 }
 
 impl Runner {
@@ -68,23 +73,55 @@ impl Runner {
         })
     }
 
+    /// Returns whether a program must wait before its next execution, so that faults get their turn.
+    pub(super) fn holds_back(&self, program: &Program) -> bool {
+        self.askers.lock().contains(&program.name) && !self.collector.quiet.have_faults_resumed()
+    }
+
     fn execute(&self, program: &Program, is_over: &dyn Fn() -> bool) -> Ending {
-        // Each execution has its own file, because the SDKs truncate it when they start.
-        let number = self.executions.fetch_add(1, Ordering::Relaxed);
-        let mut command = program.command.clone();
-        command.env.extend(self.environment.iter().cloned());
         let location = program.service.as_deref().unwrap_or(&self.machine);
-        let (command, file) = location.prepare(command, number);
         let source = Source { name: program.name.clone(), node: location.node() };
         let began = self.recorder.now();
-        self.collector.watch(file.clone(), source.clone());
-        let output = command.attempt_logged(is_over, &|bytes| self.log(program, number, bytes));
-        let ending = ending(&output, location.finish(number, output.is_cancelled()));
-        self.collector
-            .finish_program(&file, matches!(ending, Ending::Passed | Ending::Failed { .. }));
+        let (ending, has_started) =
+            self.attempt(program, location, &source, is_over).unwrap_or_else(|error| {
+                (
+                    Ending::Broken { why: format!("got no folder for its assertions: {error}") },
+                    false,
+                )
+            });
+        if has_started && program.role.works() && is_cut_short(&ending, program.service.is_some()) {
+            self.cut_short.lock().get_or_insert_with(|| format!("{} {ending}", program.name));
+        }
         let run = ProgramRun { role: program.role, began, ending: ending.clone() };
         self.collector.record(&source, Stated::Program(run));
         ending
+    }
+
+    /// Runs a program and reads its assertions. Returns how it ended, and whether it had started.
+    fn attempt(
+        &self,
+        program: &Program,
+        location: &dyn Location,
+        source: &Source,
+        is_over: &dyn Fn() -> bool,
+    ) -> std::io::Result<(Ending, bool)> {
+        // Each execution has its own files, because old SDKs truncate them when they start.
+        let number = self.executions.fetch_add(1, Ordering::Relaxed);
+        let mut command = program.command.clone();
+        command.env.extend(self.environment.iter().cloned());
+        command.env.push(("HARNESS_EXECUTION".to_owned(), number.to_string()));
+        let (command, files) = location.prepare(command, number)?;
+        files.iter().for_each(|file| self.collector.watch(file.clone(), source.clone()));
+        let output = command.attempt_logged(is_over, &|bytes| self.log(program, number, bytes));
+        let has_started = location.finish(number, output.is_cancelled());
+        let ending = ending(&output, has_started);
+        let is_whole = !is_cut_short(&ending, program.service.is_some());
+        files.iter().for_each(|file| self.collector.finish_program(file, is_whole));
+        location.remove_folder(number);
+        if self.collector.quiet.take_asker(number) {
+            self.askers.lock().insert(program.name.clone());
+        }
+        Ok((ending, has_started))
     }
 
     /// Adds output to the clients' log, under the program's name unless the same execution wrote last.
@@ -93,6 +130,16 @@ impl Runner {
         let is_continued = last.replace(execution) == Some(execution);
         let heading = if is_continued { String::new() } else { format!("--- {}\n", program.name) };
         self.notes.log_output(&[heading.as_bytes(), bytes].concat());
+    }
+}
+
+/// Returns whether a program may have been ended in the middle of its work. The engine reports the end of a container
+/// as an exit code of the programs in it.
+fn is_cut_short(ending: &Ending, is_in_container: bool) -> bool {
+    match ending {
+        Ending::Passed => false,
+        Ending::Failed { .. } => is_in_container,
+        Ending::Broken { .. } | Ending::Stopped => true,
     }
 }
 

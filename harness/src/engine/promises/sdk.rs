@@ -1,11 +1,15 @@
 //! Parses the JSON lines that the Antithesis SDKs write to the file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names.
 
+use crate::deployment::assertions::GAP_KEY;
 use crate::records::{Assertion, AssertionKind};
 use serde::Deserialize;
 use serde_json::Value;
+use std::time::Duration;
 
 /// How many characters of a message, a location or the details are kept.
 const TEXT_LIMIT: usize = 2000;
+/// The longest quiet period, in seconds. No run is that long.
+const QUIET_LIMIT_SECONDS: f64 = 1e8;
 
 /// What a line says.
 #[derive(Debug, PartialEq)]
@@ -13,6 +17,14 @@ pub(super) enum Line {
     Assertion(Assertion),
     /// The system is ready for its workload.
     SetupComplete,
+    /// The program `ANTITHESIS_STOP_FAULTS` asks for a quiet period.
+    Quiet {
+        length: Duration,
+        ticket: u32,
+        execution: Option<u64>,
+    },
+    /// The reader of the file says why lines may be missing.
+    Gap(String),
     /// The version of the SDK, guidance for a fuzzer, or an event of the program.
     Other,
 }
@@ -32,13 +44,27 @@ struct Fields {
     details: Value,
 }
 
+#[derive(Deserialize)]
+struct QuietFields {
+    seconds: String,
+    ticket: u32,
+    execution: Option<u64>,
+}
+
 /// Parses one line.
 ///
 /// # Errors
 /// Says what is wrong with the line.
 pub(super) fn parse(line: &[u8]) -> Result<Line, String> {
-    let mut line: Value = serde_json::from_str(&without_python_floats(line))
+    let mut line: Value = serde_json::from_slice(line)
+        .or_else(|_| serde_json::from_str(&super::repair::repaired(line)))
         .map_err(|_| "it is not JSON".to_owned())?;
+    if let Some(why) = line[GAP_KEY].as_str() {
+        return Ok(Line::Gap(cut(why)));
+    }
+    if let Some(fields) = line.get("harness_quiet") {
+        return quiet(fields).ok_or_else(|| "it is no request for a quiet period".to_owned());
+    }
     if line["antithesis_setup"]["status"] == "complete" {
         return Ok(Line::SetupComplete);
     }
@@ -68,24 +94,10 @@ pub(super) fn parse(line: &[u8]) -> Result<Line, String> {
     }))
 }
 
-/// Returns the line as text. Python writes `NaN` and `Infinity`, which JSON lacks, so they become strings.
-fn without_python_floats(line: &[u8]) -> String {
-    let line = String::from_utf8_lossy(line);
-    let (mut text, mut rest) = (String::with_capacity(line.len()), &*line);
-    let (mut in_string, mut is_escaped) = (false, false);
-    while let Some(next) = rest.chars().next() {
-        let mut words = ["NaN", "Infinity", "-Infinity"].into_iter().filter(|_| !in_string);
-        if let Some(word) = words.find(|word| rest.starts_with(word)) {
-            text.extend(["\"", word, "\""]);
-            rest = &rest[word.len()..];
-            continue;
-        }
-        in_string ^= next == '"' && !is_escaped;
-        is_escaped = in_string && next == '\\' && !is_escaped;
-        text.push(next);
-        rest = &rest[next.len_utf8()..];
-    }
-    text
+fn quiet(fields: &Value) -> Option<Line> {
+    let QuietFields { seconds, ticket, execution } = QuietFields::deserialize(fields).ok()?;
+    let seconds = seconds.parse::<f64>().ok()?.min(QUIET_LIMIT_SECONDS);
+    Some(Line::Quiet { length: Duration::try_from_secs_f64(seconds).ok()?, ticket, execution })
 }
 
 fn location(location: &Value) -> String {

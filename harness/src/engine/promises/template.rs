@@ -1,7 +1,7 @@
 //! Test templates: folders of programs whose names say when they run, as Antithesis defines them.
 //!
-//! One run plays one template. The seed chooses it, and also chooses one `first_` program, and between a singleton driver
-//! and the other drivers.
+//! One run plays one template. The seed chooses it, and also chooses one `first_` program, between a singleton driver and
+//! the other drivers, and one last check.
 
 use super::runner::Program;
 use crate::deployment::launcher::Location;
@@ -79,6 +79,9 @@ fn role(path: &Path) -> Option<ProgramRole> {
 /// Chooses the programs of this run. Files in different containers belong to one template if their folders have the same
 /// name.
 ///
+/// The checks come last, and the first of them that may run is the run's only one. So a `finally_` program is followed
+/// by an `eventually_` program, if there is one.
+///
 /// # Errors
 /// No template has a driver, or a program is not executable.
 pub(super) fn choose(
@@ -88,6 +91,9 @@ pub(super) fn choose(
     let mut templates: BTreeMap<PathBuf, Vec<Program>> = BTreeMap::new();
     for TemplateFile { service, path, is_executable } in files {
         let (Some(role), Some(folder)) = (role(&path), path.parent()) else { continue };
+        if folder.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"helper_")) {
+            continue;
+        }
         if !is_executable {
             return Err(format!("{} is not executable; `chmod +x` it", path.display()));
         }
@@ -107,7 +113,13 @@ pub(super) fn choose(
         take(&[ProgramRole::SingletonDriver]).into_iter().map(|one| vec![one]).collect();
     ways.push(take(&[ProgramRole::ParallelDriver, ProgramRole::SerialDriver]));
     ways.retain(|drivers| !drivers.is_empty());
-    programs.extend(first.into_iter().chain(pick(ways, rng).unwrap_or_default()));
+    let drivers = pick(ways, rng).unwrap_or_default();
+    let checks = take(&[ProgramRole::Eventually, ProgramRole::Finally]);
+    let check = pick(checks.clone(), rng);
+    let spares = checks.into_iter().filter(|one| one.role == ProgramRole::Eventually);
+    let needs_spare = check.as_ref().is_some_and(|one| one.role == ProgramRole::Finally);
+    let spare = pick(spares.filter(|_| needs_spare).collect(), rng);
+    programs.extend(first.into_iter().chain(drivers).chain(check).chain(spare));
     Ok(programs)
 }
 
@@ -132,16 +144,27 @@ mod tests {
     #[test]
     fn a_run_has_one_template_one_first_program_and_one_kind_of_drivers() {
         let listing = "x/a/first_1 x/a/first_2 x/a/parallel_driver_p x/a/serial_driver_s x/a/singleton_driver_o \
-                       x/a/finally_f -/a/helper_h x/b/anytime_b x/c/finally_alone";
+                       x/a/finally_f -/a/helper_h x/helper_d/anytime_d x/b/anytime_b x/c/finally_alone";
         let all: BTreeSet<String> = (0..60).map(|seed| chosen(listing, seed).unwrap()).collect();
         let expected = [
             "anytime_b",
-            "finally_f first_1 parallel_driver_p serial_driver_s",
-            "finally_f first_1 singleton_driver_o",
-            "finally_f first_2 parallel_driver_p serial_driver_s",
-            "finally_f first_2 singleton_driver_o",
+            "first_1 parallel_driver_p serial_driver_s finally_f",
+            "first_1 singleton_driver_o finally_f",
+            "first_2 parallel_driver_p serial_driver_s finally_f",
+            "first_2 singleton_driver_o finally_f",
         ];
         assert_eq!(Vec::from_iter(all), expected);
+    }
+
+    #[test]
+    fn the_seed_chooses_one_check_and_a_spare_for_a_finally_program() {
+        let listing = "x/a/anytime_a x/a/eventually_e x/a/finally_f x/a/finally_g";
+        let all: BTreeSet<String> = (0..30).map(|seed| chosen(listing, seed).unwrap()).collect();
+        let checks = all.iter().map(|names| names.trim_start_matches("anytime_a "));
+        assert_eq!(
+            Vec::from_iter(checks),
+            ["eventually_e", "finally_f eventually_e", "finally_g eventually_e"]
+        );
     }
 
     #[test]

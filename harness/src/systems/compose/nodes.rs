@@ -98,6 +98,10 @@ fn guess<'a>(
         }
     }
     let mut groups: Vec<_> = groups.into_values().flat_map(split_by_system).collect();
+    let has_servers = |group: &Vec<&ServiceConfig>| !group.iter().all(|one| is_workload(one));
+    if groups.iter().any(has_servers) {
+        groups.retain(has_servers);
+    }
     for group in &mut groups {
         // `db2` comes before `db10`.
         group.sort_by_key(|one| {
@@ -141,6 +145,20 @@ pub(super) fn jobs(
     services.iter().filter(is_job).map(|one| one.name.clone()).collect()
 }
 
+/// Returns the services whose entry points look like workloads.
+pub(super) fn drivers(services: &[ServiceConfig], nodes: &[ServiceConfig]) -> Vec<String> {
+    let others = services.iter().filter(|one| nodes.iter().all(|node| node.name != one.name));
+    others.filter(|one| is_workload(one)).map(|one| one.name.clone()).collect()
+}
+
+fn is_workload(config: &ServiceConfig) -> bool {
+    // `client` and `cli` are as often a console, or a job that sets the servers up.
+    let is_named =
+        has_word(config, |word| DRIVER_WORDS.contains(&word) && !word.starts_with("cli"));
+    let is_proxy = is_proxy(config) || has_word(config, |word| word == "balancer");
+    is_named && !(is_proxy || is_idle(config) || config.service.is_one_shot)
+}
+
 fn is_idle(config: &ServiceConfig) -> bool {
     let programs = config.programs();
     programs.len() == 1 && (programs.contains("sleep") || programs.contains("tail"))
@@ -178,12 +196,20 @@ fn shares_program(one: &ServiceConfig, other: &ServiceConfig) -> bool {
 
 /// Returns whether the name or the command of a service says that it is a driver or a proxy.
 fn is_marked(config: &ServiceConfig) -> bool {
+    has_word(config, |word| DRIVER_WORDS.contains(&word)) || is_proxy(config)
+}
+
+fn is_proxy(config: &ServiceConfig) -> bool {
+    PROXIES.iter().any(|proxy| config.programs().contains(proxy))
+}
+
+/// Returns whether a word in the name or the subcommand of a service is wanted.
+fn has_word(config: &ServiceConfig, is_wanted: impl Fn(&str) -> bool) -> bool {
     // A folder such as `/opt/client` says nothing about the program in it.
     let texts = config.subcommand().iter().filter_map(|word| word.rsplit('/').next());
     let texts = texts.chain([config.name.as_str()]);
     let mut words = texts.flat_map(|text| text.split(|c: char| !c.is_ascii_alphabetic()));
-    words.any(|word| DRIVER_WORDS.contains(&word.to_ascii_lowercase().as_str()))
-        || PROXIES.iter().any(|proxy| config.programs().contains(proxy))
+    words.any(|word| is_wanted(&word.to_ascii_lowercase()))
 }
 
 /// Returns whether a service has a subcommand of its own, while two of its siblings have the same, and shows no sign of

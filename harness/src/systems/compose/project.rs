@@ -25,6 +25,8 @@ pub(crate) struct Project {
     pub(crate) nodes: BTreeMap<NodeId, Container>,
     /// The services that look like set-up jobs, although no other service waits for them.
     pub(crate) jobs: Vec<String>,
+    /// The services that are no nodes, and whose entry points look like workloads.
+    pub(crate) drivers: Vec<String>,
     /// Whether the system file has a `setup` command, without which a health check may never pass.
     pub(crate) has_setup: bool,
     /// The service in which the client program runs.

@@ -47,19 +47,21 @@ pub(super) fn create(
     let mut chosen = nodes::choose(&project, services, inputs.nodes.as_deref(), client_service)?;
     project.client_service = client_service.map(str::to_owned);
     let is_own = !own["workload"].is_null() || !own["template"].is_null();
+    project.drivers = nodes::drivers(services, &chosen);
+    let has_programs = is_own || client == ClientKind::Unused || !project.drivers.is_empty();
     let adapted =
         (program.is_none() && client != ClientKind::Rust).then(|| adapt(&mut chosen, selection));
     let (adapted, client) = match adapted.transpose() {
         Ok(adapted) => (adapted, client),
-        Err(_) if is_own || client == ClientKind::Unused || has_templates(&project) => {
-            (None, ClientKind::Unused)
-        }
+        Err(_) if has_programs || has_templates(&project) => (None, ClientKind::Unused),
         Err(failure) => return Err(failure),
     };
     let (built_in, adapter) = adapted.unzip();
     inputs.keys.check(built_in).map_err(|why| inputs.wrong(&why))?;
     number_nodes(&mut project, &chosen);
     project.jobs = nodes::jobs(services, &chosen, project.client_service.as_deref());
+    // A workload must still run when the faults begin.
+    project.jobs.retain(|job| client != ClientKind::Unused || !project.drivers.contains(job));
     project.has_setup = inputs.keys.get("setup").is_some();
     project.record.built_in = built_in.map(str::to_owned);
     let folders = adapter.as_ref().map(|adapter| adapter.data.clone()).unwrap_or_default();

@@ -92,6 +92,23 @@ fn assert_has(text: &str, wanted: &str) {
 }
 
 #[test]
+fn a_service_that_is_named_as_a_workload_stands_in_for_a_client() {
+    let file = |name: &str| {
+        let nodes = "a: {image: s, command: [serve]}, b: {image: s, command: [serve]}";
+        Machine::new(&format!(
+            "services: {{{nodes}, {name}: {{image: s, command: [go], depends_on: [a]}}}}"
+        ))
+    };
+    let system = file("workload").system("");
+    assert_eq!(system.profile().clients.default_workload, crate::systems::PROGRAMS);
+    assert_eq!(project(system).drivers, ["workload"]);
+    assert!(project(system).jobs.is_empty(), "the start must not wait for its end");
+    assert_has(&file("load-balancer").refusal(""), "no client");
+    let apart = Machine::new("services: {a: {image: s}, tester: {image: t}}").system("");
+    assert_eq!(project(apart).record.nodes, ["a"]);
+}
+
+#[test]
 fn both_versions_of_compose_give_the_same_project() {
     let old = Machine::new(FILE).with("config", RECORDED[0]).with("legacy", "1.29.2");
     let [old, new] =

@@ -381,7 +381,8 @@ fn list_checks(
             true => coverage_of(facts, &properties, receipts),
             false => promises::coverage(statements, facts),
         };
-        let is_stalled = note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
+        let is_stalled = !promises::note_quiet_periods(&mut coverage, statements, facts)
+            && note_stalled_rounds(&mut coverage, facts, &plan.rounds, plan.time);
         failover::add_to_coverage(&mut coverage, facts, plan, receipts);
         if has_operations {
             outages::note_durability(&mut coverage, facts, receipts, &plan.fault_budget);

@@ -16,7 +16,7 @@ pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check
                 by_id.entry((&one.id, one.kind)).or_default().push((statement, one))
             }
             Stated::Gap { text } => gaps.push(format!("{}: {text}", source(statement))),
-            Stated::Program(_) => {}
+            Stated::Program(_) | Stated::Quiet { .. } => {}
         }
     }
     if by_id.is_empty() && gaps.is_empty() {

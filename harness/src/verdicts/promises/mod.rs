@@ -36,7 +36,7 @@ pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
         Stated::Program(run) => {
             run.role != crate::records::ProgramRole::First && programs::has_result(run)
         }
-        Stated::Gap { .. } => false,
+        Stated::Quiet { .. } | Stated::Gap { .. } => false,
     };
     let has_ended_early = facts.phase(Phase::FinalReads).and(facts.phase(Phase::Stop)).is_none();
     let missing = [
@@ -54,6 +54,26 @@ pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, C
     let (mut check, coverage) = super::coverage::coverage_of_faults(facts, &missing, &work);
     check.set_reason(has_ended_early.then_some(Reason::EndedEarly));
     (check, coverage)
+}
+
+/// Says that quiet periods may be why `coverage` is unknown. Returns whether one has followed or caused the last heal,
+/// so that the lack of further faults says nothing about the system.
+pub(super) fn note_quiet_periods(
+    coverage: &mut Check,
+    statements: &[Statement],
+    facts: &Facts<'_>,
+) -> bool {
+    let ends = statements.iter().filter_map(|one| match one.what {
+        Stated::Quiet { seconds } => Some(one.time.as_seconds() + seconds),
+        _ => None,
+    });
+    let Some(end) = ends.reduce(f64::max) else { return false };
+    if coverage.verdict == Verdict::Unknown {
+        let hint = "no fault is injected in the quiet periods that the programs asked for with \
+            `ANTITHESIS_STOP_FAULTS`; shorter or fewer periods leave more time for faults";
+        coverage.hints.insert(0, hint.to_owned());
+    }
+    facts.injections.iter().all(|fault| fault.start.as_seconds() <= end)
 }
 
 /// Something that went wrong at one moment.

@@ -2,9 +2,10 @@
 
 use super::output::{Outbox, Tails};
 use super::{Reply, launched, reply, value};
+use crate::deployment::assertions;
 use crate::deployment::hosts::archive;
 use crate::deployment::hosts::protocol::{
-    self, Audited, FromAgent, NodeRequest, Orders, OutputFile, PortableSpec, Refusal,
+    self, Audited, FromAgent, NodeRequest, Orders, PortableSpec, Refusal,
 };
 use crate::deployment::launcher::{
     FileKind, LaunchError, Launcher, LocalLauncher, NodeDisks, ProcessExit, assertion_file,
@@ -57,13 +58,9 @@ impl Nodes {
             folder.create_node(node)?;
             paths.insert(node, NodePaths::of(folder, node)?);
         }
-        let files = paths.iter().flat_map(|(&node, paths)| {
-            let assertions = assertion_file(system, &paths.data);
-            [
-                ((node, OutputFile::Log), paths.log.clone()),
-                ((node, OutputFile::Assertions), assertions),
-            ]
-        });
+        let files = paths
+            .iter()
+            .map(|(&node, paths)| (node, paths.log.clone(), assertion_file(system, &paths.data)));
         let tails = Tails::start(files, Arc::clone(outbox))?;
         let supervisor = Supervisor::start_own(false, has_disks.then_some(Mounts::Private))?;
         let shim = has_clocks.then(|| folder.clock_shim());
@@ -180,7 +177,7 @@ impl Nodes {
     /// Ends all nodes, and sends the rest of their output.
     pub(super) fn close(&self) -> Result<(), Box<dyn Error>> {
         let closed = self.launcher.close();
-        while self.tails.send(None)? {}
+        self.tails.send_rest()?;
         Ok(closed?)
     }
 
@@ -192,11 +189,15 @@ impl Nodes {
     }
 
     fn send_files(&self, node: NodeId, paths: &NodePaths, kind: FileKind) -> io::Result<()> {
-        let (ring, assertions) =
-            (self.folder.node_ring(node), assertion_file(self.system, &paths.data));
+        let (ring, assertions) = (
+            self.folder.node_ring(node),
+            assertions::files(assertion_file(self.system, &paths.data)),
+        );
         let is_wanted = |path: &Path| {
             let is_data = path.starts_with(&paths.data) || path.starts_with(&ring);
-            is_data == (kind == FileKind::Data) && path != paths.log && path != assertions
+            is_data == (kind == FileKind::Data)
+                && path != paths.log
+                && !assertions.iter().any(|one| one == path)
         };
         let out = protocol::chunks(|bytes| self.outbox.send(&FromAgent::Archive, bytes));
         archive::pack_folder(&self.folder.node(node), is_wanted, out)

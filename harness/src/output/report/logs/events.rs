@@ -150,6 +150,9 @@ fn of_statement(statement: &Statement) -> Option<RunEvent> {
             let kind = if has_failed { EventKind::Proof } else { EventKind::Program };
             (kind, format!("{source} {}", run.ending))
         }
+        Stated::Quiet { seconds } => {
+            (EventKind::Program, format!("{source} asks for {seconds} s without faults"))
+        }
         Stated::Gap { .. } => return None,
     };
     Some(RunEvent::new(statement.time, statement.node, kind, text.trim_end()))

@@ -1,0 +1,113 @@
+//! Quiet periods: a program runs `$ANTITHESIS_STOP_FAULTS SECONDS`, and no fault is in effect for that long.
+//!
+//! That command leaves a ticket and writes a request among its assertions. The nemesis heals all faults, and then the
+//! ticket is removed, which ends the command. The seconds count from there. Periods that overlap are merged.
+
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// How often requests and faults are looked at.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// How many requests may wait. The command of a further one fails after its time limit.
+const MAX_WAITING: usize = 10_000;
+/// How long after a period the programs that ask for them wait for the next fault, at most.
+const RESUME_LIMIT: Duration = Duration::from_secs(3);
+
+/// The quiet periods of a run.
+#[derive(Default)]
+pub(in crate::engine) struct QuietPeriods {
+    state: Mutex<QuietState>,
+    is_quiet: watch::Sender<bool>,
+}
+
+#[derive(Default)]
+struct QuietState {
+    /// The ticket and the length of each request that waits for the heal.
+    waiting: Vec<(PathBuf, Duration)>,
+    /// When the latest period ends. `None` once faults have resumed after it.
+    end: Option<Instant>,
+    /// The running executions that have asked for a period.
+    askers: BTreeSet<u64>,
+}
+
+impl QuietPeriods {
+    /// Grants requests in the background, until this is dropped. `has_faults` returns whether a fault is in effect.
+    pub(super) fn serve(self: &Arc<Self>, has_faults: impl Fn() -> bool + Send + 'static) {
+        let weak = Arc::downgrade(self);
+        tokio::spawn(async move {
+            while let Some(periods) = weak.upgrade() {
+                periods.step(Instant::now(), has_faults());
+                drop(periods);
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        });
+    }
+
+    /// Returns the flag that tells the nemesis to be quiet.
+    pub(in crate::engine) fn flag(&self) -> watch::Receiver<bool> {
+        self.is_quiet.subscribe()
+    }
+
+    pub(super) fn request(&self, ticket: PathBuf, length: Duration, execution: Option<u64>) {
+        let mut state = self.state.lock();
+        if state.waiting.len() < MAX_WAITING {
+            state.waiting.push((ticket, length));
+            state.askers.extend(execution);
+        }
+    }
+
+    /// Returns whether an execution that has ended had asked for a period.
+    pub(super) fn take_asker(&self, execution: u64) -> bool {
+        self.state.lock().askers.remove(&execution)
+    }
+
+    /// Returns whether the nemesis has had its turn since the last period. Until then, a program that asks in each
+    /// execution is not started again, or else one period would follow the other.
+    pub(super) fn have_faults_resumed(&self) -> bool {
+        let state = self.state.lock();
+        state.end.is_none() && state.waiting.is_empty()
+    }
+
+    fn step(&self, now: Instant, has_faults: bool) {
+        let QuietState { waiting, end, .. } = &mut *self.state.lock();
+        // The flag was set in an earlier step, so that a fault which had just begun then is seen by now.
+        if *self.is_quiet.borrow() && !has_faults {
+            for (ticket, length) in waiting.drain(..) {
+                *end = (*end).max(Some(now + length));
+                // The program may have ended.
+                let _ = std::fs::remove_file(ticket);
+            }
+        }
+        let is_quiet = !waiting.is_empty() || end.is_some_and(|end| now < end);
+        end.take_if(|end| !is_quiet && (has_faults || now >= *end + RESUME_LIMIT));
+        self.is_quiet.send_if_modified(|flag| std::mem::replace(flag, is_quiet) != is_quiet);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_period_begins_with_the_heal_and_is_merged_with_a_shorter_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let (periods, ticket) = (QuietPeriods::default(), folder.path().join("ticket"));
+        let (start, flag) = (Instant::now(), periods.flag());
+        let step = |second, has_faults| {
+            periods.step(start + Duration::from_secs(second), has_faults);
+            (*flag.borrow(), ticket.exists(), periods.have_faults_resumed())
+        };
+        std::fs::write(&ticket, "").unwrap();
+        periods.request(ticket.clone(), Duration::from_secs(5), Some(7));
+        assert_eq!([step(0, false), step(1, true)], [(true, true, false); 2]);
+        assert_eq!(step(2, false), (true, false, false));
+        periods.request(ticket.clone(), Duration::from_secs(1), None);
+        assert_eq!([step(3, false), step(6, false)], [(true, false, false); 2]);
+        assert_eq!([step(7, false), step(8, true)], [(false, false, false), (false, false, true)]);
+        assert_eq!([7, 7].map(|execution| periods.take_asker(execution)), [true, false]);
+    }
+}
