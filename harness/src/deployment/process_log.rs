@@ -106,8 +106,8 @@ pub(super) struct ProcessLog {
     damaged: BTreeSet<NodeId>,
     /// The ways in which a process on damaged files may end.
     refusals: &'static [Intent],
-    /// The first node whose command succeeded and left processes behind.
-    in_background: Option<NodeId>,
+    /// The nodes whose commands succeeded and left processes behind.
+    in_background: BTreeSet<NodeId>,
     clock: Clock,
 }
 
@@ -123,7 +123,7 @@ impl ProcessLog {
             early_exits: BTreeMap::new(),
             damaged: BTreeSet::new(),
             refusals: &[Intent::PermitExit],
-            in_background: None,
+            in_background: BTreeSet::new(),
             clock,
         }
     }
@@ -262,7 +262,7 @@ impl ProcessLog {
         if (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
             && self.outputs.get(&node).is_some_and(|(log, start)| has_left_processes(log, *start))
         {
-            self.in_background.get_or_insert(node);
+            self.in_background.insert(node);
         }
         let log = match cause {
             ExitCause::Unexplained | ExitCause::Permitted => self.exit_lines(node, LOG_LINES),
@@ -272,8 +272,8 @@ impl ProcessLog {
         true
     }
 
-    pub(super) fn in_background(&self) -> Option<NodeId> {
-        self.in_background
+    pub(super) fn in_background(&self) -> &BTreeSet<NodeId> {
+        &self.in_background
     }
 
     pub(super) fn pid(&self, node: NodeId) -> Option<i32> {

@@ -15,7 +15,7 @@ x-common: &common
 services:
   init:
     <<: *common
-    command: sh -c 'grep -q "^eth0.00000000" /proc/net/route && getent hosts init.shop && ! touch /app/x && cp /word /shared/done'
+    command: sh -c 'grep -q "^eth0.00000000" /proc/net/route && getent hosts init.shop && ! touch /app/x && cp /word /shared/done && printf $$PASSWORD'
     volumes: [/usr:/usr:ro, shared:/shared, /anonymous, ./app:/app]
     configs: [word]
   first:
@@ -159,6 +159,7 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
         ["up\n", "up\nup\n"]
     );
     assert!(read("containers/init-1.log").contains("Read-only file system"));
+    assert!(read("containers/init-1.log").contains("[masked PASSWORD]"));
     assert!(!read("containers/override.json").contains("hunter2"));
     assert_eq!(fixture.left_behind(), "");
     let folder =

@@ -70,13 +70,17 @@ pub(crate) fn run(
 /// misspelled or nothing can run.
 fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, String>, Failure> {
     let (mut reasons, mut known) = (BTreeMap::new(), Subject::default());
+    let mut shared_network = None;
     for (position, Combination { command, time, .. }) in plan.combinations.iter().enumerate() {
         let failure = match command.clone().with("seed", args.seed).resolve(&mut known) {
             Err(failure) => failure,
             Ok(_) if plan.budget.is_some_and(|budget| budget <= *time) => {
                 Failure::usage("it takes longer than the `budget`")
             }
-            Ok(_) => continue,
+            Ok(plan) => {
+                shared_network = shared_network.or(plan.shared_network);
+                continue;
+            }
         };
         let is_misspelled = failure.is_unknown_name();
         let failure = failure.within(&format!("`{command}` cannot run"));
@@ -85,6 +89,7 @@ fn impossible(plan: &NightPlan, args: &NightArgs) -> Result<BTreeMap<usize, Stri
         }
         reasons.insert(position, failure.message);
     }
+    shared_network.into_iter().for_each(crate::output::terminal::announce_shared_network);
     Ok(reasons)
 }
 

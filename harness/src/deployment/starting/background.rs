@@ -15,7 +15,7 @@ impl Deployment {
     /// Returns the error of the run if the command of a node has gone into the background.
     pub(crate) fn background_failure(&self) -> Option<Failure> {
         self.tested_system().lifecycle()?;
-        let node = self.inner.process_log.lock().in_background()?;
+        let node = *self.inner.process_log.lock().in_background().first()?;
         Some(self.inner.not_ready(node, REASON.to_owned()).into())
     }
 }

@@ -177,7 +177,7 @@ impl Inner {
         tracing::debug!(%node, %reason, "a node is not ready");
         let log = self.log(node).map(Path::to_owned).unwrap_or_default();
         let log_lines = self.process_log.lock().exit_lines(node, LOG_LINES);
-        let is_in_background = self.process_log.lock().in_background() == Some(node);
+        let is_in_background = self.process_log.lock().in_background().contains(&node);
         let (reason, advice) = if is_in_background && self.settings.system.lifecycle().is_some() {
             (background::REASON.to_owned(), Some(background::ADVICE.to_owned()))
         } else {

@@ -140,6 +140,11 @@ pub(crate) fn announce(quiet: bool, word: &str, text: &str) {
     }
 }
 
+/// Says that runs in child processes, whose output is not shown, will share this machine's network.
+pub(crate) fn announce_shared_network(why: String) {
+    Terminal::new(true).emit(Duration::ZERO, Event::SharedNetwork(why));
+}
+
 /// Prints an expected error: one sentence, its details and its hints.
 pub fn failure(failure: &Failure) {
     to_stderr(&render_failure(failure, &Style::stderr()));

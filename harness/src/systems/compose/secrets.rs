@@ -24,15 +24,14 @@ const VALUE_LIMIT_BYTES: usize = 64 << 10;
 
 /// Returns the secrets of a project. `written` are the compose files before their variables were replaced.
 pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) -> Vec<Secret> {
-    let written: String = written.iter().map(|file| file.to_string()).collect();
+    let all_text: String = written.iter().map(|file| file.to_string()).collect();
     let mut finder = Finder { known: known_words(resolved), found: BTreeMap::new() };
-    let files = env_files.iter().filter_map(|path| read_file(path));
-    let mut variables = Vec::from_iter(files.flat_map(|text| parse_variables(&text)));
-    let is_used =
-        |name: &str| ["$", "${"].iter().any(|sign| written.contains(&format!("{sign}{name}")));
     let inherited = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
     let inherited = BTreeMap::from_iter(inherited);
+    let mut variables = read_variables(env_files, &inherited);
+    let is_used =
+        |name: &str| ["$", "${"].iter().any(|sign| all_text.contains(&format!("{sign}{name}")));
     let passed = inherited
         .iter()
         .filter(|(name, _)| *name != "PWD" && is_confidential(name) && is_used(name));
@@ -49,22 +48,49 @@ pub(super) fn find(resolved: &Value, written: &[&Value], env_files: &[PathBuf]) 
     for (name, value) in &variables {
         finder.add(name, value, is_confidential(name));
     }
-    // Compose has merged each `env_file` into `environment`.
-    let services = entries(&resolved["services"]);
-    for (name, value) in services.flat_map(|(_, keys)| entries(&keys["environment"])) {
-        let Some(value) = text(value) else { continue };
-        let is_written =
-            written.contains(Value::from(value.as_str()).to_string().trim_matches('"'));
-        // Of a value such as `--token=${TOKEN}`, only the variable is secret.
-        let is_composed = finder.found.keys().any(|secret| value.contains(secret))
-            && [format!("\"{name}\":"), format!("\"{name}=")]
-                .iter()
-                .any(|key| written.contains(key));
-        if is_confidential(name) || !(is_written || is_composed) {
-            finder.add(name, &value, is_confidential(name));
+    // Compose has merged each `env_file` into `environment`, so these are the variables that no compose file sets.
+    for (service, keys) in entries(&resolved["services"]) {
+        for (name, value) in entries(&keys["environment"]) {
+            let is_set = |file: &&Value| {
+                let own = &file["services"][service]["environment"];
+                own.get(name).is_some()
+                    || texts(own).iter().any(|one| one.split('=').next() == Some(name))
+            };
+            if is_confidential(name) || !written.iter().any(is_set) {
+                finder.add(name, &text(value).unwrap_or_default(), is_confidential(name));
+            }
         }
     }
     finder.found.into_iter().map(|(value, name)| Secret { name, value }).collect()
+}
+
+/// Reads files of variables. Whether `${NAME}` is replaced depends on the quotes and on the version of Compose, so such
+/// a value is returned in both forms.
+fn read_variables(
+    files: &[PathBuf],
+    inherited: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
+    let (mut variables, mut known) = (Vec::new(), inherited.clone());
+    let texts = files.iter().filter_map(|path| read_file(path));
+    for (name, value) in texts.flat_map(|text| parse_variables(&text)) {
+        let unescaped = value.replace("$$", "\0");
+        let mut parts = unescaped.split('$');
+        let mut expanded = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let end =
+                part.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(part.len());
+            let braced = part.strip_prefix('{').and_then(|part| part.split_once('}'));
+            let (inner, rest) = braced.unwrap_or(part.split_at(end));
+            let (variable, default) = inner.split_once([':', '-']).unwrap_or((inner, ""));
+            let default = default.trim_start_matches('-');
+            let inserted = known.get(variable).filter(|_| expanded.len() <= VALUE_LIMIT_BYTES);
+            expanded.extend([inserted.map_or(default, String::as_str), rest]);
+        }
+        let expanded = expanded.replace('\0', "$");
+        known.entry(name.clone()).or_insert_with(|| expanded.clone());
+        variables.extend([(name.clone(), value), (name, expanded)]);
+    }
+    variables
 }
 
 struct Finder {
@@ -225,10 +251,11 @@ mod tests {
             PEERS=store-1=http://store-1:2380,10.0.0.2\nFLAGS=--sync always\nDB_PASSWORD=postgres\nTOKEN_TTL=3600\n\
             # OLD=hunter-of-old\nKEY_FILE=/run/secrets/key\n";
         let secrets = "export MARK=bird-in-mine # why\nDBPW=wolf\nPEM=\"first-line\\nsays \\\"hi\\\"\nthird-line\"\n\
-            URL='db://ada:p%40ss@db'\nSOURCE=plain\n";
+            URL='db://ada:p%40ss@db'\nSOURCE=plain\nMORE=zed$$-${N}-${UNSET:-q}\n";
         std::fs::write(&env, format!("{settings}{secrets}")).unwrap();
         std::fs::write(&key, "user ada:x9y8z7\n").unwrap();
-        let written = json!({"environment": {"A": "written-here", "B": "--mark=${MARK}"}});
+        let own = json!({"environment": ["A=written-here", "B=--mark=${MARK}"]});
+        let written = json!({"services": {"store-1": own}});
         let environment =
             json!({"A": "written-here", "B": "--mark=bird-in-mine", "C": "of-env-file"});
         let resolved = json!({
@@ -238,7 +265,7 @@ mod tests {
         let found = super::find(&resolved, &[&written], &[env]);
         let found = Vec::from_iter(found.iter().map(|secret| secret.value.as_str())).join("|");
         let expected = "bird-in-mine|db://ada:p%40ss@db|first-line|of-env-file|p@ss|plain|says \"hi\"|third-line|\
-            user ada:x9y8z7|wolf|x9y8z7";
+            user ada:x9y8z7|wolf|x9y8z7|zed$$-${N}-${UNSET:-q}|zed$-3-q";
         assert_eq!(found, expected);
     }
 }

@@ -23,6 +23,8 @@ const PART_BYTES: usize = 16;
 const PART_STEP: usize = 4;
 /// A secret with fewer bytes may occur by chance.
 const RARE_BYTES: usize = 8;
+/// The length of the longest word in a code.
+const WORD_BYTES: usize = 11;
 /// The length of the longest code, such as `client-not-ready`.
 const CODE_BYTES: usize = 24;
 
@@ -86,10 +88,11 @@ impl Secrets {
         self.mask_some(text, |_| true);
     }
 
-    /// Masks the error of an operation. Its code stays, because checks read it.
+    /// Masks the error of an operation, which begins with a code.
     pub(crate) fn mask_error(&self, error: &mut String) {
         let code = error.split(':').next().filter(|code| is_code(code));
         let mut rest = error.split_off(code.map_or(0, str::len));
+        self.mask_code(error);
         self.mask(&mut rest);
         error.push_str(&rest);
     }
@@ -100,12 +103,19 @@ impl Secrets {
         for_each_text(answer, &|text| self.mask_some(text, is_rare));
     }
 
-    /// Masks a line of a JSON Lines file. A field that holds only a code stays, so that the line can still be read.
+    /// Masks a line of a JSON Lines file.
     pub(crate) fn mask_record(&self, record: &mut Value) {
-        let fields = record.as_object_mut().into_iter().flat_map(|fields| fields.values_mut());
-        for field in fields.filter(|field| !field.as_str().is_some_and(is_code)) {
-            for_each_text(field, &|text| self.mask(text));
+        for field in record.as_object_mut().into_iter().flat_map(|fields| fields.values_mut()) {
+            match field {
+                Value::String(code) if is_code(code) => self.mask_code(code),
+                _ => for_each_text(field, &|text| self.mask(text)),
+            }
         }
+    }
+
+    /// Checks read codes, so a password that happens to be a word such as `mismatch` must not change them.
+    fn mask_code(&self, code: &mut String) {
+        self.mask_some(code, |value| !is_word(value, WORD_BYTES));
     }
 
     pub(crate) fn mask_failure(&self, mut failure: Failure) -> Failure {
@@ -149,10 +159,14 @@ impl Index {
 
 /// Returns whether a number or a short word is only a part of a longer one.
 fn is_within_word(value: &str, before: &[u8], after: &[u8]) -> bool {
-    let is_word = value.len() < RARE_BYTES && value.bytes().all(|byte| byte.is_ascii_alphabetic());
     let is_escaped = matches!(before, [.., b'\\', _] | [.., b'%', _, _] | [.., b'0'..=b'9', b'm']);
     let mut neighbours = before.last().filter(|_| !is_escaped).into_iter().chain(after.first());
-    (is_word || is_number(value)) && neighbours.any(u8::is_ascii_alphanumeric)
+    (is_word(value, RARE_BYTES - 1) || is_number(value))
+        && neighbours.any(u8::is_ascii_alphanumeric)
+}
+
+fn is_word(text: &str, limit_bytes: usize) -> bool {
+    text.len() <= limit_bytes && text.bytes().all(|byte| byte.is_ascii_alphabetic())
 }
 
 fn is_number(text: &str) -> bool {

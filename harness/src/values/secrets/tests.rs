@@ -50,6 +50,9 @@ fn what_checks_read_is_left_alone() {
     let mut error = "protocol: bad protocol".to_owned();
     secrets("protocol").mask_error(&mut error);
     assert_eq!(error, "protocol: bad [masked A]");
+    let mut error = "bird-in-mine".to_owned();
+    secrets("bird-in-mine").mask_error(&mut error);
+    assert_eq!(error, "[masked A]");
     let mut record = json!({"type": "finding", "log": ["finding"], "text": "a finding"});
     secrets("finding").mask_record(&mut record);
     assert_eq!(record, json!({"type": "finding", "log": ["[masked A]"], "text": "a [masked A]"}));
