@@ -5,7 +5,7 @@
 
 use super::{ClientKind, claims, failover, lifecycle, network, programs};
 use crate::values::exit::nearest;
-use crate::values::settings_file::toml_error;
+use crate::values::settings_file::{line_of, toml_error};
 use serde::de::DeserializeOwned;
 use toml::de::{DeTable, DeValue, Error};
 
@@ -38,6 +38,8 @@ const KEYS: [(&str, &str); 21] = [
 ];
 /// The number of required keys.
 const REQUIRED_KEYS: usize = 5;
+/// How many lines above a syntax error the start of its value is looked for.
+const MAX_VALUE_LINES: usize = 100;
 /// Phrases in the TOML parser's error messages, and their user-facing replacements.
 const PARSER_PHRASES: [(&str, &str); 7] = [
     ("expected a string", "expected a text in quotes"),
@@ -127,7 +129,8 @@ fn explain(text: &str, error: &Error) -> FileError {
         // The usual second `client` is the command, below the heading `[ports]`.
         let is_client = error.span().and_then(|span| text.get(span)) == Some("client");
         let remedy = "; the command `client` must stand above the first table";
-        return (at, if is_client { why + remedy } else { why });
+        let note = if is_client { Some(remedy.to_owned()) } else { unfinished_value(text, at) };
+        return (at, why + &note.unwrap_or_default());
     };
     // The error belongs to the last key that begins before it. The parts of a table may be spread over the file.
     let starts = table.get_ref().iter().filter_map(|(word, value)| {
@@ -138,6 +141,19 @@ fn explain(text: &str, error: &Error) -> FileError {
         Some((word, example)) => (at, format!("`{word}`: {why}; write it like {example}")),
         None => (at, why),
     }
+}
+
+/// Names the key whose value began in an earlier line than the syntax error at `at`. The parser notices a missing bracket
+/// only at the next key.
+fn unfinished_value(text: &str, at: usize) -> Option<String> {
+    let starts = text.get(..at)?.rmatch_indices('\n').map(|(end, _)| end + 1).chain([0]);
+    let mut starts = starts.take(MAX_VALUE_LINES).enumerate();
+    let (lines_above, start) = starts.find(|(_, start)| DeTable::parse(&text[..*start]).is_ok())?;
+    let (key, _) = text[start..].lines().next()?.split_once('=').filter(|_| lines_above > 0)?;
+    let (key, line) = (key.trim(), line_of(text, start));
+    Some(format!(
+        "; this is still the value of `{key}` from line {line}, which may lack a closing bracket or quote"
+    ))
 }
 
 /// Returns the last offset up to `limit` at which a value, or a key or value within it, begins. A table begins at the

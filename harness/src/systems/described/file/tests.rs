@@ -184,6 +184,8 @@ fn a_mistake_in_a_table_blames_its_own_key() {
         let error = read(&format!("{others}{lines}")).unwrap_err();
         assert!(error.starts_with(told), "{lines}: {error}");
     }
+    let unclosed = read(&LEAST.replace("{data}\"]", "{data}\"")).unwrap_err();
+    assert!(unclosed.contains("the value of `start` from line 3"), "{unclosed}");
     assert!(read(&format!("{LEAST}[environment]\nname = 'a'\nuser = 'b'")).is_ok());
 }
 
