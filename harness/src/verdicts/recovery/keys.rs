@@ -37,7 +37,7 @@ pub(super) fn stuck_key(facts: &Facts<'_>, properties: &Properties, calm: Nanos)
     let ((keys, kind), Streak { attempts, wait }) = streaks
         .into_iter()
         .filter(|(_, streak)| is_long(streak))
-        .min_by_key(|(_, streak)| streak.wait.from)?;
+        .max_by_key(|(_, streak)| time_between(streak.wait.from, streak.wait.to))?;
     let what = match keys.join(", ") {
         keys if keys.is_empty() => kind.to_owned(),
         keys => format!("{kind} of key {}", label(&keys, KEYS_LIMIT)),

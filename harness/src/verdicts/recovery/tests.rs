@@ -102,6 +102,8 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
     assert!(stuck().check().violations[0].sentences[1].starts_with("11 of 11 attempts"));
     let writes = Run::new().with(10..21, "write a fail locked").with(10..21, "read a ok");
     assert_eq!(writes.result(), "invalid stuck-key");
+    let longer = writes.with(22..40, "read a info timeout").check().message;
+    assert_eq!(longer, "no read of key a succeeded for 17.0 s");
     assert_eq!(Run { is_claimed: false, ..stuck() }.result(), "unknown stuck-key");
     let (stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal) = (900.0, 900.0, None, None);
     let starved =
