@@ -17,6 +17,10 @@ const REMOVED_EXIT_CODES: [i32; 2] = [78, 255];
 /// How many log lines to keep for an exit that the harness did not cause.
 const LOG_LINES: usize = 20;
 
+/// A command that waits for its server in the background ends at most this long after the node is ready. A later end is
+/// that of the server itself.
+const BACKGROUND_NANOS: u64 = 5_000_000_000;
+
 /// A change of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeEvent {
@@ -79,6 +83,7 @@ struct NodeState {
     /// The running process, if there is one.
     pid: Option<i32>,
     addresses: Option<NodeAddresses>,
+    ready_at: Option<Nanos>,
     /// The harness's actions that may end this process, in order. A later action does not cancel an
     /// earlier one.
     intents: Vec<Intent>,
@@ -165,7 +170,7 @@ impl ProcessLog {
         let Some(state) = self.nodes.get_mut(&node).filter(|state| state.pid == Some(pid)) else {
             return false;
         };
-        state.addresses = Some(addresses);
+        (state.addresses, state.ready_at) = (Some(addresses), Some(at));
         self.push(NodeEvent::Ready { node, pid, at });
         true
     }
@@ -258,8 +263,11 @@ impl ProcessLog {
         };
         let cause = cause(&state.intents, status);
         tracing::debug!(%node, pid, %status, ?cause, intents = ?state.intents, "a node exited");
+        let is_starting =
+            state.ready_at.is_none_or(|ready| at.0.saturating_sub(ready.0) < BACKGROUND_NANOS);
         *state = NodeState::default();
-        if (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
+        if is_starting
+            && (&cause, status) == (&ExitCause::Unexplained, ExitStatus::Code(0))
             && self.outputs.get(&node).is_some_and(|(log, start)| has_left_processes(log, *start))
         {
             self.in_background.insert(node);

@@ -11,6 +11,7 @@ use crate::records::RunFolder;
 use crate::systems::compose::{Container, Project};
 use crate::values::exit::Failure;
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// How long Compose may take. The images are present, but the engine may copy much of them into volumes.
@@ -123,6 +124,33 @@ pub(super) fn check_networks(
             }
             _ => failure,
         });
+    }
+    Ok(())
+}
+
+/// Refuses a container that could write to a file of the user, because Compose has kept the user's own entry.
+pub(super) fn check_mounts(
+    project: &Project,
+    found: &BTreeMap<Container, Inspected>,
+) -> Result<(), Failure> {
+    for (container, inspected) in found {
+        let is_writable = |target: &Path| {
+            inspected
+                .mounts
+                .iter()
+                .flatten()
+                .any(|one| one.is_writable && one.destination == target)
+        };
+        let mut protected = project.services[&container.service].protected.iter();
+        if let Some(mount) = protected.find(|mount| is_writable(Path::new(&mount.target))) {
+            let why = format!(
+                "`{}` can change {}, and Compose did not make that read-only",
+                container.service,
+                mount.source.display()
+            );
+            return Err(Failure::usage(why)
+                .hint("add `:ro` in the file, or allow writes with `-- keep_data=true`"));
+        }
     }
     Ok(())
 }

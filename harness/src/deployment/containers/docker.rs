@@ -97,6 +97,15 @@ pub(super) struct Inspected {
     pub(super) config: Config,
     pub(super) host_config: HostConfig,
     pub(super) network_settings: NetworkSettings,
+    pub(super) mounts: Option<Vec<InspectedMount>>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(super) struct InspectedMount {
+    pub(super) destination: PathBuf,
+    #[serde(rename = "RW")]
+    pub(super) is_writable: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]

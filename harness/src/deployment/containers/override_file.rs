@@ -55,12 +55,7 @@ impl Override<'_> {
         let shared = self.shared.get(name).map(|path| path.to_string_lossy());
         let mut volumes = vec![json!({"type": "bind", "source": shared, "target": SHARED_FOLDER})];
         // An entry replaces the one with the same target.
-        volumes.extend(
-            service
-                .protected
-                .iter()
-                .map(|(source, target)| json!(format!("{}:{target}:ro", source.display()))),
-        );
+        volumes.extend(service.protected.iter().map(|mount| json!(mount.entry())));
         let mut entry = json!({
             "image": service.image,
             "labels": self.labels(),

@@ -92,6 +92,7 @@ impl Setup<'_> {
         guardian.removal.is_unsettled = false;
         guardian.supervisor.run_at_end(guardian.removal.arguments()).map_err(DeployError::from)?;
         creation::check_networks(project, layout, &found)?;
+        creation::check_mounts(project, &found)?;
         creation::adjust(&guardian.docker, project, layout, &found)
             .map_err(Failure::environment)?;
         found.iter().for_each(|(container, one)| project.set_id(container.clone(), one.id.clone()));

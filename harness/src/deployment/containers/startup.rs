@@ -344,7 +344,7 @@ impl<'a> Startup<'a> {
         let said = [what, &said, &lines.concat()].concat().to_lowercase();
         let protected = self.project.services[service].protected.iter();
         let paths =
-            Vec::from_iter(protected.map(|(path, _)| path.display().to_string())).join(" or ");
+            Vec::from_iter(protected.map(|mount| mount.source.display().to_string())).join(" or ");
         let mut failure = match !paths.is_empty() && said.contains("read-only file system") {
             true => Failure::usage(format!(
                 "`{service}` writes to {paths}, which the run keeps read-only: {message}"

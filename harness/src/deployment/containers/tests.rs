@@ -37,6 +37,7 @@ fn project() -> Project {
             source: MountSource::Volume((*key).to_owned()),
             target: format!("/{key}"),
             is_read_only: false,
+            label: None,
         };
         Service {
             replicas,
@@ -51,7 +52,11 @@ fn project() -> Project {
     };
     let db = Service {
         container_name: Some("main".to_owned()),
-        protected: vec![("/mine".into(), "/conf".to_owned())],
+        protected: vec![crate::systems::compose::ProtectedMount {
+            source: "/mine".into(),
+            target: "/conf".to_owned(),
+            label: None,
+        }],
         ..service(1, &["data", "theirs", "nfs"], None)
     };
     let init = Service { is_one_shot: true, ..service(1, &[], Some(("peer", Condition::Healthy))) };

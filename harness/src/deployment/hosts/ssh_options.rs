@@ -3,7 +3,9 @@
 //! `ssh` passes no option on to a jump host. `ProxyJump` is therefore replaced by the `ProxyCommand` that it stands
 //! for, with the options added.
 
-use std::process::{Command, Stdio};
+use crate::systems::call;
+use std::process::Command;
+use std::time::Duration;
 
 /// Options that override the user's. A prompt cannot be answered, and `ssh` must end by itself if it outlives both the
 /// harness and its host. It uses a master of the user, but never becomes one: the end of the run would end the user's
@@ -20,6 +22,8 @@ const OPTIONS: [&str; 8] = [
 ];
 /// How many jump hosts are followed. A configuration may name them in a circle.
 const MAX_JUMPS: usize = 5;
+/// How long `ssh` may take to answer a question that needs no network.
+const LOCAL_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns the arguments of `ssh` up to and including the host.
 pub(super) fn arguments(host: &str) -> Vec<String> {
@@ -28,16 +32,14 @@ pub(super) fn arguments(host: &str) -> Vec<String> {
 
 /// Returns the user's configuration for a destination, as `ssh -G` prints it.
 pub(super) fn configuration(destination: &[String]) -> Option<String> {
-    let mut command = Command::new("ssh");
-    let printed = command.arg("-G").args(destination).stdin(Stdio::null()).output().ok()?.stdout;
-    String::from_utf8(printed).ok()
+    Some(call::capture(Command::new("ssh").arg("-G").args(destination), LOCAL_LIMIT).ok()?.stdout)
 }
 
 /// Returns the `ProxyJump` of a destination, unless a master of the user is connected to it already.
 fn configured_jumps(destination: &[String]) -> Option<String> {
     let printed = configuration(destination)?;
     let jumps = printed.lines().find_map(|line| line.strip_prefix("proxyjump "))?;
-    let check = Command::new("ssh").arg("-Ocheck").args(destination).stdin(Stdio::null()).output();
+    let check = call::capture(Command::new("ssh").arg("-Ocheck").args(destination), LOCAL_LIMIT);
     (!check.ok()?.status.success()).then(|| jumps.to_owned())
 }
 

@@ -205,6 +205,9 @@ impl Recorder {
         invocation: &Invocation,
         node: Option<NodeId>,
     ) -> Result<OpenOperation, RecordError> {
+        // An argument may repeat an earlier answer, such as the id of a lease.
+        let mut value = invocation.value.clone();
+        self.secrets.mask_answer(&mut value);
         let mut state = self.lock();
         if state.retired.contains(&process) {
             return Err(RecordError::Protocol {
@@ -224,18 +227,12 @@ impl Recorder {
                 kind: Kind::Invoke,
                 f: invocation.f.to_owned(),
                 key: invocation.key.clone(),
-                value: invocation.value.clone(),
+                value: value.clone(),
                 node,
                 error: None,
             },
         )?;
-        Ok(OpenOperation {
-            process,
-            f: invocation.f,
-            key: invocation.key.clone(),
-            value: invocation.value.clone(),
-            invoked,
-        })
+        Ok(OpenOperation { process, f: invocation.f, key: invocation.key.clone(), value, invoked })
     }
 
     /// Records the outcome of `operation`, after the answer was read or the client gave up waiting. `node` is the node

@@ -1,7 +1,8 @@
 //! Where the nodes keep their data, what follows from that for a run, and how the user's own files are kept safe.
 
+use super::files::Inputs;
 use super::resolved::refusal;
-use super::{Mount, MountSource, Project, Service};
+use super::{Mount, MountSource, Project, ProtectedMount, Service};
 use crate::values::exit::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileTypeExt;
@@ -10,13 +11,14 @@ use std::path::{Path, PathBuf};
 /// Folders that are often in memory, and hold no data.
 const SCRATCH: [&str; 6] = ["/tmp", "/var/tmp", "/run", "/var/run", "/dev/shm", "/var/cache"];
 
-/// Makes sure that no service changes anything of the user, unless the user `keeps` the data. What may hold data is
+/// Makes sure that no service changes anything of the user, unless the user keeps the data. What may hold data is
 /// refused, and every other file or folder becomes read-only. `folders` is as for [`Storage::new`]. Returns a warning.
 pub(super) fn protect(
     project: &mut Project,
     folders: &BTreeMap<String, String>,
-    keeps: bool,
+    inputs: &Inputs,
 ) -> Result<Option<String>, Failure> {
+    let (keeps, is_legacy) = (inputs.keeps_data, project.compose.is_legacy);
     let writes = Storage::new(project, folders).lasting_writes();
     let mut sentences =
         Vec::from_iter(writes.iter().map(|(name, place)| format!("`{name}` writes to {place}")));
@@ -34,11 +36,14 @@ pub(super) fn protect(
     for (name, service) in &mut project.services {
         let writable = binds(service)
             .filter(|(path, mount)| !mount.is_read_only && socket_or_disk(path).is_none());
-        let writable =
-            Vec::from_iter(writable.map(|(path, mount)| (path.clone(), mount.target.clone())));
-        let unnamed = writable.iter().filter(|(path, _)| !refused.contains(&folder_place(path)));
-        sentences
-            .extend(unnamed.map(|(path, _)| format!("`{name}` can change {}", path.display())));
+        let writable = Vec::from_iter(writable.map(|(path, Mount { target, label, .. })| {
+            let end = if is_legacy && inputs.has_final_slash(name, target) { "/" } else { "" };
+            let target = format!("{target}{end}");
+            ProtectedMount { source: path.clone(), target, label: label.clone() }
+        }));
+        let paths = writable.iter().map(|mount| &mount.source);
+        let unnamed = paths.filter(|path| !refused.contains(&folder_place(path)));
+        sentences.extend(unnamed.map(|path| format!("`{name}` can change {}", path.display())));
         if !keeps {
             service.protected = writable;
         }

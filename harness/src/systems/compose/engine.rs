@@ -123,15 +123,21 @@ pub(super) fn fetch(
         let ended =
             programs::run_visibly(command.args(["-p", &project.name, verb]).args(due.keys()));
         images = inspect(programs, project);
+        let compose = project.compose.program.join(" ");
         if let Some((name, service)) = due.iter().find(|(_, one)| !images.contains_key(&one.image))
         {
-            let (image, compose) = (&service.image, project.compose.program.join(" "));
+            let image = &service.image;
             return Err(Failure::usage(format!(
                 "the image `{image}` of service `{name}` is missing, and `{compose} {verb}` did not provide it"
             ))
             .details(ended.err().into_iter().flat_map(CallError::lines))
             .hint("mend the error above, or bring the image in a file: `docker load -i FILE`"));
         }
+        ended.map_err(|error| {
+            Failure::usage(format!("`{compose} {verb}` failed, so the run would test an old image"))
+                .details(error.lines())
+                .hint("mend the error above, or remove `pull_policy` to test the image that exists")
+        })?;
     }
     match project.services.iter().find(|(_, one)| !images.contains_key(&one.image)) {
         Some((name, Service { image, .. })) => Err(Failure::usage(format!(

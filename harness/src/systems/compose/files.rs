@@ -105,6 +105,16 @@ impl Inputs {
         Ok(inputs)
     }
 
+    /// Returns whether a file mounts something at `target` of a service, and writes a slash after that path.
+    pub(super) fn has_final_slash(&self, service: &str, target: &str) -> bool {
+        let lists = self.files.iter().map(|(_, file)| &file.value["services"][service]["volumes"]);
+        let spelled = format!("{target}/");
+        lists.filter_map(|list| list.as_array()).flatten().any(|entry| match entry.as_str() {
+            Some(short) => short.split(':').skip(1).any(|part| part == spelled),
+            None => entry["target"] == spelled,
+        })
+    }
+
     /// Sorts the words after `--`, and returns the value of `keep_data` among them.
     fn take_words(
         &mut self,

@@ -38,7 +38,7 @@ pub(crate) use files::{is_compose_file, typed_in};
 pub(super) use programs::Programs;
 pub(crate) use project::{
     Attachment, Compose, Condition, Container, Hook, ImageRecord, InlineFile, Mount, MountSource,
-    Network, Project, ProjectRecord, Provisions, Service, Volume,
+    Network, Project, ProjectRecord, ProtectedMount, Provisions, Service, Volume,
 };
 pub(crate) use server::{Adapter, Recognizer, ServiceConfig};
 

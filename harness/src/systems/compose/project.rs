@@ -144,9 +144,8 @@ pub(crate) struct Service {
     pub(crate) is_one_shot: bool,
     /// The entries of `volumes` and `tmpfs`.
     pub(crate) mounts: Vec<Mount>,
-    /// The user's files and folders that the file lets the service change, and that the run mounts read-only. Each has
-    /// its path in the container.
-    pub(crate) protected: Vec<(PathBuf, String)>,
+    /// The user's files and folders that the file lets the service change, and that the run mounts read-only.
+    pub(crate) protected: Vec<ProtectedMount>,
     /// The paths on the machine of the `devices` that it may write to.
     pub(crate) devices: Vec<PathBuf>,
     pub(crate) pull_policy: Option<String>,
@@ -217,6 +216,25 @@ pub(crate) struct Mount {
     /// The path in the container.
     pub(crate) target: String,
     pub(crate) is_read_only: bool,
+    /// `z` or `Z`, if the engine labels the source for SELinux.
+    pub(crate) label: Option<String>,
+}
+
+/// A bind mount that the run makes read-only.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ProtectedMount {
+    pub(crate) source: PathBuf,
+    /// The path in the container. Compose 1 replaces an entry only by one that spells this path alike.
+    pub(crate) target: String,
+    pub(crate) label: Option<String>,
+}
+
+impl ProtectedMount {
+    /// Returns the entry of `volumes` that replaces the user's.
+    pub(crate) fn entry(&self) -> String {
+        let label = self.label.as_ref().map_or(String::new(), |label| format!(",{label}"));
+        format!("{}:{}:ro{label}", self.source.display(), self.target)
+    }
 }
 
 /// What a mount shows.

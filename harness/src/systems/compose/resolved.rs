@@ -114,6 +114,7 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
         source: MountSource::Tmpfs,
         target: entry.split(':').next().unwrap_or_default().to_owned(),
         is_read_only: false,
+        label: None,
     });
     Ok(Service {
         replicas: replicas.and_then(|count| count.parse().ok()).unwrap_or(1),
@@ -207,7 +208,10 @@ fn mount(entry: &Value, volumes: &Value) -> Mount {
         Some(volume) if entry["type"] != "image" => MountSource::Volume(volume.to_owned()),
         _ => MountSource::Anonymous,
     };
-    Mount { source, target: target.to_owned(), is_read_only }
+    let modes = entry.as_str().and_then(|short| short.splitn(3, ':').nth(2));
+    let mut modes = modes.or(entry["bind"]["selinux"].as_str()).unwrap_or_default().split(',');
+    let label = modes.find(|mode| mode.eq_ignore_ascii_case("z")).map(str::to_owned);
+    Mount { source, target: target.to_owned(), is_read_only, label }
 }
 
 /// Parses the output of `compose config`, in which every dollar sign is doubled.

@@ -65,7 +65,7 @@ pub(super) fn create(
     project.has_setup = inputs.keys.get("setup").is_some();
     project.record.built_in = built_in.map(str::to_owned);
     let folders = adapter.as_ref().map(|adapter| adapter.data.clone()).unwrap_or_default();
-    let warning = data::protect(&mut project, &folders, inputs.keeps_data)?;
+    let warning = data::protect(&mut project, &folders, &inputs)?;
     let project = Arc::new(project);
     let storage = Storage::new(&project, &folders);
     let port = adapter.as_ref().map(|adapter| adapter.port).or_else(|| only_port(&chosen));

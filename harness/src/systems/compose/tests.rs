@@ -23,7 +23,7 @@ case "$*" in
   *--short) cat legacy 2>/dev/null || echo 2.40.0 ;;
   *'-f - config') cat > asked; cat variables ;;
   *config) cat config 2>/dev/null || cat compose.yaml ;;
-  *) [ -f registry ] && rm missing ;;
+  *) [ -f registry ] && rm -f missing ;;
 esac"#;
 const FILE: &str = include_str!("../../../testdata/compose/compose.yaml");
 const RECORDED: [&str; 2] = [
@@ -193,13 +193,14 @@ fn a_pull_policy_decides_whether_an_image_is_fetched() {
         Machine::new(&format!("{OWN_CLIENT}services: {{a: {{image: a, pull_policy: {policy}}}}}"))
     };
     for (policy, is_pulled) in [("always", true), ("missing", false)] {
-        let machine = machine(policy);
+        let machine = machine(policy).with("registry", "");
         machine.system("");
         assert_eq!(
             fs::read_to_string(machine.path("calls")).unwrap().contains("pull a"),
             is_pulled
         );
     }
+    assert_has(&machine("build").refusal(""), "build` failed, so the run would test an old image");
     assert_has(
         &machine("never").with("missing", "").with("registry", "").refusal(""),
         "`pull_policy: never`",
@@ -339,9 +340,13 @@ fn no_service_can_change_anything_of_the_user_unless_asked() {
     };
     let mounts = machine("", "volumes: ['/:/d', '/etc/passwd:/f', '/usr:/usr:ro']");
     let [guarded, asked] = ["nodes=a", "nodes=a keep_data=true"].map(|words| mounts.system(words));
-    let protected = [("/", "/d"), ("/etc/passwd", "/f")].map(|(from, to)| (from.into(), to.into()));
-    assert_eq!(project(guarded).services["c"].protected, protected);
+    let protected = project(guarded).services["c"].protected.iter().map(|one| one.entry());
+    assert_eq!(Vec::from_iter(protected), ["/:/d:ro", "/etc/passwd:/f:ro"]);
     assert_eq!(project(asked).services["c"].protected, []);
+    let spelled = machine("", "volumes: ['/usr:/u/:z']").with("legacy", "1.29.2");
+    let printed = fs::read_to_string(spelled.path("compose.yaml")).unwrap().replace("/u/", "/u");
+    let spelled = spelled.with("config", &printed).system("nodes=a");
+    assert_eq!(project(spelled).services["c"].protected[0].entry(), "/usr:/u/:ro,z");
     for (system, end) in
         [(guarded, ", so the run mounts that read-only"), (asked, "; the run does not undo")]
     {
