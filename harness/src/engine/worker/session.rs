@@ -126,7 +126,8 @@ impl Session {
     /// Returns whether the last operation, which ended with `completion`, was refused because another node is in charge.
     pub(crate) fn was_redirected(&self, completion: &Completion) -> bool {
         let Completion::Fail { error } = completion else { return false };
-        let names_other = self.client.node().is_some_and(|node| Some(node) != self.node);
+        let names_other =
+            self.node.zip(self.client.node()).is_some_and(|(own, named)| own != named);
         self.context.clients.may_redirect() && (names_other || is_redirect(error))
     }
 

@@ -29,19 +29,23 @@ pub(crate) async fn try_keys(
         return Ok(());
     }
     let mut session = Session::open(context.clone(), None);
-    for (key, f) in keys.iter().take(MAX_KEYS).flat_map(|key| [(key, "read"), (key, "write")]) {
-        session.ready().await;
-        let start = Instant::now();
-        loop {
-            let value = (f == "write").then(|| json!(FIRST_VALUE + context.recorder.len()));
-            let invocation = Invocation::on_key(f, key, value.unwrap_or(Value::Null));
-            let completion = session.perform(&invocation).await?;
-            if matches!(completion, Completion::Ok(_)) || session.was_redirected(&completion) {
-                break;
-            } else if start.elapsed() >= patience {
-                return Ok(());
+    'keys: for key in keys.iter().take(MAX_KEYS) {
+        for f in ["read", "write"] {
+            session.ready().await;
+            let start = Instant::now();
+            loop {
+                let value = (f == "write").then(|| json!(FIRST_VALUE + context.recorder.len()));
+                let invocation = Invocation::on_key(f, key, value.unwrap_or(Value::Null));
+                let completion = session.perform(&invocation).await?;
+                if matches!(completion, Completion::Ok(_)) {
+                    break;
+                } else if session.was_redirected(&completion) {
+                    continue 'keys;
+                } else if start.elapsed() >= patience {
+                    return Ok(());
+                }
+                tokio::time::sleep(PAUSE).await;
             }
-            tokio::time::sleep(PAUSE).await;
         }
     }
     Ok(())

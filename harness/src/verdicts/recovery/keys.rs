@@ -59,33 +59,37 @@ fn streaks<'a>(
     properties: &Properties,
     calm: Nanos,
 ) -> BTreeMap<(Vec<String>, &'static str), Streak<'a>> {
-    let first_fault = facts.injections.iter().map(|one| one.start).min().unwrap_or_default();
-    let can_write = facts.history.operations.iter().any(|one| one.f == "write" && is_ok(one));
-    // A client may report a key that does not exist as an error.
-    let (mut served, mut errors_of_absence) = (BTreeSet::new(), BTreeSet::new());
+    let operations = &facts.history.operations;
+    let can_write = operations.iter().any(|one| one.f == "write" && is_ok(one));
+    // A client that never reads null may report a deleted key as an error.
+    let reads_null = operations.iter().any(|one| {
+        one.f == "read" && matches!(&one.outcome, Outcome::Ok { value, .. } if value.is_null())
+    });
+    let (mut served, mut deleted) = (BTreeSet::new(), BTreeSet::new());
+    let mut last_success = BTreeMap::new();
     let mut streaks: BTreeMap<_, Streak<'_>> = BTreeMap::new();
-    for operation in facts.history.operations.iter().filter(|one| was_sent(one)) {
+    for operation in operations.iter().filter(|one| was_sent(one)) {
         let is_read =
             properties.reads.contains(&operation.f.as_str()) || changes_nothing(operation, &[]);
         let subject = (keys_of(operation), if is_read { "read" } else { "write" });
+        if operation.f == "delete" && !reads_null {
+            deleted.extend(subject.0.clone());
+        }
         if is_ok(operation) {
             streaks.remove(&subject);
-            served.extend(subject.0);
+            for key in subject.0 {
+                last_success.insert((key.clone(), subject.1), operation.invoked);
+                served.insert(key);
+            }
             continue;
         }
-        let refusal = match &operation.outcome {
-            Outcome::Fail { error, .. } => error.as_deref(),
-            _ => None,
-        };
-        if !subject.0.iter().any(|key| served.contains(key)) {
-            errors_of_absence
-                .extend(refusal.filter(|_| is_read && operation.invoked < first_fault));
+        let exists = |key| served.contains(key) && !(is_read && deleted.contains(key));
+        if !subject.0.iter().any(exists) {
             continue;
         }
         // Other functions, such as a compare-and-set or an acquire, may rightly fail for ever.
         let must_succeed = is_read || operation.f == "write" && can_write;
-        let is_answer =
-            refusal.is_some_and(|error| is_redirect(error) || errors_of_absence.contains(error));
+        let is_answer = matches!(&operation.outcome, Outcome::Fail { error: Some(error), .. } if is_redirect(error));
         let (from, end) = (operation.invoked, completed(operation));
         let Some(to) = end.filter(|_| from >= calm && must_succeed && !is_answer) else { continue };
         let new = || Streak { attempts: Vec::new(), wait: Wait { from, to, has_ended: false } };
@@ -96,6 +100,11 @@ fn streaks<'a>(
         streak.wait.to = streak.wait.to.max(to);
         streak.attempts.push(operation);
     }
+    // Transactions on several keys may keep conflicting, while others read each of these keys.
+    streaks.retain(|(keys, kind), streak| {
+        let since = Some(&streak.wait.from);
+        keys.iter().any(|key| last_success.get(&(key.clone(), *kind)) <= since)
+    });
     streaks
 }
 

@@ -22,7 +22,7 @@ fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
 }
 
 struct Run {
-    /// Each operation with its second, as `function key type error`.
+    /// Each operation with its second, as `function key type detail`. The detail is an error, or the answer of an `ok`.
     operations: Vec<(u64, &'static str)>,
     injections: Vec<Injection>,
     observations: Vec<Observation>,
@@ -62,9 +62,15 @@ impl Run {
         let mut events: Vec<Event> = Vec::new();
         for (process, (second, operation)) in self.operations.iter().enumerate() {
             let words: Vec<&str> = operation.split(' ').collect();
-            for (late, kind, error) in [(0, "invoke", None), (1000, words[2], words.get(3))] {
+            let steps = words[1].split(',').map(|key| json!(["r", key, null]));
+            let input = json!((words[0] == "txn").then(|| Vec::from_iter(steps)));
+            for (late, kind, detail) in [(0, "invoke", None), (1000, words[2], words.get(3))] {
+                let (value, error) = match detail {
+                    Some(answer) if kind == "ok" => (json!(answer), None),
+                    error => (input.clone(), error),
+                };
                 let event = json!({"index": 0, "time": at(*second).0 + late, "process": process, "type": kind,
-                    "f": words[0], "key": words[1], "value": null, "node": "n1", "error": error});
+                    "f": words[0], "key": words[1], "value": value, "node": "n1", "error": error});
                 events.push(serde_json::from_value(event).unwrap());
             }
         }
@@ -117,12 +123,17 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
 #[test]
 fn other_failures_of_a_key_accuse_nobody() {
     let failing = |seconds| Run::new().with(seconds, "read a info timeout");
+    let operations = vec![(1, "delete a ok"), (9, "write b ok"), (9, "read b ok 1")];
+    let deleted = Run { operations, ..Run::new() };
+    let conflicting = || Run::new().with(10..30, "txn a,b fail conflict");
+    assert_eq!(conflicting().with(15..16, "txn a ok").result(), "invalid stuck-key");
     for (run, why) in [
         (failing(6..18), "the limit counts from the heal"),
         (failing(10..30).with(25..26, "read a ok"), "it was served in the end"),
         (failing(10..12).with(20..22, "read a info timeout"), "nobody asked in between"),
         (Run::new().with(10..30, "read c fail absent"), "it was never served"),
-        (Run::new().with(0..1, "read a fail absent").with(10..30, "read a fail absent"), "deleted"),
+        (deleted.with(10..30, "read a fail no-key-a"), "it was deleted"),
+        (conflicting().with(15..16, "txn a ok").with(16..17, "txn b ok"), "each key was read"),
         (Run::new().with(10..30, "read a fail not-leader"), "the wrong node was asked"),
         (Run::new().with(10..30, "cas a fail mismatch"), "that is an answer"),
     ] {
