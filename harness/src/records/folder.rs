@@ -471,10 +471,13 @@ pub(crate) fn node_work_folder(data: &Path) -> PathBuf {
     data.with_file_name("work")
 }
 
+/// The name of the file in [`node_assertions`].
+pub(crate) const NODE_ASSERTIONS: &str = "assertions.jsonl";
+
 /// Returns the path to which the node with this data folder writes its assertions. It is removed after the run. A node
 /// with a working directory may be another user, who can write only there.
 pub(crate) fn node_assertions(data: &Path, has_work_folder: bool) -> PathBuf {
-    let name = "assertions.jsonl";
+    let name = NODE_ASSERTIONS;
     if has_work_folder { node_work_folder(data).join(name) } else { data.with_file_name(name) }
 }
 

@@ -26,10 +26,11 @@ mod statement;
 mod thread;
 
 pub use counts::{CallerStats, Counters};
-pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
 pub(crate) use folder::{
-    node_assertions, node_ring, node_work_folder, point_latest, start_file, write_text,
+    NODE_ASSERTIONS, node_assertions, node_ring, node_work_folder, point_latest, start_file,
+    write_text,
 };
+pub use folder::{ResultsError, RunFolder, about, list_runs, write_json};
 pub use observation::{ExitCause, Observation, ObservationHeader, Observed, Role, read_lines};
 pub use revision::{Revision, RevisionHeader};
 pub(crate) use statement::{

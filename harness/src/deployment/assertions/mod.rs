@@ -25,6 +25,8 @@ use std::path::{Path, PathBuf};
 
 /// The name of the file for an SDK, in a folder that holds nothing but the files of one writer.
 pub(crate) const SDK_FILE: &str = "local.jsonl";
+/// The name of the file for code without an SDK, in the same folder.
+const PLAIN_FILE: &str = "sdk.jsonl";
 /// The variable that names the program which asks for a quiet period.
 pub(crate) const STOP_FAULTS_VARIABLE: &str = "ANTITHESIS_STOP_FAULTS";
 /// The file name of that program.
@@ -60,7 +62,7 @@ pub(crate) fn writers(
 
 /// Returns both files of the writer whose SDK writes to `sdk_file`.
 pub(crate) fn files(sdk_file: PathBuf) -> [PathBuf; 2] {
-    [sdk_file.with_file_name("sdk.jsonl"), sdk_file]
+    [sdk_file.with_file_name(PLAIN_FILE), sdk_file]
 }
 
 /// Returns the variables that name the [`files`] of a writer.

@@ -1,6 +1,7 @@
 //! Follows a file of lines, and notices if its writers do anything but append whole lines to it.
 
-use super::gap_line;
+use super::{PLAIN_FILE, SDK_FILE, gap_line};
+use crate::records::NODE_ASSERTIONS;
 use flate2::Crc;
 use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
 use serde::de::IgnoredAny;
@@ -82,9 +83,31 @@ impl Tail {
         } else if !partial.is_empty() {
             on_line(partial);
         }
+        if self.path.ends_with(PLAIN_FILE) {
+            self.read_neighbours(on_line);
+        }
         // The file may never have existed.
         let _ = std::fs::remove_file(&self.path);
         *self = Self::new(std::mem::take(&mut self.path));
+    }
+
+    /// Passes on the assertions in the other `.jsonl` files of the folder. Their other lines are the writer's own affair.
+    fn read_neighbours(&self, on_line: &mut dyn FnMut(&[u8])) {
+        let entries = self.path.parent().and_then(|folder| folder.read_dir().ok());
+        for path in entries.into_iter().flatten().flatten().map(|entry| entry.path()) {
+            let is_other =
+                [PLAIN_FILE, SDK_FILE, NODE_ASSERTIONS].iter().all(|name| !path.ends_with(name));
+            if is_other && path.extension().is_some_and(|end| end == "jsonl") {
+                let mut on_assertion = |line: &[u8]| {
+                    if String::from_utf8_lossy(line).contains("\"antithesis_assert\"") {
+                        on_line(line);
+                    }
+                };
+                let mut tail = Self::new(path);
+                tail.read(&mut on_assertion);
+                on_assertion(&tail.progress.partial);
+            }
+        }
     }
 
     fn seems_buffered(&self) -> bool {
@@ -244,5 +267,14 @@ mod tests {
         std::fs::write(&secret, "secret\n").unwrap();
         std::os::unix::fs::symlink(&secret, &path).unwrap();
         assert_eq!(last_lines(&mut tail, true), ["unreadable"]);
+    }
+
+    #[test]
+    fn assertions_in_a_file_of_another_name_are_heard_at_the_end() {
+        let (folder, assertion) = (tempfile::tempdir().unwrap(), r#"{"antithesis_assert": {}}"#);
+        for name in ["sdk-7.jsonl", SDK_FILE] {
+            std::fs::write(folder.path().join(name), format!("an event\n{assertion}")).unwrap();
+        }
+        assert_eq!(last_lines(&mut Tail::new(folder.path().join(PLAIN_FILE)), true), [assertion]);
     }
 }

@@ -177,7 +177,7 @@ impl Output {
         if line.len() > LINE_LIMIT_BYTES {
             return self.add_gap(source, "it wrote a line of more than 1 MiB".to_owned());
         }
-        let assertion = match sdk::parse(line) {
+        let assertion = match sdk::parse(line, self.recorder.secrets()) {
             Ok(Line::Assertion(assertion)) => assertion,
             Ok(Line::SetupComplete) => return self.is_set_up = true,
             Ok(Line::Quiet { length, ticket, execution }) => {
@@ -192,7 +192,9 @@ impl Output {
             Ok(Line::Other) => return,
             Err(_) if line.trim_ascii().is_empty() => return,
             Err(why) => {
-                let line = label(&String::from_utf8_lossy(line), 60);
+                let mut line = String::from_utf8_lossy(line).into_owned();
+                self.recorder.secrets().mask(&mut line);
+                let line = label(&line, 60);
                 return self.add_gap(source, format!("it wrote `{line}`, but {why}"));
             }
         };

@@ -2,6 +2,7 @@
 
 use crate::deployment::assertions::GAP_KEY;
 use crate::records::{Assertion, AssertionKind};
+use crate::values::secrets::Secrets;
 use serde::Deserialize;
 use serde_json::Value;
 use std::time::Duration;
@@ -55,7 +56,8 @@ struct QuietFields {
 ///
 /// # Errors
 /// Says what is wrong with the line.
-pub(super) fn parse(line: &[u8]) -> Result<Line, String> {
+pub(super) fn parse(line: &[u8], secrets: &Secrets) -> Result<Line, String> {
+    let cut = |text: &str| masked_and_cut(text, secrets);
     let mut line: Value = serde_json::from_slice(line)
         .or_else(|_| serde_json::from_str(&super::repair::repaired(line)))
         .map_err(|_| "it is not JSON".to_owned())?;
@@ -107,16 +109,25 @@ fn location(location: &Value) -> String {
     }
 }
 
-fn cut(text: &str) -> String {
+/// The part of a secret that a cut leaves could not be recognised later.
+fn masked_and_cut(text: &str, secrets: &Secrets) -> String {
+    let mut text = text.to_owned();
+    secrets.mask(&mut text);
     match text.char_indices().nth(TEXT_LIMIT) {
         Some((end, _)) => format!("{}…", &text[..end]),
-        None => text.to_owned(),
+        None => text,
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::values::secrets::Secret;
+
+    fn parse(line: &[u8]) -> Result<Line, String> {
+        let token = Secret { name: "TOKEN".to_owned(), value: "k7-Qx91-canary".to_owned() };
+        super::parse(line, &Secrets::new(vec![token]))
+    }
 
     fn assertion(fields: &str) -> Result<Assertion, String> {
         let line = format!(r#"{{"antithesis_assert": {{"message": "m", {fields}}}}}"#);
@@ -143,6 +154,14 @@ mod tests {
             let found = assertion(&fields).unwrap();
             assert_eq!((found.kind, found.holds), expected, "{fields}");
         }
+    }
+
+    #[test]
+    fn a_cut_leaves_no_part_of_a_secret() {
+        let details = format!("{} k7-Qx91-canary", "x".repeat(TEXT_LIMIT - 12));
+        let fields =
+            format!(r#""assert_type": "always", "condition": false, "details": "{details}""#);
+        assert!(assertion(&fields).unwrap().details.ends_with("x [masked TO…"));
     }
 
     #[test]
