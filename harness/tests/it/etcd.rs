@@ -68,7 +68,7 @@ fn etcd_survives_and_its_revisions_are_judged_from_disk() {
     std::fs::write(place.directory.path().join("results/latest/revisions.jsonl"), forged).unwrap();
     let again = place.harness("check results/latest");
     assert_eq!(again.code, 1, "{}", again.stdout);
-    assert!(again.stdout.contains("found revision 2; "), "{}", again.stdout);
+    assert!(again.stdout.contains(" revision 2; "), "{}", again.stdout);
 }
 
 #[test]

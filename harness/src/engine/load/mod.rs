@@ -162,8 +162,8 @@ impl Load for ClientLoad {
             let Some(generator) = self.generator.get() else { return Ok(()) };
             let reads = generator.lock().unwrap_or_else(PoisonError::into_inner).final_reads();
             let (context, live) = (&run.worker_context, run.deployment.live());
-            let can_be_stuck = !run.plan.recovery_unclaimed && !run.plan.faults.is_empty();
-            let patience = can_be_stuck.then_some(run.plan.recovery_limit + run.plan.deadline);
+            let patience = (!run.plan.recovery_unclaimed)
+                .then_some(run.plan.recovery_limit + run.plan.deadline);
             let final_reads::ReadCounts { ok, asked } =
                 final_reads::final_reads(context, &live, reads, FINAL_READS_LIMIT, patience)
                     .await?;

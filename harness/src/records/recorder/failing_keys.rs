@@ -22,6 +22,8 @@ struct Failures {
 impl FailingKeys {
     /// Records an operation that has ended.
     pub(super) fn add(&mut self, key: Option<&str>, f: &'static str, kind: Kind, invoked: Nanos) {
+        // Another change may rightly be refused, but it must be answered.
+        let f = if matches!(f, "cas" | "delete") && kind != Kind::Fail { "write" } else { f };
         let matters = matches!(f, "read" | "write") && (kind != Kind::Ok || !self.0.is_empty());
         let Some(subject) = key.filter(|_| matters).map(|key| (key.to_owned(), f)) else { return };
         if kind == Kind::Ok {

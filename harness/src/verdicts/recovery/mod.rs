@@ -52,15 +52,17 @@ pub(super) fn recovery_of(
     properties: &Properties,
     shards: &[ShardRecord],
 ) -> Check {
-    let (mut checks, mut key) = (Vec::new(), None);
+    let mut checks = Vec::new();
     // A node that is down may rightly take its keys with it.
     let is_whole = live_and_down(facts).0.len() == usize::from(facts.nodes);
     if let Some(calm) = facts.calm_since().filter(|_| is_whole) {
         checks.extend(shards::delays(facts, shards, calm).into_iter().map(|one| one.judge(facts)));
-        key = keys::stuck_key(facts, properties, calm).map(|one| one.judge(facts));
     }
+    let undisturbed = facts.injections.is_empty().then(Nanos::default);
+    let calm = facts.calm_since().or(undisturbed).filter(|_| is_whole);
+    let key = calm.and_then(|calm| keys::stuck_key(facts, properties, calm));
     checks.push(whole_system(facts, properties));
-    checks.extend(key);
+    checks.extend(key.map(|one| one.judge(facts)));
     let rank = |check: &Check| (check.verdict, check.reason().is_some());
     let worse = |first, next| if rank(&next) > rank(&first) { next } else { first };
     checks.into_iter().reduce(worse).expect("one check was pushed")

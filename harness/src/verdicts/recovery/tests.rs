@@ -111,6 +111,7 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
     let longer = writes.with(22..40, "read a info timeout").check().message;
     assert_eq!(longer, "no read of key a succeeded for 17.0 s");
     assert_eq!(Run { is_claimed: false, ..stuck() }.result(), "unknown stuck-key");
+    assert_eq!(Run { injections: Vec::new(), ..stuck() }.result(), "invalid stuck-key");
     let (stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal) = (900.0, 900.0, None, None);
     let starved =
         Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
