@@ -35,13 +35,12 @@ const NOT_FROM_NODE: [&str; 12] = [
 ];
 
 /// Parts of the errors by which a client program reports a refusal, in lower case. Redirects are refusals too.
-const REFUSALS: [&str; 10] = [
+const REFUSALS: [&str; 9] = [
     "reject",
     workloads::MISMATCH,
     workloads::CONFLICT,
     "leader",
     "quorum",
-    "replica",
     "backup",
     "loading",
     "starting",
