@@ -64,9 +64,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
     let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(&recorder), file));
-    let (journal, version) = (Arc::new(journal?), json!({"faults": 1}));
-    let receipts = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?
-        .masking(recorder.secrets());
+    let (journal, receipts) = (Arc::new(journal?), receipts(folder, &recorder)?);
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let sampler = Sampler::start(Arc::clone(&journal)).map_err(no_thread)?;
@@ -123,6 +121,12 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let links = run.nodes.len() * run.nodes.len().saturating_sub(1);
     run.emit(Event::Deployed { nodes: run.nodes.clone(), links });
     Ok(run)
+}
+
+fn receipts(folder: &RunFolder, recorder: &Recorder) -> Result<JsonLines, Failure> {
+    let version = json!({"faults": 1});
+    let lines = start_file(&folder.faults(), |file| JsonLines::start(file, &version))?;
+    Ok(lines.masking(recorder.secrets()))
 }
 
 /// Starts to observe the shards, if the cluster has any.

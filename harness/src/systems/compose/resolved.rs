@@ -129,7 +129,8 @@ fn service(name: &str, keys: &Value, all: &Value, project: &Project) -> Result<S
             .filter(|(other, _)| all["services"].get(other).is_some())
             .collect(),
         optional: entries(&keys["depends_on"])
-            .filter_map(|(other, keys)| (keys["required"] == false).then(|| other.clone()))
+            .filter(|(_, keys)| keys["required"] == false)
+            .map(|(other, _)| other.clone())
             .collect(),
         shares_processes: text(&keys["pid"]).is_some_and(|mode| mode.starts_with("service:")),
         devices: items(&keys["devices"]).filter_map(writable_device).collect(),
