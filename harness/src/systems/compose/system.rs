@@ -48,13 +48,13 @@ pub(super) fn create(
     project.client_service = client_service.map(str::to_owned);
     let is_own = !own["workload"].is_null() || !own["template"].is_null();
     project.drivers = nodes::drivers(services, &chosen);
-    let has_programs = is_own || client == ClientKind::Unused || !project.drivers.is_empty();
+    let has_programs = is_own || client == ClientKind::Unused;
     let adapted =
         (program.is_none() && client != ClientKind::Rust).then(|| adapt(&mut chosen, selection));
     let (adapted, client) = match adapted.transpose() {
         Ok(adapted) => (adapted, client),
         Err(_) if has_programs || has_templates(&project) => (None, ClientKind::Unused),
-        Err(failure) => return Err(failure),
+        Err(failure) => return Err(with_driver_hint(failure, &project)),
     };
     let (built_in, adapter) = adapted.unzip();
     inputs.keys.check(built_in).map_err(|why| inputs.wrong(&why))?;
@@ -93,6 +93,14 @@ pub(super) fn create(
     let version = version(&chosen[0], built_in);
     let built_in = adapter.map(|adapter| adapter.system);
     Ok(Box::new(ComposeSystem { described, built_in, project, version, warning }))
+}
+
+/// The name of a service is only a guess, so the user decides whether it is the workload.
+fn with_driver_hint(failure: Failure, project: &Project) -> Failure {
+    let Some(driver) = project.drivers.first() else { return failure };
+    failure.hint(format!(
+        "if `{driver}` states assertions, it can be the workload: `--workload programs`"
+    ))
 }
 
 /// Finds the built-in system that can be the client of all nodes.

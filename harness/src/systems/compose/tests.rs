@@ -57,12 +57,21 @@ impl Machine {
     }
 
     fn open(&self, file: &str, words: &str) -> Result<&'static dyn System, Failure> {
+        self.open_for(ClientKind::Program, file, words)
+    }
+
+    fn open_for(
+        &self,
+        client: ClientKind,
+        file: &str,
+        words: &str,
+    ) -> Result<&'static dyn System, Failure> {
         let script = vec!["sh".to_owned(), self.path("docker").display().to_string()];
         let programs = Programs { docker: script.clone(), standalone: script };
         let arguments = words.split_whitespace().map(str::to_owned).collect();
         let selection =
             Selection { arguments, ..Selection::named(self.path(file).to_str().unwrap()) };
-        create_with(&programs, &selection, ClientKind::Program).map(|one| &*Box::leak(one) as _)
+        create_with(&programs, &selection, client).map(|one| &*Box::leak(one) as _)
     }
 
     fn system(&self, words: &str) -> &'static dyn System {
@@ -92,19 +101,22 @@ fn assert_has(text: &str, wanted: &str) {
 }
 
 #[test]
-fn a_service_that_is_named_as_a_workload_stands_in_for_a_client() {
+fn a_service_that_is_named_as_a_workload_can_stand_in_for_a_client() {
     let file = |name: &str| {
         let nodes = "a: {image: s, command: [serve]}, b: {image: s, command: [serve]}";
         Machine::new(&format!(
             "services: {{{nodes}, {name}: {{image: s, command: [go], depends_on: [a]}}}}"
         ))
     };
-    let system = file("workload").system("");
+    let for_programs =
+        |machine: Machine| machine.open_for(ClientKind::Unused, "compose.yaml", "").unwrap();
+    assert_has(&file("workload").refusal(""), "if `workload` states assertions");
+    let system = for_programs(file("workload"));
     assert_eq!(system.profile().clients.default_workload, crate::systems::PROGRAMS);
     assert_eq!(project(system).drivers, ["workload"]);
     assert!(project(system).jobs.is_empty(), "the start must not wait for its end");
-    assert_has(&file("load-balancer").refusal(""), "no client");
-    let apart = Machine::new("services: {a: {image: s}, tester: {image: t}}").system("");
+    assert!(!file("load-balancer").refusal("").contains("states assertions"));
+    let apart = for_programs(Machine::new("services: {a: {image: s}, tester: {image: t}}"));
     assert_eq!(project(apart).record.nodes, ["a"]);
 }
 
