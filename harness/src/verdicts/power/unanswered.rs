@@ -56,7 +56,9 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     for operation in &facts.history.operations {
         let node = if facts.own_clients { operation.node } else { asked(operation) };
         let Some(node) = node else { continue };
-        let is_answered = is_answer(&operation.outcome, facts.own_clients);
+        // A client that names another node has followed a redirect, whatever that node said.
+        let is_from_node = facts.own_clients || operation.node != Some(node);
+        let is_answered = is_answer(&operation.outcome, is_from_node);
         heard.extend([Some(node), operation.node].into_iter().flatten().filter(|_| is_answered));
         if operation.invoked >= settle {
             *at_end.entry((&operation.f, node)).or_default() |= is_answered;
@@ -72,14 +74,14 @@ pub(super) fn describe(facts: &Facts<'_>) -> Option<String> {
     Some(format!("{nodes} answered no {first} at the end of the run"))
 }
 
-/// Returns whether the outcome shows that the node answered.
-fn is_answer(outcome: &Outcome, own_clients: bool) -> bool {
+/// Returns whether the outcome shows that the node answered. With `is_from_node`, an error need not name a refusal.
+fn is_answer(outcome: &Outcome, is_from_node: bool) -> bool {
     match outcome {
         Outcome::Ok { .. } => true,
         Outcome::Fail { error, .. } => {
             let error = error.as_deref().unwrap_or_default().to_lowercase();
             let has = |parts: &[&str]| parts.iter().any(|part| error.contains(part));
-            is_redirect(&error) || !has(&NOT_FROM_NODE) && (own_clients || has(&REFUSALS))
+            is_redirect(&error) || !has(&NOT_FROM_NODE) && (is_from_node || has(&REFUSALS))
         }
         // Nodes may refuse with error codes of their own, which are indefinite.
         Outcome::Info { error, .. } => error.as_deref() == Some(UNKNOWN_ERROR),
