@@ -10,7 +10,7 @@ use cluster::backup::{self, BackupError, Progress, Source, Target};
 use cluster::node::Addresses;
 use cluster::proto::kv_client::KvClient as Stub;
 use cluster::proto::{self, Consistency, RangeResult, request, response};
-use faults::{BackupMode, RestoreOutcome};
+use faults::{BackupMode, Random, RestoreOutcome};
 use history::Nanos;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -33,8 +33,10 @@ const BACKUP_LIMIT: Duration = Duration::from_secs(3);
 const RESTORE_LIMIT: Duration = Duration::from_secs(6);
 /// How long a node of the running cluster may take to name its revision.
 const REVISION_LIMIT: Duration = Duration::from_millis(100);
-/// How long the log is archived before a revision is chosen, and again after that.
-const FOLLOW_TIME: Duration = Duration::from_millis(120);
+/// How long the log is archived before a revision is chosen, and again after that. Each time is drawn between these two:
+/// a node sends entries at intervals, and a fixed time would stop every archive at the same point of an interval.
+const SHORTEST_FOLLOW: Duration = Duration::from_millis(20);
+const LONGEST_FOLLOW: Duration = Duration::from_millis(120);
 /// The pause between reads while the restored node elects itself.
 const READ_PAUSE: Duration = Duration::from_millis(10);
 
@@ -82,13 +84,14 @@ async fn take(trial: &BackupTrial<'_>, file: &Path) -> Result<RestoredState, Bac
             following.notify_one();
         }
     };
+    let mut random = Random::new(from.0, 0);
     let stop = async {
         following.notified().await;
-        sleep(FOLLOW_TIME).await;
+        sleep(random.between(SHORTEST_FOLLOW, LONGEST_FOLLOW)).await;
         if trial.mode == BackupMode::AtRevision {
             chosen = read_revision(trial).await;
         }
-        sleep(FOLLOW_TIME).await;
+        sleep(random.between(SHORTEST_FOLLOW, LONGEST_FOLLOW)).await;
         // A complete archive holds everything that was acknowledged before it was stopped.
         from = (trial.now)();
     };
