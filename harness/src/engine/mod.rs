@@ -374,7 +374,7 @@ fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
     };
     // The first fault that cannot be healed is mostly the cause of the others.
     let Some(((id, why), others)) = played.unhealed.split_first() else { return };
-    let mut text = format!("fault {id} was not healed: {why}");
+    let mut text = format!("fault {id}: {why}");
     let nodes = played.receipts.iter().filter(|one| one.id == *id).flat_map(|one| &one.nodes);
     let live = run.deployment.live();
     let last_line = |node: &history::NodeId| Some((*node, run.deployment.log_tail(*node).pop()?));

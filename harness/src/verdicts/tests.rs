@@ -247,7 +247,8 @@ fn recovery_past_the_limit_is_missed() {
     let history = history(&slow);
     let check = recovery(&facts(&history, &faults, &[], &[]));
     assert_eq!(check.verdict, Verdict::Invalid);
-    assert!(check.message.starts_with("read through n2 only after 31.0 s"), "{}", check.message);
+    let late = "no read through n2 (the first took 31.0 s) within";
+    assert!(check.message.starts_with(late), "{}", check.message);
     let observations = [];
     let unclaimed =
         Facts { recovery_claimed: false, ..facts(&history, &faults, &observations, &[]) };

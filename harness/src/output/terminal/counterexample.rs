@@ -38,7 +38,7 @@ pub(super) fn lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
 
 fn caption(violation: &Violation, drawing: &Drawing, document: &VerdictDocument) -> String {
     let key =
-        violation.key.as_ref().map_or(String::new(), |key| format!(" on key {}", label(key, 36)));
+        violation.key.as_ref().map_or(String::new(), |key| format!(", on key {}", label(key, 36)));
     let total = count(document.totals().total(), drawing.noun());
     let axis = match drawing.unit {
         Unit::Time => "",

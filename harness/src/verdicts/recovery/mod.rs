@@ -189,7 +189,7 @@ impl<'a> Outcomes<'a> {
                 outcomes.unseen.push(&one.what);
             } else {
                 outcomes.missing.push(match wait.has_ended {
-                    true => format!("{} only after {}", one.what, short(took)),
+                    true => format!("no {} (the first took {})", one.what, short(took)),
                     false => format!("no {}", one.what),
                 });
                 outcomes.missed.push(one);
