@@ -150,7 +150,9 @@ impl Load for ClientLoad {
             run.emit(Event::AllHealed { first_ok: settled.first_ok });
             if let Some(node) = settled.late.first() {
                 let asked = run.workload.recovery(*node, 1);
-                let asked = Vec::from_iter(asked.iter().map(|step| step.f)).join(" and a ");
+                let mut asked = Vec::from_iter(asked.iter().map(|step| step.f));
+                asked.dedup();
+                let asked = asked.join(" and a ");
                 let late = Vec::from_iter(settled.late.iter().map(ToString::to_string)).join(", ");
                 self.has_late_nodes.set(true);
                 run.warn(format!("{late} did not serve a {asked} within {} s", limit.as_secs()));
