@@ -15,7 +15,7 @@ const FILES = fs.readdirSync(SITE, { recursive: true });
 // toc.html is the sidebar for browsers without scripts.
 const PAGES = FILES.filter((file) => file.endsWith(".html") && !["toc.html", "404.html"].includes(file));
 // axe is too slow for every page. These pages have tables, highlighted code and a picture; the night checks all.
-const AUDITED = process.env.NIGHT === "1" ? PAGES : ["test/own-faults.html", "debug/report.html"];
+const AUDITED = process.env.NIGHT === "1" ? PAGES : ["test/own-faults.html", "debug/report.html", "start/walkthrough.html"];
 const browser = chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
 after(async () => (await browser).close());
 
