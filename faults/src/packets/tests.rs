@@ -123,6 +123,7 @@ fn kernels_accept_the_resets_of_a_cut_and_of_a_refusal() {
     }
     assert_eq!(call(&network, N1, address(N2)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
     let _client = call(&network, CLIENTS, address(N2)).unwrap();
+    let _accepted = listener.accept().unwrap();
     assert_eq!(network.client_connections().len(), 1);
 }
 

@@ -156,7 +156,11 @@ fn a_drift_is_given_back_and_then_the_process_is_as_before() {
         assert_eq!(after.steady_off - before.steady_off, 2);
         assert_eq!(after.steady_ahead_ns > before.steady_ahead_ns, rate_ppm > 0);
         assert!(reader.is_ahead_by(Skew::default()));
-        eventually(|| reader.ahead(ClockId::CLOCK_MONOTONIC).contains(&0));
+        // A slow answer would hide a remainder, from which the next drift would start.
+        eventually(|| {
+            let ahead = reader.ahead(ClockId::CLOCK_MONOTONIC);
+            ahead.contains(&0) && ahead.end() - ahead.start() < 900_000
+        });
     }
     assert_ne!(reader.ask("entry 0"), original);
     eventually(|| reader.ask("entry 0") == original);

@@ -2,6 +2,7 @@
 
 use crate::lab::{
     ConnectionEnds, ProxyFixture, QUIET, crosses, is_reset, is_silent, link, node, reset, soon,
+    until,
 };
 use faults::{ClientRule, Heal, Link, LinkCounters, LinkRule, NetworkPlan, Random};
 use std::time::{Duration, Instant};
@@ -189,6 +190,7 @@ async fn a_new_connection_hangs_until_the_heal() {
     hold(&lab, [link(1, 2)], Heal::Deliver).await;
     let mut dialler = lab.dial(1, 2).await;
     dialler.write_all(b"hello").await.unwrap();
+    until("the connection to hang", || lab.counters(1, 2).hung > 0).await;
     assert!(!lab.is_reached(2).await, "the target was dialled across the cut");
     let counters = lab.counters(1, 2);
     assert_eq!((counters.dialled, counters.hung, counters.opened), (1, 1, 0));

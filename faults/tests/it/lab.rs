@@ -18,6 +18,16 @@ pub(crate) async fn soon<T>(what: &str, doing: impl Future<Output = T>) -> T {
     tokio::time::timeout(LIMIT, doing).await.unwrap_or_else(|_| panic!("{what}: nothing came"))
 }
 
+/// Waits for something that another thread does.
+pub(crate) async fn until(what: &str, mut is_done: impl FnMut() -> bool) {
+    soon(what, async {
+        while !is_done() {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+    })
+    .await;
+}
+
 pub(crate) fn node(number: u16) -> NodeId {
     NodeId(number)
 }
@@ -84,12 +94,8 @@ impl ProxyFixture {
 
     /// Waits until the proxy has no connections left.
     pub(crate) async fn emptied(&self) {
-        soon("the proxies to let go of every connection", async {
-            while self.proxies.connections() > 0 {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        })
-        .await;
+        until("the proxies to let go of every connection", || self.proxies.connections() == 0)
+            .await;
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests that thousands of connections, ended in every possible way, leak no descriptors.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, reset};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, link, reset, until};
 use faults::proxy::{Proxies, Upstream};
 use faults::{AcceptPolicy, Heal, Link, LinkRule, NetworkPlan, Random};
 use history::NodeId;
@@ -47,8 +47,8 @@ async fn ten_thousand_connections_leave_nothing() {
         round(&lab, number).await;
     }
     lab.emptied().await;
-    let after = descriptors();
-    assert!(after <= before, "{before} descriptors before, {after} after");
+    // The ports close the connections that filled their queues a moment after the heal.
+    until("the descriptors to be closed", || descriptors() <= before).await;
     assert!(lab.counters(1, 2).dialled + lab.counters(2, 1).dialled >= 10_000);
 }
 

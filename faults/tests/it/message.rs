@@ -204,10 +204,10 @@ async fn a_held_link_holds_what_a_relay_kept_back() {
     let stand = RelayedEcho::in_front_of(proxies.peer_address(one, two).unwrap(), listener);
     let mut caller = stand.caller().await;
     soon("an answer", caller.unary(b"first")).await.unwrap();
+    proxies.apply(NetworkPlan::hold([link(1, 2), link(2, 1)], Heal::Deliver)).await.unwrap();
     begin(&stand, MessageRule { delay_ms: [40, 60], replay: true, ..NOTHING });
     let mut other = caller.clone();
     let late = tokio::spawn(async move { other.unary(b"late").await });
-    proxies.apply(NetworkPlan::hold([link(1, 2), link(2, 1)], Heal::Deliver)).await.unwrap();
     let seen = stand.seen();
     tokio::time::sleep(QUIET * 2).await;
     assert_eq!(stand.seen(), seen, "neither late nor old messages cross");

@@ -235,7 +235,8 @@ async fn a_port_in_a_namespace_treats_callers_as_the_plan_says() {
         (AcceptPolicy::Reset, "reset 1"),
     ] {
         lab.proxies.apply(calls_are(accept)).await.unwrap();
-        assert_eq!(lab.call(1, 2, 1, QUIET), heard);
+        let limit = if accept == AcceptPolicy::Hang { QUIET } else { PATIENCE };
+        assert_eq!(lab.call(1, 2, 1, limit), heard);
         assert_eq!(lab.call(2, 1, 1, PATIENCE), answered(1, own(2)), "not called so");
         lab.proxies.apply(NetworkPlan::default()).await.unwrap();
     }

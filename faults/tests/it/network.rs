@@ -1,7 +1,7 @@
 //! Tests the faults `slow`, `flap`, `unreachable` and `client-cut` with the real proxy. Each must prove its effect or
 //! report that it had none, and must restore the network.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, soon, until};
 use crate::proof::ProxyEnvironment;
 use faults::{Heal, Link, NetworkPlan, Receipt};
 use history::NodeId;
@@ -42,10 +42,11 @@ async fn is_well(lab: &ProxyFixture, dialler: u16, target: u16) {
 #[tokio::test]
 async fn slow_is_proven_by_what_was_late() {
     let wires = ProxyEnvironment::new(3).await;
-    let ConnectionEnds { mut dialler, target: _target } = wires.lab.pair(2, 1).await;
+    let ConnectionEnds { mut dialler, mut target } = wires.lab.pair(2, 1).await;
     let latency = || ("slow", None, json!({"latency_ms": 20, "jitter_ms": 5}));
     let receipt = during(&wires, latency(), beat(&mut dialler)).await;
     assert!(receipt.effective, "{receipt:?}");
+    soon("every beat", target.read_exact(&mut [0; 30 * 4])).await.unwrap();
     let receipt = during(&wires, latency(), async {}).await;
     assert_eq!((receipt.effective, &*receipt.reason), (false, "nothing that passed was late"));
     let ConnectionEnds { dialler: mut far, target: _target } = wires.lab.pair(2, 3).await;
@@ -143,13 +144,18 @@ async fn one_client_is_cut_off_and_others_are_not() {
     }
     let mut answered = 0;
     let meanwhile = async {
-        sleep(ms(60)).await;
+        sleep(ms(100)).await;
         for (client, node) in &mut ends {
             crosses(client, node, b"ask").await;
             node.write_all(b"answer").await.unwrap();
-            let read = tokio::time::timeout(ms(40), client.read_exact(&mut [0; 6])).await;
-            answered += u32::from(read.is_ok());
         }
+        let mut count = || {
+            answered += ends.iter().filter(|end| end.0.try_read(&mut [0; 6]).is_ok()).count();
+            answered
+        };
+        until("two answers", || count() >= 2).await;
+        sleep(ms(20)).await;
+        count();
     };
     let receipt = during(&wires, cut(), meanwhile).await;
     assert!(receipt.effective, "{receipt:?}");

@@ -1,6 +1,6 @@
 //! Tests that a link is one direction between two nodes, on connections dialled by either node.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_silent, link, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_silent, link, soon, until};
 use faults::{Heal, NetworkPlan};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -26,6 +26,7 @@ async fn a_one_way_cut_stops_one_way_whoever_dialled() {
     let ConnectionEnds { dialler: mut two, target: mut one } = lab.pair(2, 1).await;
     crosses(&mut two, &mut one, b"open").await;
     one.write_all(b"held").await.unwrap();
+    until("the bytes to be held", || lab.counters(1, 2).waiting_bytes >= 3 * 4).await;
     is_silent(&mut two).await;
     let after = lab.proxies.apply(NetworkPlan::default()).await.unwrap().counters;
     let forwarded =

@@ -1,6 +1,6 @@
 //! Tests that a proxy without a plan does not change the traffic.
 
-use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, node, reset, soon};
+use crate::lab::{ConnectionEnds, ProxyFixture, crosses, is_reset, node, reset, soon, until};
 use faults::proxy::Upstream;
 use faults::{NetworkPlan, Random};
 use std::time::Duration;
@@ -137,5 +137,6 @@ async fn a_proxy_that_is_dropped_resets_what_it_carried() {
     drop(lab);
     is_reset(&mut dialler).await;
     is_reset(&mut target).await;
-    assert!(TcpStream::connect(address).await.is_err(), "its ports are closed");
+    // A child of another test holds a copy of each port between fork and exec.
+    until("its ports to close", || std::net::TcpStream::connect(address).is_err()).await;
 }

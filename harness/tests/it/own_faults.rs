@@ -59,10 +59,10 @@ fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
 #[test]
 fn a_wiped_node_is_prepared_again_and_the_loss_of_the_only_copy_is_found() {
     let Some(place) = place_with(KEYS) else { return };
-    place.file("my.toml", schedule(&[(500, "wipe", "n1")]));
-    for words in
-        [&format!("{RUN} --time 2s --keys 20 --schedule my.toml"), "run --replay results/latest"]
-    {
+    place.file("my.toml", schedule(&[(1200, "wipe", "n1")]));
+    // With many keys, some lost value is read before it is overwritten.
+    let first = format!("{RUN} --time 2s --keys 100 --seed 1 --schedule my.toml");
+    for words in [&first, "run --replay results/latest"] {
         let left = place.harness(words);
         assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
         assert_eq!(receipt(&place, 1)["reason"], "n1 lost its data, and has caught up");
