@@ -22,7 +22,7 @@ const PERIOD: Duration = Duration::from_millis(5);
 
 /// The harness counts as starved if the p99 wake-up delay reaches this value, half the reference cluster's heartbeat
 /// interval.
-const STARVED_P99: Duration = Duration::from_millis(50);
+pub(crate) const STARVED_P99: Duration = Duration::from_millis(50);
 
 /// The p99 of a shorter sample is ignored, because it rests on too few delays. The number of wake-ups cannot decide
 /// that: the busier the machine is, the fewer there are.

@@ -4,13 +4,13 @@
 //! nodes may have lost. Only that time is forgiven, so a short stall does not excuse a node that stays stuck.
 
 use crate::records::Observed;
+use crate::records::stall::STARVED_P99;
 use crate::verdicts::Facts;
 use history::Nanos;
 use std::time::Duration;
 
-/// If the p99 of timer delays reaches this many milliseconds, elections and requests time out, and the whole period is
-/// lost. Shorter delays cost their share of it.
-const CRIPPLING_DELAY_MS: f64 = 200.0;
+/// Below [`STARVED_P99`], each millisecond of the p99 of timer delays costs this share of the time.
+const SHARE_PER_MS: f64 = 0.005;
 /// If a wait was given up, the machine must have taken at least this share of the limit to explain that.
 const LEAST_SHARE: f64 = 0.1;
 
@@ -53,7 +53,14 @@ fn lost_seconds(facts: &Facts<'_>, from: f64, to: f64) -> f64 {
         let time = observation.time.as_seconds();
         let overlap = time.min(to) - previous.max(from);
         if starved && overlap > 0.0 {
-            let share = stall_p99_ms / CRIPPLING_DELAY_MS + cpu_steal.unwrap_or(0.0);
+            // Lasting delays add up over the steps of a request. If each attempt then times out, a correct system
+            // makes no progress at all, however long it gets.
+            let is_lasting = stall_p99_ms / 1000.0 >= STARVED_P99.as_secs_f64();
+            let share = if is_lasting {
+                1.0
+            } else {
+                stall_p99_ms * SHARE_PER_MS + cpu_steal.unwrap_or(0.0)
+            };
             lost += overlap.min(share * overlap + stall_max_ms / 1000.0);
         }
         previous = time;
