@@ -71,6 +71,16 @@ fn a_wiped_node_is_prepared_again_and_the_loss_of_the_only_copy_is_found() {
 }
 
 #[test]
+fn a_fault_whose_heal_fails_is_not_called_healed() {
+    let fault = "{ loses_node = false, inject = 'true', evidence = 'true', heal = 'false' }";
+    let Some(place) = place_with(&format!("start = 'SERVE'\nfaults.jam = {fault}")) else { return };
+    place.file("my.toml", schedule(&[(200, "jam", "n2")]));
+    let left = place.harness(&format!("{RUN} --time 2s --schedule my.toml"));
+    assert!(left.code == 2 && left.stderr.contains("jam n2 was not healed"), "{left:?}");
+    assert!(!left.stderr.contains("Healed") && !left.stderr.contains("all faults"), "{left:?}");
+}
+
+#[test]
 fn a_wipe_must_be_claimed() {
     let Some(place) = place_with("start = 'SERVE'") else { return };
     let left = place.harness(&format!("{RUN} --faults wipe"));

@@ -147,7 +147,9 @@ impl Load for ClientLoad {
                 (run.deployment.serving(run.deployment.live()), run.plan.recovery_limit);
             tracing::debug!(?limit, nodes = live.len(), "waiting until every node serves");
             let settled = settle::settle(&run.worker_context, run.workload, &live, limit).await?;
-            run.emit(Event::AllHealed { first_ok: settled.first_ok });
+            if !run.nemesis_hooks.has_unhealed() {
+                run.emit(Event::AllHealed { first_ok: settled.first_ok });
+            }
             if let Some(node) = settled.late.first() {
                 let asked = run.workload.recovery(*node, 1);
                 let mut asked = Vec::from_iter(asked.iter().map(|step| step.f));

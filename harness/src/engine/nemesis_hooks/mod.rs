@@ -58,8 +58,9 @@ pub(super) struct NemesisHooks {
 
 #[derive(Default)]
 struct HookState {
-    /// Faults that have started and not ended, by id.
-    active: BTreeMap<u64, String>,
+    /// The class and the nodes of each fault that has started and not ended, by id.
+    active: BTreeMap<u64, (String, String)>,
+    has_unhealed: bool,
     failure: Option<String>,
     /// In a run with rounds, the earliest time of the next heal notification.
     next_announcement: Option<Instant>,
@@ -113,7 +114,17 @@ impl NemesisHooks {
 
     /// Returns the faults in effect, such as `kill n2`.
     pub(super) fn active(&self) -> Vec<String> {
-        self.state.lock().active.values().cloned().collect()
+        self.state
+            .lock()
+            .active
+            .values()
+            .map(|(fault, detail)| format!("{fault} {detail}"))
+            .collect()
+    }
+
+    /// Returns whether a fault has ended without being healed.
+    pub(super) fn has_unhealed(&self) -> bool {
+        self.state.lock().has_unhealed
     }
 
     /// Returns the first write error of the nemesis, if any.
@@ -264,28 +275,41 @@ impl NemesisHooks {
         sums
     }
 
-    fn emit_event(&self, fault: &str, value: &Value) {
+    fn begin(&self, id: u64, fault: &str, value: &Value) {
         let list = |name: &str| value.get(name).cloned().unwrap_or_default();
         let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
         let cut: Vec<(NodeId, NodeId)> = serde_json::from_value(list("cut")).unwrap_or_default();
-        let shape = value.get("shape").and_then(Value::as_str).unwrap_or_default();
-        let detail = detail(&nodes, &cut, shape);
-        let id = value.get("id").and_then(Value::as_u64).unwrap_or_default();
-        let fault = fault.to_owned();
+        let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
         let mut state = self.state.lock();
-        let event = if value.get("phase").and_then(Value::as_str) == Some("start") {
-            state.last_change = Some(Instant::now());
-            state.active.insert(id, format!("{fault} {detail}"));
-            state.handovers.extend(is_handover(&fault).then_some(id));
-            Event::Injected { fault, detail }
-        } else {
-            state.active.remove(&id);
-            if !state.handovers.remove(&id) {
-                state.last_change = Some(Instant::now());
-            }
-            Event::Healed { fault, detail }
-        };
+        state.last_change = Some(Instant::now());
+        state.active.insert(id, (fault.to_owned(), detail.clone()));
+        state.handovers.extend(is_handover(fault).then_some(id));
         drop(state);
+        self.emit(id, Event::Injected { fault: fault.to_owned(), detail });
+        self.groups.note_fault(id);
+    }
+
+    fn end(&self, receipt: &Receipt) {
+        let mut state = self.state.lock();
+        let Some((fault, detail)) = state.active.remove(&receipt.id) else { return };
+        if !state.handovers.remove(&receipt.id) {
+            state.last_change = Some(Instant::now());
+        }
+        state.has_unhealed |= receipt.healed.is_none();
+        // In a run with rounds, the focus changes only between rounds.
+        let can_refocus = state.next_announcement.is_none() && state.active.is_empty();
+        drop(state);
+        let event = match receipt.healed {
+            Some(_) => Event::Healed { fault, detail },
+            None => Event::Warning(format!("{fault} {detail} was not healed")),
+        };
+        self.emit(receipt.id, event);
+        if can_refocus {
+            self.groups.refocus();
+        }
+    }
+
+    fn emit(&self, id: u64, event: Event) {
         tracing::debug!(id, ?event, "a fault has begun or ended");
         self.sink.emit(Duration::from_nanos(self.recorder.now().0), event);
     }
@@ -364,11 +388,9 @@ impl RunObserver for NemesisHooks {
             // An election is likely, and `worker::handover` must learn of the new leader at once.
             let _ = self.view.watch_leader_changes();
         }
-        self.emit_event(fault, &value);
-        match value["id"].as_u64() {
-            Some(id) if value["phase"] == "start" => self.groups.note_fault(id),
-            _ if !is_round && self.state.lock().active.is_empty() => self.groups.refocus(),
-            _ => {}
+        // Only the receipt, which follows the end event, says whether the heal has worked.
+        if value["phase"] == "start" {
+            self.begin(value["id"].as_u64().unwrap_or_default(), fault, &value);
         }
         if let Err(error) = self.recorder.nemesis(fault, value) {
             self.state.lock().failure.get_or_insert(error.to_string());
@@ -376,6 +398,7 @@ impl RunObserver for NemesisHooks {
     }
 
     fn receipt(&self, receipt: &Receipt) {
+        self.end(receipt);
         let mut receipt = receipt.clone();
         if let (Some(time), Some(evidence)) =
             (self.state.lock().failover.take(), receipt.evidence.as_object_mut())
