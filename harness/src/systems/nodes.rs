@@ -50,6 +50,8 @@ pub struct NodeProfile {
     pub(crate) is_probe_a_program: bool,
     /// A note on the node names in the program's messages and logs, if they differ from those in the report.
     pub names: Option<&'static str>,
+    /// Returns the number by which the logs name a member, if it changes when a node is replaced.
+    pub(crate) logged_id: Option<fn(faults::Member) -> u64>,
     /// The program that every node runs, if it is the same for all.
     pub program: Option<PathBuf>,
     /// Whether `--bin` is a path even if it has no folder. If not, such a name is looked up on the PATH.
@@ -100,6 +102,7 @@ impl Default for NodeProfile {
             is_port_unknown: false,
             is_probe_a_program: false,
             names: None,
+            logged_id: None,
             program: None,
             is_program_a_path: false,
             has_variants: false,

@@ -182,6 +182,7 @@ fn profile() -> Profile {
         nodes: NodeProfile {
             can_run_on_hosts: true,
             has_leaders: true,
+            logged_id: Some(administrator::encode_id),
             max_count: MAX_NODES,
             program: Some(PathBuf::from(OWN_PROGRAM)),
             has_variants: true,

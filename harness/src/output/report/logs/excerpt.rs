@@ -9,7 +9,9 @@ use super::text::{BINARY, shown, without_timestamp};
 use crate::output::report::Inputs;
 use crate::output::report::page::Page;
 use crate::records::RunFolder;
+use crate::systems::built_in;
 use crate::verdicts::explanation::Scene;
+use faults::{Capability, Member, registry};
 use history::Nanos;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -25,6 +27,8 @@ const EVENT_BYTES: usize = 80_000;
 const OPEN_LINES: usize = 60;
 /// A shape that one log has more often than this in the window is routine.
 const ROUTINE_COUNT: u64 = 6;
+/// How many replacements the legend names.
+const LEGEND_NAMES: usize = 6;
 
 /// What the page shows of the logs.
 #[derive(Debug, Default)]
@@ -35,6 +39,8 @@ pub(in crate::output::report) struct Excerpt {
     pub(super) opening: Nanos,
     /// The faults and leaders at the opening.
     pub(super) situation: Vec<String>,
+    /// Explains the numbers by which the logs name replaced nodes.
+    pub(super) legend: Option<String>,
     /// The lines and events around the failure, in order.
     pub(super) window: Vec<LogRow>,
     /// The lines of the whole run, in order.
@@ -103,6 +109,7 @@ impl Excerpt {
             let starts = faults.map(|fault| nanos(fault.start)).filter(|start| *start <= scene.to);
             excerpt.opening = starts.fold(*window.start(), Ord::max);
             excerpt.situation = situation(page, excerpt.opening);
+            excerpt.legend = legend(inputs, *window.end());
             excerpt.window = window_lines(&scans, scene, excerpt.opening);
             excerpt.window.extend(window_events(events(inputs, page), &window));
             excerpt.window.sort_by_key(|row| row.time);
@@ -242,6 +249,22 @@ fn window_events(events: Vec<RunEvent>, window: &RangeInclusive<Nanos>) -> Vec<L
     rows.retain(|(_, row)| spend(&mut budget, &row.text));
     rows.sort_by_key(|(position, _)| *position);
     rows.into_iter().map(|(_, row)| row).collect()
+}
+
+/// Explains the numbers of the nodes that were replaced before `end`, if the system logs such numbers.
+fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
+    let id = built_in(&inputs.plan.as_ref()?.system)?.profile().nodes.logged_id?;
+    let replacements = inputs
+        .receipts
+        .iter()
+        .filter(|one| one.injected <= end && registry::needs(&one.fault, Capability::Membership));
+    let mut lives = BTreeMap::new();
+    let names = Vec::from_iter(replacements.flat_map(|one| &one.nodes).map(|&node| {
+        let life = *lives.entry(node).and_modify(|life| *life += 1).or_insert(1);
+        format!("node {} is {node}", id(Member { node, life }))
+    }));
+    let latest = names[names.len().saturating_sub(LEGEND_NAMES)..].join(", ");
+    (!names.is_empty()).then(|| format!("A replaced node logs under a new number: {latest}."))
 }
 
 /// Describes the faults that are in effect at a time, and the nodes that last said that they lead.

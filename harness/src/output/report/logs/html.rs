@@ -48,6 +48,7 @@ impl Excerpt {
                     "Routine lines are folded. "
                 }
                 "Rows with a label come from the harness."
+                @if let Some(legend) = &self.legend { " " (legend) }
             }
             @if !self.situation.is_empty() {
                 p class="situation" { b { "At " (seconds(self.opening)) " s: " } (printable(&self.situation.join("; "))) "." }

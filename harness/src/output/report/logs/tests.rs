@@ -87,6 +87,17 @@ fn unusual_lines_are_marked_and_routine_lines_are_folded() {
 }
 
 #[test]
+#[cfg(feature = "reference")]
+fn the_number_of_a_replaced_node_is_explained() {
+    let (_copy, run) = invalid_run();
+    write_log(&run, "n2", [(2_850, "follows node 1001".to_owned())]);
+    assert!(!section(&render(&run)).contains("replaced"));
+    let receipts = fs::read_to_string(run.faults()).unwrap();
+    fs::write(run.faults(), receipts.replacen("partition", "membership", 1)).unwrap();
+    assert!(section(&render(&run)).contains("new number: node 1001 is n1."));
+}
+
+#[test]
 fn a_flood_keeps_the_page_small_and_hides_no_other_line() {
     let (_copy, run) = invalid_run();
     let hostile = "</script><img \"&\u{1b}".repeat(40);
