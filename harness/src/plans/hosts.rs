@@ -171,6 +171,7 @@ impl Machines {
             match fault.power() {
                 Capability::Disk => machine::check_disks(system)?,
                 Capability::Clock => machine::check_clocks(system)?,
+                _ if fault.damages_files() => machine::check_disks(system)?,
                 _ => {}
             }
         }

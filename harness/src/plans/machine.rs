@@ -21,7 +21,8 @@ pub(super) fn check(system: &dyn System) -> Result<Option<String>, Failure> {
     check_networks(system.name(), &system.profile().nodes.addressing)
 }
 
-/// Checks that the harness can put this system's data folders on its simulated disks. The error says why not.
+/// Checks that the harness can reach this system's data folders, to damage them or to put them on its simulated disks.
+/// The error says why not.
 pub(super) fn check_disks(system: &dyn System) -> Result<(), String> {
     if system.profile().nodes.containers.is_some() {
         // Each class of disk faults asks, and the answer takes a call of the engine.

@@ -14,7 +14,7 @@ use std::os::unix::net::UnixStream;
 /// Returns why the nodes' volumes cannot lie in the run folder, and so not on simulated disks. `None` if they can.
 pub(crate) fn disk_obstacle() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
-        return Some("only root can mount a disk under a volume".to_owned());
+        return Some("only root can reach the files of a volume".to_owned());
     }
     let unseen = "the container engine does not see the mounts of this process; run the harness beside it, not in a container";
     (shares_mounts() != Some(true)).then(|| unseen.to_owned())
