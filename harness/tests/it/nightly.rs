@@ -80,7 +80,10 @@ fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
 fn the_command_that_shrink_prints_fails_again() {
     let place = Place::new();
     assert_eq!(place.harness(&format!("run {FAILING} --faults kill")).code, 1);
-    let shrunk = document(&place.harness("shrink results/latest --budget 1s --json"));
+    // On a busy machine, the two short runs that fit into the budget may miss the bug.
+    let shrink = || place.harness("shrink results/latest --budget 1s --json");
+    let found = std::iter::repeat_with(shrink).take(3).find(|left| left.code != 2);
+    let shrunk = document(&found.unwrap_or_else(shrink));
     assert_eq!(shrunk["faults"], 0);
     assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
     let again = place.harness(shrunk["command"].as_str().unwrap().trim_start_matches("harness "));

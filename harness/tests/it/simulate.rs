@@ -9,7 +9,9 @@ fn a_correct_cluster_is_valid_and_a_seed_fixes_every_byte() {
     for flags in ["", " --json"] {
         let words = format!("simulate --seed 1 --nodes 3 --seconds 600{flags}");
         let first = place.harness(&words);
-        assert_eq!((first.code, first.stderr.as_str()), (0, ""), "{}", first.stdout);
+        // A slow machine also shows its progress.
+        let is_quiet = first.stderr.lines().all(|line| line.contains("Simulating"));
+        assert!(first.code == 0 && is_quiet, "{first:?}");
         assert_eq!(first.stdout, place.harness(&words).stdout);
     }
     let text = place.harness("simulate --seed 1 --nodes 3 --seconds 600").stdout;

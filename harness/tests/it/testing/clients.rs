@@ -54,7 +54,8 @@ fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
             let answer = connection.invoke(op);
             match (op.f == "write").then(|| calls.fetch_add(1, Ordering::Relaxed)) {
                 Some(1) => return Err("lost".into()),
-                Some(2) => panic!("a planted panic"),
+                // `panic!` may print a backtrace, which can take longer than the attempt.
+                Some(2) => std::panic::resume_unwind(Box::new("a planted panic")),
                 Some(3) => return Ok(Answer::Mismatch),
                 Some(4) => std::thread::sleep(Duration::from_millis(600)),
                 _ => {}
