@@ -74,7 +74,7 @@ pub(crate) mod clock {
     #[doc(hidden)]
     #[deprecated(note = "`NodeClock` needs no library; the dynamic linker ignores this empty one")]
     pub const SHIM: &[u8] = &[];
-    #[doc(hidden)]
+    /// The environment variable that gives a process the clocks of a [`ClockPage`].
     pub const PAGE_VARIABLE: &str = "HARNESS_CLOCK_PAGE";
 
     #[doc(hidden)]
@@ -86,11 +86,14 @@ pub(crate) mod clock {
     }
 
     /// A [`NodeClock`] for the descendants of this process whose [`PAGE_VARIABLE`] names the page.
-    #[doc(hidden)]
     #[derive(Debug)]
     pub struct ClockPage(NodeClock);
 
     impl ClockPage {
+        /// Creates the page, with correct clocks.
+        ///
+        /// # Errors
+        /// If the file exists or cannot be created.
         pub fn create(path: &Path) -> io::Result<Self> {
             std::fs::File::create_new(path)?;
             let mark = [PAGE_VARIABLE.as_bytes(), b"=", path.as_os_str().as_bytes()].concat();
@@ -104,10 +107,12 @@ pub(crate) mod clock {
             })))
         }
 
+        /// Like [`NodeClock::set`].
         pub fn set(&self, skew: Skew) -> io::Result<()> {
             self.0.set(skew)
         }
 
+        /// Like [`NodeClock::reading`].
         pub fn reading(&self) -> io::Result<ClockReading> {
             Ok(self.0.reading())
         }
