@@ -9,7 +9,7 @@ use crate::verdicts::Facts;
 use history::Nanos;
 use std::time::Duration;
 
-/// Below [`STARVED_P99`], each millisecond of the p99 of timer delays costs this share of the time.
+/// Unless two samples in a row reach [`STARVED_P99`], each millisecond of the p99 of timer delays costs this share of the time.
 const SHARE_PER_MS: f64 = 0.005;
 /// If a wait was given up, the machine must have taken at least this share of the limit to explain that.
 const LEAST_SHARE: f64 = 0.1;
@@ -42,7 +42,7 @@ pub(in crate::verdicts) fn explains(facts: &Facts<'_>, wait: Wait, limit: Durati
 
 /// Estimates how many seconds between `from` and `to` were lost to a busy machine.
 fn lost_seconds(facts: &Facts<'_>, from: f64, to: f64) -> f64 {
-    let (mut lost, mut previous) = (0.0, 0.0_f64);
+    let (mut lost, mut previous, mut was_late) = (0.0, 0.0_f64, false);
     for observation in facts.observations {
         let Observed::Harness { stall_p99_ms, stall_max_ms, cpu_steal, starved, .. } =
             observation.what
@@ -52,18 +52,18 @@ fn lost_seconds(facts: &Facts<'_>, from: f64, to: f64) -> f64 {
         // A sample covers the time since the previous one.
         let time = observation.time.as_seconds();
         let overlap = time.min(to) - previous.max(from);
+        let is_late = starved && stall_p99_ms / 1000.0 >= STARVED_P99.as_secs_f64();
         if starved && overlap > 0.0 {
             // Lasting delays add up over the steps of a request. If each attempt then times out, a correct system
             // makes no progress at all, however long it gets.
-            let is_lasting = stall_p99_ms / 1000.0 >= STARVED_P99.as_secs_f64();
-            let share = if is_lasting {
+            let share = if was_late && is_late {
                 1.0
             } else {
                 stall_p99_ms * SHARE_PER_MS + cpu_steal.unwrap_or(0.0)
             };
             lost += overlap.min(share * overlap + stall_max_ms / 1000.0);
         }
-        previous = time;
+        (previous, was_late) = (time, is_late);
     }
     lost
 }

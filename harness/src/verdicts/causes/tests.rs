@@ -126,7 +126,7 @@ fn a_busy_machine_excuses_only_the_time_that_it_took() {
         ("60 write n2 n2 info timeout", 60, 19.0, 0.25, Invalid),
         ("60 write n2 n2 info timeout", 60, 400.0, 0.0, Unknown),
         ("60 write n2 n2 info timeout", 60, 60.0, 0.0, Unknown),
-        ("60 write n2 n2 info timeout", 20, 60.0, 0.0, Invalid),
+        ("40 write n2 n2 info timeout", 16, 60.0, 0.0, Invalid),
         ("40 write n2 n2 info timeout", 14, 19.0, 0.3, Invalid),
         ("40 write n2 n2 info timeout", 20, 400.0, 0.0, Unknown),
         ("41 write n2 n2 ok", 14, 400.0, 0.0, Unknown),
@@ -143,7 +143,7 @@ fn a_busy_machine_excuses_only_the_time_that_it_took() {
             cpu_steal: Some(steal),
             starved,
         };
-        run.observations.splice(3..3, [seen(12, sample(false)), seen(until, sample(true))]);
+        run.observations.splice(3..3, (12..=until).step_by(2).map(|at| seen(at, sample(at > 12))));
         assert_eq!(recovery(&run.facts()).verdict, expected, "{last_write} {until} {stall_p99_ms}");
     }
 }
