@@ -27,8 +27,6 @@ const EVENT_BYTES: usize = 80_000;
 const OPEN_LINES: usize = 60;
 /// A shape that one log has more often than this in the window is routine.
 const ROUTINE_COUNT: u64 = 6;
-/// How many replacements the legend names.
-const LEGEND_NAMES: usize = 6;
 
 /// What the page shows of the logs.
 #[derive(Debug, Default)]
@@ -254,17 +252,15 @@ fn window_events(events: Vec<RunEvent>, window: &RangeInclusive<Nanos>) -> Vec<L
 /// Explains the numbers of the nodes that were replaced before `end`, if the system logs such numbers.
 fn legend(inputs: &Inputs, end: Nanos) -> Option<String> {
     let id = built_in(&inputs.plan.as_ref()?.system)?.profile().nodes.logged_id?;
-    let replacements = inputs
+    let last = inputs
         .receipts
         .iter()
-        .filter(|one| one.injected <= end && registry::needs(&one.fault, Capability::Membership));
-    let mut lives = BTreeMap::new();
-    let names = Vec::from_iter(replacements.flat_map(|one| &one.nodes).map(|&node| {
-        let life = *lives.entry(node).and_modify(|life| *life += 1).or_insert(1);
-        format!("node {} is {node}", id(Member { node, life }))
-    }));
-    let latest = names[names.len().saturating_sub(LEGEND_NAMES)..].join(", ");
-    (!names.is_empty()).then(|| format!("A replaced node logs under a new number: {latest}."))
+        .rfind(|one| one.injected <= end && registry::needs(&one.fault, Capability::Membership))?;
+    let node = *last.nodes.first()?;
+    let [first, second] = [1, 2].map(|life| id(Member { node, life }));
+    Some(format!(
+        "A replaced node logs under a new number: {node} as node {first}, then as {second}, and so on."
+    ))
 }
 
 /// Describes the faults that are in effect at a time, and the nodes that last said that they lead.

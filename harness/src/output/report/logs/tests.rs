@@ -94,7 +94,7 @@ fn the_number_of_a_replaced_node_is_explained() {
     assert!(!section(&render(&run)).contains("replaced"));
     let receipts = fs::read_to_string(run.faults()).unwrap();
     fs::write(run.faults(), receipts.replacen("partition", "membership", 1)).unwrap();
-    assert!(section(&render(&run)).contains("new number: node 1001 is n1."));
+    assert!(section(&render(&run)).contains("n1 as node 1001, then as 2001"));
 }
 
 #[test]
