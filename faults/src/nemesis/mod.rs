@@ -144,7 +144,7 @@ impl Nemesis {
         }
         played.receipts.sort_by_key(|receipt| receipt.id);
         if let Err(error) = player.release_network().await {
-            played.unhealed.push((0, error.to_string()));
+            played.unhealed.push((0, format!("the network could not be healed: {error}")));
         }
         played
     }

@@ -368,6 +368,9 @@ async fn conclude(
 }
 
 fn report_heal(run: &RunContext<'_>, played: Option<PlayedSchedule>) {
+    if played.as_ref().is_none_or(|played| !played.unhealed.is_empty()) {
+        run.nemesis_hooks.note_unhealed();
+    }
     let Some(played) = played else {
         run.warn("healing did not end in time; what was left was released".to_owned());
         return;

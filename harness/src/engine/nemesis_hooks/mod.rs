@@ -122,7 +122,11 @@ impl NemesisHooks {
             .collect()
     }
 
-    /// Returns whether a fault has ended without being healed.
+    pub(super) fn note_unhealed(&self) {
+        self.state.lock().has_unhealed = true;
+    }
+
+    /// Returns whether the faults have ended without all of them being healed.
     pub(super) fn has_unhealed(&self) -> bool {
         self.state.lock().has_unhealed
     }
@@ -295,7 +299,6 @@ impl NemesisHooks {
         if !state.handovers.remove(&receipt.id) {
             state.last_change = Some(Instant::now());
         }
-        state.has_unhealed |= receipt.healed.is_none();
         // In a run with rounds, the focus changes only between rounds.
         let can_refocus = state.next_announcement.is_none() && state.active.is_empty();
         drop(state);
