@@ -287,6 +287,8 @@ fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     let place = Place::new();
     let mut run = place.start("--faults pause --time 60s --seed 5");
     place.await_history("\"phase\":\"start\"");
+    // The first fault may begin before any operation has succeeded.
+    place.await_history("\"type\":\"ok\"");
     run.kill().unwrap();
     run.wait().unwrap();
     assert_eq!(place.left_behind(), Vec::<String>::new());
