@@ -136,6 +136,15 @@ impl Deployment {
         &*self.inner.traffic
     }
 
+    /// Runs an action that blocks, without delaying the clients.
+    pub(crate) fn spawn_blocking<T: Send + 'static>(
+        &self,
+        action: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> tokio::task::JoinHandle<T> {
+        let deployment = self.clone();
+        self.inner.settings.clock.spawn_blocking(move || action(&deployment))
+    }
+
     /// Returns how much longer a call to a node may take than on one machine, including a new connection.
     pub(crate) fn travel_time(&self) -> Duration {
         self.launcher().round_trip() * ROUND_TRIPS_PER_CALL

@@ -2,6 +2,7 @@
 
 use super::hosts::HostSetup;
 use crate::records::RunFolder;
+use crate::records::recorder::RunClock;
 use crate::systems::{NodeSettings, SharedSystem, System};
 use history::{Nanos, NodeId};
 use std::collections::BTreeMap;
@@ -36,6 +37,7 @@ pub struct Settings {
 /// [`Settings`] with the system of a plan, and with what only a run provides.
 #[derive(Clone)]
 pub(crate) struct StartSettings {
+    pub(crate) clock: RunClock,
     pub(crate) system: SharedSystem,
     pub(crate) nodes: BTreeMap<NodeId, NodePaths>,
     pub(crate) node: NodeSettings,
@@ -60,6 +62,7 @@ pub(crate) struct StartSettings {
 impl From<Settings> for StartSettings {
     fn from(settings: Settings) -> Self {
         Self {
+            clock: RunClock::start(),
             system: SharedSystem::Static(settings.system),
             nodes: settings.nodes,
             node: settings.node,

@@ -32,8 +32,7 @@ impl Deployment {
     /// # Errors
     /// Something is still running.
     pub async fn stop(&self, grace: Duration) -> Result<Stopped, DeployError> {
-        let deployment = self.clone();
-        match tokio::task::spawn_blocking(move || deployment.stop_blocking(grace)).await {
+        match self.spawn_blocking(move |deployment| deployment.stop_blocking(grace)).await {
             Ok(stopped) => stopped,
             Err(error) => Err(LaunchError::LeftRunning(error.to_string()).into()),
         }

@@ -4,6 +4,7 @@ use super::launcher::{ExitHook, ExitStatus, LaunchError, Launcher, NodeSignal, P
 use super::{DeployError, Deployment, NodePaths, NodeProcess, PanicSearch, StartSettings};
 use super::{RealEnvironment, RunObserver, traffic};
 use crate::records::ExitCause;
+use crate::records::recorder::RunClock;
 use crate::systems::{
     ClientObservers, ClientSettings, NodeCommand, NodeSettings, NodeSpec, Profile, SharedSystem,
     System,
@@ -163,6 +164,7 @@ fn deploy(folder: &Path, machine: &Arc<Machine>) -> Result<Deployment, DeployErr
         clock: PathBuf::new(),
     };
     let settings = StartSettings {
+        clock: RunClock::start(),
         system: SharedSystem::Owned(Arc::new(FakeSystem(Profile::new("fake", "")))),
         nodes: logs.iter().map(|(node, log)| (*node, paths(log))).collect(),
         node: NodeSettings::default(),

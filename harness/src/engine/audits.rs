@@ -103,8 +103,7 @@ pub(super) fn with_final_audit(
 
 impl Auditor {
     async fn audit(&self, may_be_impossible: bool) -> Result<(), Failure> {
-        let deployment = self.deployment.clone();
-        let auditing = tokio::task::spawn_blocking(move || deployment.audit());
+        let auditing = self.deployment.spawn_blocking(Deployment::audit);
         let (failure, is_leak) = match tokio::time::timeout(LIMIT, auditing).await {
             Ok(Ok(Ok(sockets))) => {
                 let callers = self.deployment.callers();

@@ -50,7 +50,8 @@ pub(super) struct RunContext<'a> {
     pub(super) nemesis_hooks: NemesisHooks,
     pub(super) audits: Audits,
     pub(super) signals: Signals,
-    pub(super) sampler: Arc<Sampler>,
+    /// `None` in a simulated run, which the load of the machine does not affect.
+    pub(super) sampler: Option<Arc<Sampler>>,
     pub(super) stamper: Option<Stamper>,
     /// An auxiliary service that the system needs. It is kept alive as long as the nodes.
     pub(super) companion: Option<Companion>,
@@ -78,7 +79,7 @@ impl RunContext<'_> {
     pub(super) fn enter(&mut self, phase: Phase) {
         tracing::debug!(?phase, "entering a phase");
         // Sample first, so that the delays so far are attributed to the previous phase.
-        self.sampler.sample();
+        self.sampler.iter().for_each(|sampler| sampler.sample());
         self.journal.observe(Observed::Phase { phase });
         self.emit(Event::Started(phase));
     }

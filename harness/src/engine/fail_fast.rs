@@ -37,10 +37,11 @@ pub(super) async fn watch(
     header: Header,
 ) -> WatchResult {
     let judge = workloads::online_judge(workload, &header, LIMITS);
+    let clock = recorder.clock().clone();
     let mut watch = OnlineWatch { recorder, judge, seen: 0 };
     loop {
         tokio::time::sleep(PAUSE).await;
-        let checked = tokio::task::spawn_blocking(move || {
+        let checked = clock.spawn_blocking(move || {
             let checked = watch.check();
             (watch, checked)
         });
@@ -62,8 +63,7 @@ pub(super) async fn watch_nodes(
     let mut search = PanicSearch::default();
     while !recorder.has_wrong_answer() && !view.has_violation() {
         tokio::time::sleep(PAUSE).await;
-        let deployment = deployment.clone();
-        let searched = tokio::task::spawn_blocking(move || {
+        let searched = deployment.spawn_blocking(move |deployment| {
             let has_crashed = deployment.has_crashed(&mut search);
             (search, has_crashed)
         });

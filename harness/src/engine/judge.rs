@@ -28,8 +28,7 @@ pub(super) async fn judge(
     if result.is_err() {
         fetch(run, FileKind::Data).await;
     }
-    let deployment = run.deployment.clone();
-    let _ = tokio::task::spawn_blocking(move || deployment.launcher().leave()).await;
+    let _ = run.deployment.spawn_blocking(|deployment| deployment.launcher().leave()).await;
     if let Err(error) = run.folder.remove_rings(run.plan.nodes) {
         run.warn(format!("the nodes' records of messages were not removed: {error}"));
     }

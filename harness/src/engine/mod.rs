@@ -45,11 +45,12 @@ mod stop;
 mod work;
 pub mod worker;
 
-use crate::deployment::mounts;
 use crate::deployment::supervisor::Supervisor;
+use crate::deployment::{Deployment, mounts};
 use crate::engine::observer::Nodes;
 use crate::plans::Plan;
 use crate::records::event::{Event, NullSink, Phase, Sink};
+use crate::records::recorder::RunClock;
 use crate::records::{RunFolder, write_json};
 use crate::systems::{ClientObservers, ClientSettings, System};
 use crate::values::exit::{Exit, Failure};
@@ -60,9 +61,9 @@ use context::RunContext;
 use faults::PlayedSchedule;
 use promises::{Drivers, Programs};
 pub use signals::Signals;
-use start::RunSetup;
+use start::{Launch, RunSetup};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tracing::debug;
 use workloads::KvClient;
 
@@ -185,9 +186,8 @@ fn execute_in(
     signals: &Signals,
 ) -> Result<RunResult, Failure> {
     debug!(folder = %folder.root().display(), seed = %plan.seed, "starting a run");
-    let origin = Instant::now();
-    write_json(&folder.plan_json(), plan)?;
-    write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?;
+    let clock = RunClock::start();
+    write_plan(plan, folder)?;
     let plan = &mut plan.clone();
     let system = plan.load_system().inspect_err(|failure| write_error(folder, failure))?;
     let mounts = mounts(&*system, plan.host_setup().as_ref()).filter(|_| plan.has_disk_faults());
@@ -201,21 +201,32 @@ fn execute_in(
         .enable_all()
         .build()
         .map_err(|e| Failure::environment(format!("the async runtime cannot start: {e}")))?;
-    let ended = runtime.block_on(async {
-        let twice = signals.reached(2);
-        let signals = signals.clone();
-        let setup =
-            RunSetup { host, plan, folder, options, sink, supervisor, signals, origin, secrets };
-        tokio::select! {
-            biased;
-            () = twice => Ok(interrupted(folder)),
-            ended = run_phases(setup) => ended,
-        }
+    let launch: Launch = Box::new(move |settings, now, on_wait| {
+        Deployment::start_reporting(supervisor, settings, now, on_wait)
     });
+    let signals = signals.clone();
+    let setup = RunSetup { host, plan, folder, options, sink, launch, signals, clock, secrets };
+    let ended = runtime.block_on(run(setup));
     // A search that was abandoned may still occupy a blocking thread. Only a test waits for it, because a test must
     // leave no thread behind.
     runtime.shutdown_timeout(if host.is_test() { EMBEDDED_SHUTDOWN_LIMIT } else { Duration::ZERO });
     ended
+}
+
+/// Writes the plan, and the verdict that remains if the harness is killed.
+fn write_plan(plan: &Plan, folder: &RunFolder) -> Result<(), Failure> {
+    write_json(&folder.plan_json(), plan)?;
+    Ok(write_json(&folder.verdict(), &VerdictDocument::provisional(&folder.name()))?)
+}
+
+/// Runs the phases, unless a second signal arrives.
+async fn run(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
+    let (folder, twice) = (setup.folder, setup.signals.reached(2));
+    tokio::select! {
+        biased;
+        () = twice => Ok(interrupted(folder)),
+        ended = run_phases(setup) => ended,
+    }
 }
 
 /// Returns what must not be written to the run folder. A part of a crash mark is left out, because masking it would
@@ -229,7 +240,7 @@ fn secrets(system: &dyn System) -> Secrets {
 
 /// Runs all phases in order.
 async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
-    let (folder, sink, origin) = (setup.folder, Arc::clone(&setup.sink), setup.origin);
+    let (folder, sink, clock) = (setup.folder, Arc::clone(&setup.sink), setup.clock.clone());
     let early = setup.signals.reached(1);
     let secrets = setup.secrets.clone();
     let mask = |failure| secrets.mask_failure(failure);
@@ -237,7 +248,7 @@ async fn run_phases(setup: RunSetup<'_>) -> Result<RunResult, Failure> {
         biased;
         () = early => {
             // The supervisor kills every process that was started.
-            sink.emit(origin.elapsed(), Event::Stopping);
+            sink.emit(clock.elapsed(), Event::Stopping);
             return Ok(interrupted(folder));
         }
         started = start::start(setup) => started.map_err(mask).inspect_err(|e| write_error(folder, e))?,

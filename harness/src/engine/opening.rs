@@ -21,7 +21,8 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use workloads::{Completion, Invocation};
 
 /// How long the first election of a built-in system may take once the nodes are ready.
@@ -66,8 +67,8 @@ pub(super) async fn open(run: &mut RunContext<'_>) -> Result<Programs, Failure> 
     })?;
     let programs = Programs::open(run, limit).await?;
     if system.profile().faults.is_set_up_durable {
-        let deployment = run.deployment.clone();
-        let written = tokio::task::spawn_blocking(move || deployment.write_back_disks()).await;
+        let written =
+            run.deployment.spawn_blocking(|deployment| deployment.write_back_disks()).await;
         let written = written.map_err(|error| Failure::environment(error.to_string()))?;
         written.map_err(|error| Failure::environment(error.to_string()))?;
     }

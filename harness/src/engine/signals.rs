@@ -14,7 +14,7 @@ use tokio::sync::watch;
 /// Counts the signals that arrived. It is shared by everything that must end early.
 #[derive(Clone, Debug)]
 pub struct Signals {
-    count: watch::Receiver<u32>,
+    pub(super) count: watch::Receiver<u32>,
 }
 
 impl Signals {

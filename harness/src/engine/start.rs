@@ -10,14 +10,16 @@ use super::opening::show_wait;
 use super::sampler::Sampler;
 use super::signals::Signals;
 use super::{Host, NewClient, Options};
-use crate::deployment::supervisor::Supervisor;
-use crate::deployment::{Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings};
+use crate::deployment::launcher::OnWait;
+use crate::deployment::{
+    Clock, Deployment, DeploymentRecord, HostRecord, NodePaths, StartSettings,
+};
 use crate::engine::observer::{ClusterView, Nodes, Observer};
 use crate::engine::worker::{Clients, WorkerContext, affinity, with_reuse};
 use crate::plans::Plan;
 use crate::records::event::{Event, Phase, Sink};
 use crate::records::logs::Stamper;
-use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog};
+use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
 use crate::records::{Observed, RunFolder, start_file, write_json};
 use crate::systems::{ClientObservers, ClientSettings, Companion, NodeSettings, Route, System};
 use crate::values::exit::Failure;
@@ -31,8 +33,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 use workloads::{KvClient, Workload};
+
+/// Starts the nodes, and blocks until they are ready.
+pub(super) type Launch =
+    Box<dyn FnOnce(StartSettings, Clock, OnWait<'_>) -> Result<Deployment, Failure> + Send>;
 
 /// Everything that exists before the run starts: plan, folder, options.
 pub(super) struct RunSetup<'a> {
@@ -41,41 +48,42 @@ pub(super) struct RunSetup<'a> {
     pub(super) folder: &'a RunFolder,
     pub(super) options: &'a Options,
     pub(super) sink: Arc<dyn Sink>,
-    pub(super) supervisor: Supervisor,
+    pub(super) launch: Launch,
     pub(super) signals: Signals,
-    pub(super) origin: Instant,
+    pub(super) clock: RunClock,
     pub(super) secrets: Secrets,
 }
 
 /// Starts everything that the phases need. All nodes serve requests when this returns.
 pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure> {
-    let RunSetup { host, plan, folder, options, sink, supervisor, signals, origin, secrets } =
-        setup;
+    let RunSetup { host, plan, folder, options, sink, launch, signals, clock, secrets } = setup;
     let workload = plan
         .workload()
         .ok_or_else(|| Failure::usage(format!("unknown workload `{}`", plan.workload)))?;
     let nodes: Vec<NodeId> = (1..=plan.nodes).map(NodeId).collect();
-    let mut settings = settings(plan, folder, &nodes, options)?;
+    let mut settings = settings(plan, folder, &nodes, options, clock.clone())?;
     let companion = companion(&*settings.system, plan)?;
     settings.node.companion = companion.as_ref().map(|companion| companion.address);
     let header = header(plan, workload);
     let recorder =
-        Recorder::start_at(origin, start_file(&folder.history(), Ok)?, &header)?.masking(secrets);
+        Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?.masking(secrets);
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
     let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(&recorder), file));
     let (journal, receipts) = (Arc::new(journal?), receipts(folder, &recorder)?);
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
-    let sampler = Sampler::start(Arc::clone(&journal)).map_err(no_thread)?;
-    let stamper = stamper(&settings, folder, Arc::clone(&recorder)).map_err(no_thread)?;
+    let is_real = !recorder.clock().is_simulated();
+    let sampler = is_real.then(|| Sampler::start(Arc::clone(&journal))).transpose();
+    let stamper = is_real.then(|| stamper(&settings, folder, Arc::clone(&recorder))).transpose();
+    let (sampler, stamper) = (sampler.map_err(no_thread)?, stamper.map_err(no_thread)?);
 
     tracing::debug!(nodes = plan.nodes, "waiting until the nodes are ready");
     journal.observe(Observed::Phase { phase: Phase::Deploy });
     sink.emit(Duration::from_nanos(recorder.now().0), Event::Started(Phase::Deploy));
     let collector = super::promises::collect(&settings, folder, Arc::clone(&recorder));
-    let deployment = deploy(supervisor, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
-    sampler.include(deployment.clone());
+    let deployment = deploy(launch, settings, Arc::clone(&recorder), Arc::clone(&sink)).await?;
+    sampler.iter().for_each(|sampler| sampler.include(deployment.clone()));
     super::context::record_node_events(&deployment, Arc::clone(&journal), Arc::clone(&collector));
     let record = record_deployment(plan, folder, &deployment)?;
 
@@ -113,7 +121,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
         audits,
         signals,
         sampler,
-        stamper: Some(stamper),
+        stamper,
         companion,
     };
     let links = run.nodes.len() * run.nodes.len().saturating_sub(1);
@@ -201,17 +209,18 @@ fn header(plan: &Plan, workload: &dyn Workload) -> Header {
 }
 
 async fn deploy(
-    supervisor: Supervisor,
+    launch: Launch,
     settings: StartSettings,
     recorder: Arc<Recorder>,
     sink: Arc<dyn Sink>,
 ) -> Result<Deployment, Failure> {
+    let clock = recorder.clock().clone();
     let start = move || {
         let (began, clock) = (Instant::now(), Arc::clone(&recorder));
         let on_wait = |what| show_wait(&*sink, Duration::from_nanos(recorder.now().0), began, what);
-        Deployment::start_reporting(supervisor, settings, Arc::new(move || clock.now()), &on_wait)
+        launch(settings, Arc::new(move || clock.now()), &on_wait)
     };
-    let started = tokio::task::spawn_blocking(start).await;
+    let started = clock.spawn_blocking(start).await;
     started.map_err(|e| Failure::environment(format!("the deployment failed: {e}")))?
 }
 
@@ -275,6 +284,7 @@ fn settings(
     folder: &RunFolder,
     nodes: &[NodeId],
     options: &Options,
+    clock: RunClock,
 ) -> Result<StartSettings, Failure> {
     let system = plan.system().clone();
     let lost = |e| Failure::environment(format!("the working directory is gone: {e}"));
@@ -285,6 +295,7 @@ fn settings(
         paths.insert(*node, of);
     }
     Ok(StartSettings {
+        clock,
         system,
         nodes: paths,
         node: NodeSettings {
@@ -368,7 +379,8 @@ mod tests {
         let plan = Plan::resolve(&request, Seed(1)).unwrap();
         let results = tempfile::tempdir().unwrap();
         let folder = RunFolder::create(results.path(), "now", "kv", plan.seed).unwrap();
-        let settings = settings(&plan, &folder, &[], &Options::default()).unwrap();
+        let settings =
+            settings(&plan, &folder, &[], &Options::default(), RunClock::start()).unwrap();
         assert!(!plan.rounds.is_empty() && settings.node.replaceable);
     }
 }

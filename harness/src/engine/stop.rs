@@ -39,7 +39,7 @@ pub(super) async fn stop(run: &mut RunContext<'_>, grace: Duration) -> Result<()
         let were = if nodes.len() == 1 { "was" } else { "were" };
         run.warn(format!("{} did not stop when asked to and {were} killed", nodes.join(" ")));
     }
-    run.sampler.finish();
+    run.sampler.iter().for_each(|sampler| sampler.finish());
     write_panics(run);
     write_protocol_reports(run);
     write_marks(run);

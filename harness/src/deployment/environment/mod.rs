@@ -123,9 +123,8 @@ impl<W: RunObserver> RealEnvironment<W> {
         &self,
         action: impl FnOnce(&Deployment) -> Result<T, DeployError> + Send + 'static,
     ) -> BoxFuture<'_, Result<T, EnvironmentError>> {
-        let deployment = self.deployment.clone();
         Box::pin(async move {
-            match tokio::task::spawn_blocking(move || action(&deployment)).await {
+            match self.deployment.spawn_blocking(action).await {
                 Ok(Ok(done)) => Ok(done),
                 Ok(Err(error)) => Err(EnvironmentError(error.to_string())),
                 Err(error) => Err(EnvironmentError(error.to_string())),

@@ -28,7 +28,8 @@ use history::NodeId;
 use parking_lot::Mutex;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The default timeout for a node to become ready after its start.
 pub const READY_LIMIT: Duration = Duration::from_secs(10);
@@ -39,7 +40,7 @@ type Parts = (Box<dyn Launcher>, Arc<dyn Traffic>);
 impl Deployment {
     /// Starts all nodes with the launcher and the traffic that `create` returns, and waits until
     /// every node is ready.
-    pub(super) fn launch(
+    pub(crate) fn launch(
         settings: StartSettings,
         clock: Clock,
         on_wait: OnWait<'_>,

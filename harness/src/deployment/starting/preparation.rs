@@ -8,7 +8,8 @@ use super::OnWait;
 use crate::deployment::launcher::{LaunchError, NodeSignal, Step};
 use crate::deployment::{DeployError, Inner, NodeProcess};
 use history::NodeId;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// How often to check whether the `prepare` commands have ended.
 const PAUSE: Duration = Duration::from_millis(20);

@@ -14,7 +14,8 @@ use history::NodeId;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The faults that are in effect.
 #[derive(Debug)]

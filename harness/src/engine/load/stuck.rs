@@ -6,7 +6,8 @@
 use crate::engine::context::RunContext;
 use crate::verdicts::judging;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// The least time between two looks at the files.
 const PAUSE: Duration = Duration::from_secs(1);

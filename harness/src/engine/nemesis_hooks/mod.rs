@@ -19,8 +19,9 @@ use serde_json::Value;
 use signs::{HealthyCluster, Takeover, TakeoverWatch};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// How often to check whether the cluster has recovered.
 const RECOVERY_POLL: Duration = Duration::from_millis(5);

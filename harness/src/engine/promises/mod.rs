@@ -41,7 +41,8 @@ use entry_points::EntryPoints;
 use runner::Runner;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// How long a check may take, unless the recovery limit is longer.
 const CHECK_LIMIT: Duration = Duration::from_secs(120);

@@ -2,7 +2,8 @@
 
 use history::{Kind, Nanos};
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// How many operations of one function ended as ok, fail and info.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

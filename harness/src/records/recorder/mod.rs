@@ -21,6 +21,7 @@
 //! judge, and it never waits for a disk: lines go to the page cache, which survives the death of this process but not
 //! of the machine.
 
+mod clock;
 mod failing_keys;
 mod journal;
 mod json_lines;
@@ -29,6 +30,7 @@ mod revisions;
 pub(crate) mod ring;
 mod service;
 
+pub(crate) use clock::RunClock;
 pub use journal::Journal;
 pub use json_lines::JsonLines;
 pub use live_counts::{Count, Counts, LiveCounts, Throughput};
@@ -69,7 +71,7 @@ impl From<RecordError> for crate::values::exit::Failure {
 
 /// The clock and the history of one run, shared by workers, the nemesis and the final phases.
 pub struct Recorder {
-    origin: Instant,
+    clock: RunClock,
     secrets: Secrets,
     /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
     state: Mutex<RecorderState>,
@@ -127,7 +129,7 @@ impl Recorder {
     /// # Errors
     /// When the header cannot be written.
     pub fn start(file: File, header: &Header) -> Result<Self, RecordError> {
-        Self::start_at(Instant::now(), file, header)
+        Self::start_on(RunClock::start(), file, header)
     }
 
     /// Like [`start`](Self::start), but time zero is `origin`, the start of the run.
@@ -135,11 +137,19 @@ impl Recorder {
     /// # Errors
     /// When the header cannot be written.
     pub fn start_at(origin: Instant, file: File, header: &Header) -> Result<Self, RecordError> {
+        Self::start_on(RunClock::since(origin.into()), file, header)
+    }
+
+    pub(crate) fn start_on(
+        clock: RunClock,
+        file: File,
+        header: &Header,
+    ) -> Result<Self, RecordError> {
         let writer = Writer::new(file, header).map_err(|e| RecordError::Write(e.to_string()))?;
         let properties =
             workloads::by_name(&header.workload).map_or(Properties::DEFAULT, Workload::properties);
         Ok(Self {
-            origin,
+            clock,
             secrets: Secrets::default(),
             state: Mutex::new(RecorderState {
                 writer,
@@ -181,7 +191,13 @@ impl Recorder {
     /// timestamps when they are written.
     #[must_use]
     pub fn now(&self) -> Nanos {
-        Nanos(nanos_since(self.origin))
+        // Simulated time stands still between timers, so events whose ties were moved are ahead of it.
+        let last = if self.clock.is_simulated() { self.lock().last } else { None };
+        self.clock.now().max(Nanos(last.unwrap_or(0)))
+    }
+
+    pub(crate) fn clock(&self) -> &RunClock {
+        &self.clock
     }
 
     /// Allocates a new process number.
@@ -219,7 +235,7 @@ impl Recorder {
             return Err(RecordError::Protocol { process, broke: "already has a call open" });
         }
         let invoked = state.record(
-            self.origin,
+            &self.clock,
             Event {
                 index: 0,
                 time: Nanos(0),
@@ -273,7 +289,7 @@ impl Recorder {
             state.retired.insert(operation.process);
         }
         let time = state.record(
-            self.origin,
+            &self.clock,
             Event {
                 index: 0,
                 time: Nanos(0),
@@ -308,7 +324,7 @@ impl Recorder {
             _ => {}
         }
         state.record(
-            self.origin,
+            &self.clock,
             Event {
                 index: 0,
                 time: Nanos(0),
@@ -394,11 +410,11 @@ impl Recorder {
 
 impl RecorderState {
     /// Takes a timestamp, then writes and counts one event.
-    fn record(&mut self, origin: Instant, mut event: Event) -> Result<Nanos, RecordError> {
+    fn record(&mut self, clock: &RunClock, mut event: Event) -> Result<Nanos, RecordError> {
         if let Some(why) = &self.broken {
             return Err(RecordError::Write(why.clone()));
         }
-        event.time = Nanos(next_timestamp(nanos_since(origin), self.last));
+        event.time = Nanos(next_timestamp(clock.now().0, self.last));
         event.index = self.recorded;
         if let Err(error) = self.writer.append(&event) {
             self.broken = Some(error.to_string());
@@ -420,11 +436,6 @@ impl RecorderState {
 /// Returns the timestamp of an event at `now`. It is later than `last`, by 1 ns if the clock did not advance.
 fn next_timestamp(now: u64, last: Option<u64>) -> u64 {
     now.max(last.map_or(0, |last| last.saturating_add(1)))
-}
-
-/// Returns the nanoseconds since `origin`, at most about 584 years.
-fn nanos_since(origin: Instant) -> u64 {
-    u64::try_from(origin.elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -1,4 +1,7 @@
-//! Tests the final phases and `--fail-fast` with scripted clients.
+//! Tests the final phases and `--fail-fast` with scripted clients. `runs` tests whole runs in a `simulation`.
+
+mod runs;
+mod simulation;
 
 use super::load::{final_reads, settle};
 use super::{EARLY_AUDIT_LIMIT, fail_fast, unless_interrupted};
@@ -159,7 +162,7 @@ async fn a_redirect_counts_only_if_the_system_allows_it_and_another_node_serves(
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn fail_fast_returns_at_the_first_violation_and_not_before() {
     let context = context();
     let workload = workloads::by_name("kv").unwrap();
@@ -180,7 +183,7 @@ async fn fail_fast_returns_at_the_first_violation_and_not_before() {
     assert!(matches!(seen, fail_fast::WatchResult::Violation), "{seen:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn fail_fast_says_when_it_can_see_nothing() {
     let context = context();
     let workload = workloads::by_name("kv").unwrap();

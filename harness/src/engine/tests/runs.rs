@@ -1,0 +1,160 @@
+//! Tests whole runs in simulated time.
+
+use super::simulation::{Cluster, Reply, SimulatedRun, Simulation};
+use crate::output::terminal::{style::Style, summary::findings};
+use crate::records::event::Event;
+use crate::values::exit::Exit;
+use crate::verdicts::Verdict;
+use history::NodeId;
+use std::time::Duration;
+use workloads::KvOperation;
+
+const SECOND: Duration = Duration::from_secs(1);
+const N2: NodeId = NodeId(2);
+/// A schedule that kills one node.
+const KILL: &str = "[[entry]]\nat = '300ms'\nfault = 'kill'\ntarget = 'n2'\nfor = '100ms'\n";
+
+fn invocations(run: &SimulatedRun, f: &str) -> usize {
+    let events = run.lines("history.jsonl");
+    events.iter().filter(|event| event["type"] == "invoke" && event["f"] == f).count()
+}
+
+#[test]
+fn a_correct_cluster_is_valid_and_a_seed_gives_the_same_history() {
+    let systems = [Simulation::default, || Simulation::of_file("")];
+    for (system, faults) in systems.into_iter().zip(["all", "partition,kill,pause"]) {
+        let history = |seed: u32| {
+            let flags = format!("--faults {faults} --time 30s --seed {seed}");
+            let run = system().restarting_in(SECOND / 5).run(&flags).expect(Exit::Valid);
+            (run.lines("history.jsonl"), run)
+        };
+        let [first, other] = [1, 2].map(|seed| {
+            let (once, again) = (history(seed), history(seed));
+            assert!(once.0 == again.0, "`--faults {faults} --seed {seed}` has two histories");
+            once.0
+        });
+        assert!(first != other);
+    }
+}
+
+#[test]
+fn one_client_does_everything() {
+    let run = Simulation::default().run("--faults none --nodes 1 --clients 1 --time 5s");
+    assert_eq!(run.expect(Exit::Valid).check("power").verdict, Verdict::Valid);
+}
+
+#[test]
+fn stale_reads_and_lost_writes_end_a_run_that_fails_fast() {
+    for (system, faults) in [
+        (Simulation::default().replying(|_| Reply::Stale), "partition"),
+        (Simulation::default().losing_writes(), "kill"),
+    ] {
+        let run = system.fail_fast().run(&format!("--faults {faults} --time 10m"));
+        assert_eq!(run.check("linearizable").verdict, Verdict::Invalid, "{faults}");
+        assert!(run.took < SECOND * 60, "{:?}", run.took);
+        assert_eq!(run.judge_again().verdict, Verdict::Invalid);
+    }
+}
+
+#[test]
+fn a_node_must_serve_within_the_limit_after_the_last_heal() {
+    for (outage, verdict) in [(SECOND * 8, Verdict::Valid), (SECOND * 40, Verdict::Invalid)] {
+        let system = Simulation::default().schedule(KILL).replying(move |call| {
+            let is_down = call.node == N2 && call.heals == 1 && call.since_heal < outage;
+            if is_down { Reply::Refuse("down") } else { Reply::Slow(SECOND / 10) }
+        });
+        assert_eq!(system.run("--time 5s").check("recovery").verdict, verdict, "{outage:?}");
+    }
+}
+
+#[test]
+fn the_run_waits_for_a_replica_that_lags() {
+    let run = Simulation::default()
+        .at(SECOND, |cluster| cluster.set_lagging(N2, true))
+        .at(SECOND * 8, |cluster| cluster.set_lagging(N2, false))
+        .run("--faults none --time 5s");
+    assert_eq!(run.check("replicas").verdict, Verdict::Valid);
+    assert_eq!(run.took.as_secs(), 8);
+}
+
+#[test]
+fn a_restart_that_never_ends_breaks_only_a_limit_that_is_claimed() {
+    let stuck = |keys: &str| Simulation::of_file(keys).schedule(KILL).restarting_in(Duration::MAX);
+    let run = stuck("recovery_limit = '1s'").run("--time 2s");
+    let message = &run.check("crashes").message;
+    assert!(message.starts_with("n2 did not become ready after a restart"), "{message}");
+
+    // With distant hosts, the plan has a longer limit than the file.
+    let distant = stuck("recovery_limit = '1s'").editing(|plan| plan.recovery_limit = SECOND * 4);
+    let run = distant.run("--time 2s");
+    let message = &run.check("crashes").message;
+    assert!(message.split(' ').find_map(|word| word.parse::<f64>().ok()) >= Some(4.0), "{message}");
+
+    let run = stuck("start_limit = '4s'").run("--time 2s").expect(Exit::Unknown);
+    assert_eq!(run.check("crashes").verdict, Verdict::Valid);
+}
+
+#[test]
+fn the_time_of_a_restart_does_not_run_while_another_fault_is_in_effect() {
+    let slow =
+        "[[entry]]\nat = '200ms'\nfault = 'slow'\ntarget = 'n3'\nfor = '4s'\nhow.latency_ms = 5\n";
+    let system = || Simulation::of_file("recovery_limit = '3s'").restarting_in(SECOND * 4);
+    let run = system().schedule(&format!("{slow}{KILL}")).run("--time 5s");
+    assert_eq!(run.check("crashes").message, "every exit was injected (1)");
+    assert_eq!(system().schedule(KILL).run("--time 5s").check("crashes").verdict, Verdict::Invalid);
+}
+
+#[test]
+fn a_node_that_ends_by_itself_ends_the_run_and_is_quoted() {
+    let log = "Traceback (most recent call last):\n  File \"node.py\", line 7, in fail\n    raise error\n\
+        ValueError: the log is damaged\n";
+    let system = Simulation::of_file("").at(SECOND * 6, move |cluster| cluster.crash(N2, log));
+    let run = system.fail_fast().run("--faults none --time 90s").expect(Exit::Invalid);
+    assert_eq!(run.took.as_secs(), 6);
+    let crashes = run.check("crashes");
+    assert_eq!(crashes.verdict, Verdict::Invalid);
+    let quote = "(exit code 1): ValueError: the log is damaged (node.py:7)";
+    assert!(crashes.message.contains(quote), "{}", crashes.message);
+    let shown = findings(run.verdict(), &Style::default()).concat();
+    assert!(shown.contains("the log is damaged"), "{shown}");
+}
+
+#[test]
+fn a_cluster_that_never_serves_is_told_with_its_answers() {
+    let system =
+        Simulation::of_file("start_limit = '2s'").replying(|_| Reply::Refuse("not-formed"));
+    let run = system.run("--faults none").expect(Exit::Error);
+    let message = &run.result.as_ref().unwrap_err().message;
+    for part in ["no write succeeded within 2 s: ", " attempts ended with `not-formed`"] {
+        assert!(message.contains(part), "{message}");
+    }
+}
+
+#[test]
+fn a_client_may_refuse_what_its_system_does_not_support() {
+    let system = Simulation::of_file("").replying(|call| match call.operation {
+        KvOperation::Read { .. } | KvOperation::Write { .. } => Reply::Serve,
+        _ => Reply::Refuse("unsupported"),
+    });
+    let run = system.run("--clients 4 --rate 100 --time 4s --faults none").expect(Exit::Valid);
+    let power = run.check("power");
+    assert_eq!(power.verdict, Verdict::Valid);
+    assert!(power.message.ends_with("no cas and no delete here"), "{power:?}");
+    // The clients stop using an operation after its first refusal. Until then, each of the four may have invoked it
+    // once.
+    assert!(invocations(&run, "cas") <= 4 && invocations(&run, "delete") <= 4);
+}
+
+/// After the first signal alone, the run waits for the restart and judges.
+#[test]
+fn the_second_signal_leaves_at_once() {
+    let system = || {
+        let slow = Simulation::default().schedule(KILL).restarting_in(SECOND * 3);
+        slow.at(SECOND, Cluster::interrupt)
+    };
+    let once = system().run("--time 60s").expect(Exit::Interrupted);
+    assert!(once.events.contains(&(SECOND, Event::Stopping)));
+    assert_eq!((once.took.as_secs(), once.check("linearizable").verdict), (3, Verdict::Valid));
+    let twice = system().at(SECOND * 2, Cluster::interrupt).run("--time 60s");
+    assert_eq!(twice.expect(Exit::Interrupted).took, SECOND * 2);
+}

@@ -1,0 +1,249 @@
+//! The model of a cluster: one map, which a node serves while it reaches a leader that reaches a majority.
+
+use crate::deployment::NodePaths;
+use crate::deployment::launcher::{ExitHook, ExitStatus, ProcessExit};
+use crate::values::seed::Seed;
+use faults::{AppliedPlan, Link, NetworkPlan, Random};
+use history::NodeId;
+use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use workloads::{KvAnswer, KvOperation};
+
+/// How often the nodes look for a leader.
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(100);
+/// After how many missed heartbeats another node leads.
+const ELECTION_HEARTBEATS: u32 = 3;
+
+/// An operation that has reached a running node.
+pub(crate) struct Call {
+    pub(crate) node: NodeId,
+    pub(crate) operation: KvOperation,
+    /// How often the cluster has become whole again: all nodes are ready, and the network has no rule.
+    pub(crate) heals: u32,
+    /// The time since the last of these heals, or else since the start.
+    pub(crate) since_heal: Duration,
+}
+
+/// How a node treats a [`Call`].
+#[derive(Clone, Copy)]
+pub(crate) enum Reply {
+    /// Executes it as soon as the node reaches a leader.
+    Serve,
+    /// Serves it after this time, unless the client has given up.
+    Slow(Duration),
+    /// Answers a read from the node's own copy, and serves any other operation.
+    Stale,
+    /// Fails it with this error.
+    Refuse(&'static str),
+}
+
+type Replies = Box<dyn Fn(&Call) -> Reply + Send>;
+
+/// How the nodes differ from correct and fast ones.
+#[derive(Default)]
+pub(super) struct Behaviour {
+    pub(super) reply: Option<Replies>,
+    pub(super) restart_time: Duration,
+    pub(super) loses_writes: bool,
+}
+
+/// The data after so many writes.
+#[derive(Clone, Default)]
+pub(super) struct Replica {
+    pub(super) index: u64,
+    pub(super) values: BTreeMap<String, i64>,
+}
+
+#[derive(Default)]
+pub(super) struct Node {
+    /// The number of starts.
+    pub(super) pid: i32,
+    /// When the latest process is ready, if ever.
+    pub(super) ready_at: Option<Instant>,
+    pub(super) exit: Option<ExitStatus>,
+    pub(super) is_paused: bool,
+    pub(super) copy: Arc<Replica>,
+    is_lagging: bool,
+    log: PathBuf,
+}
+
+impl Node {
+    pub(super) fn is_listening(&self) -> bool {
+        // The first start is awaited on threads that cannot read the simulated time.
+        self.exit.is_none()
+            && (self.pid == 1 || self.ready_at.is_some_and(|at| at <= Instant::now()))
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.is_listening() && !self.is_paused
+    }
+}
+
+pub(super) struct ClusterState {
+    pub(super) behaviour: Behaviour,
+    pub(super) random: Random,
+    pub(super) nodes: BTreeMap<NodeId, Node>,
+    pub(super) network: NetworkPlan,
+    pub(super) applied: AppliedPlan,
+    pub(super) data: Arc<Replica>,
+    pub(super) leader: NodeId,
+    pub(super) term: u64,
+    pub(super) exit_hook: Option<Arc<ExitHook>>,
+    missed_heartbeats: u32,
+    is_whole: bool,
+    heals: u32,
+    healed_at: Instant,
+    signals: watch::Sender<u32>,
+}
+
+/// The simulated nodes. All clones refer to the same ones.
+#[derive(Clone)]
+pub(crate) struct Cluster(Arc<Mutex<ClusterState>>);
+
+impl Cluster {
+    pub(super) fn new(behaviour: Behaviour, seed: Seed) -> Self {
+        Self(Arc::new(Mutex::new(ClusterState {
+            behaviour,
+            random: Random::new(seed.derive("simulation"), 0),
+            nodes: BTreeMap::new(),
+            network: NetworkPlan::default(),
+            applied: AppliedPlan::default(),
+            data: Arc::default(),
+            leader: NodeId(1),
+            term: 1,
+            exit_hook: None,
+            missed_heartbeats: 0,
+            is_whole: true,
+            heals: 0,
+            healed_at: Instant::now(),
+            signals: watch::Sender::new(0),
+        })))
+    }
+
+    /// Creates the nodes, and starts their heartbeats.
+    pub(super) fn found(&self, paths: &BTreeMap<NodeId, NodePaths>) {
+        let node = |paths: &NodePaths| Node { log: paths.log.clone(), ..Node::default() };
+        self.lock().nodes = paths.iter().map(|(id, paths)| (*id, node(paths))).collect();
+        let cluster = self.clone();
+        tokio::spawn(async move {
+            loop {
+                tokio::time::sleep(HEARTBEAT).await;
+                cluster.lock().heartbeat();
+            }
+        });
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, ClusterState> {
+        self.0.lock()
+    }
+
+    pub(super) fn signals(&self) -> watch::Receiver<u32> {
+        self.lock().signals.subscribe()
+    }
+
+    /// Sends the harness a signal, as Ctrl-C does.
+    pub(crate) fn interrupt(&self) {
+        self.lock().signals.send_modify(|count| *count += 1);
+    }
+
+    /// Stops or resumes the updates of a node's own copy. The node goes on serving through the leader.
+    pub(crate) fn set_lagging(&self, node: NodeId, is_lagging: bool) {
+        self.lock().node(node).is_lagging = is_lagging;
+    }
+
+    /// Lets a node write `log` and exit with the code 1.
+    pub(crate) fn crash(&self, node: NodeId, log: &str) {
+        std::fs::write(&self.lock().node(node).log, log).unwrap();
+        self.exit(node, ExitStatus::Code(1));
+    }
+
+    pub(super) fn exit(&self, node: NodeId, status: ExitStatus) {
+        let mut state = self.lock();
+        state.node(node).exit = Some(status);
+        state.note_heal();
+        let (pid, hook) = (state.node(node).pid, state.exit_hook.clone().unwrap());
+        drop(state);
+        hook(ProcessExit { node, pid, status });
+    }
+}
+
+impl ClusterState {
+    pub(super) fn node(&mut self, node: NodeId) -> &mut Node {
+        self.nodes.get_mut(&node).unwrap()
+    }
+
+    fn are_connected(&self, a: NodeId, b: NodeId) -> bool {
+        let sends = |from: NodeId, to: NodeId| {
+            self.nodes[&from].is_running() && !self.network.rule(Link::new(from, to)).holds()
+        };
+        sends(a, b) && sends(b, a)
+    }
+
+    fn has_quorum(&self, node: NodeId) -> bool {
+        let reached = self.nodes.keys().filter(|peer| self.are_connected(node, **peer));
+        reached.count() > self.nodes.len() / 2
+    }
+
+    pub(super) fn reaches_leader(&self, node: NodeId) -> bool {
+        self.are_connected(node, self.leader) && self.has_quorum(self.leader)
+    }
+
+    fn heartbeat(&mut self) {
+        self.note_heal();
+        if self.has_quorum(self.leader) {
+            self.missed_heartbeats = 0;
+            return self.replicate();
+        }
+        self.missed_heartbeats += 1;
+        let candidate = self.nodes.keys().copied().find(|node| self.has_quorum(*node));
+        if let Some(node) = candidate.filter(|_| self.missed_heartbeats >= ELECTION_HEARTBEATS) {
+            (self.leader, self.term) = (node, self.term + 1);
+        }
+    }
+
+    fn replicate(&mut self) {
+        for node in Vec::from_iter(self.nodes.keys().copied()) {
+            if self.are_connected(node, self.leader) && !self.nodes[&node].is_lagging {
+                self.node(node).copy = Arc::clone(&self.data);
+            }
+        }
+    }
+
+    /// Counts a heal if the cluster has become whole since the last call.
+    pub(super) fn note_heal(&mut self) {
+        let is_whole =
+            self.network == NetworkPlan::default() && self.nodes.values().all(Node::is_running);
+        if !std::mem::replace(&mut self.is_whole, is_whole) && is_whole {
+            (self.heals, self.healed_at) = (self.heals + 1, Instant::now());
+        }
+    }
+
+    pub(super) fn reply(&mut self, node: NodeId, operation: &KvOperation) -> Reply {
+        self.note_heal();
+        let (heals, since_heal) = (self.heals, self.healed_at.elapsed());
+        let call = Call { node, operation: operation.clone(), heals, since_heal };
+        self.behaviour.reply.as_ref().map_or(Reply::Serve, |reply| reply(&call))
+    }
+
+    pub(super) fn execute(&mut self, operation: &KvOperation) -> KvAnswer {
+        let old = self.data.values.get(operation.key()).copied();
+        let (new, answer) = match *operation {
+            KvOperation::Read { .. } => return KvAnswer::Value(old),
+            KvOperation::Cas { from, .. } if old != Some(from) => return KvAnswer::Mismatch,
+            KvOperation::Cas { to, .. } => (Some(to), KvAnswer::Swapped),
+            KvOperation::Write { value, .. } => (Some(value), KvAnswer::Done),
+            KvOperation::Delete { .. } => (None, KvAnswer::Done),
+        };
+        let data = Arc::make_mut(&mut self.data);
+        data.index += 1;
+        data.values.remove(operation.key());
+        data.values.extend(new.map(|value| (operation.key().to_owned(), value)));
+        self.replicate();
+        answer
+    }
+}

@@ -1,0 +1,239 @@
+//! Whole runs in simulated time, against a cluster in memory.
+//!
+//! ```text
+//! let run = Simulation::of_file("recovery_limit = '10s'")
+//!     .replying(|call| if call.heals == 2 { Reply::Refuse("down") } else { Reply::Serve })
+//!     .run("--faults kill --time 60s --seed 3");
+//! assert_eq!(run.check("recovery").verdict, Verdict::Invalid);
+//! ```
+//!
+//! The plan, the engine, the deployment, the nemesis, the run folder and the verdict are the real ones. `cluster` is
+//! the model of the nodes, `machine` its launcher and its network, and `system` its clients and probes. No command of a
+//! system's file is run, and the first start of a node always succeeds.
+
+mod cluster;
+mod machine;
+mod system;
+
+pub(super) use cluster::{Call, Cluster, Reply};
+
+use crate::deployment::Deployment;
+use crate::engine::start::{Launch, RunSetup};
+use crate::engine::{self, Host, Options, RunResult, Signals};
+use crate::plans::{Plan, Request, Subject};
+use crate::records::RunFolder;
+use crate::records::event::{Event, Sink};
+use crate::records::recorder::RunClock;
+use crate::systems::SharedSystem;
+use crate::values::exit::{Exit, Failure};
+use crate::values::secrets::Secrets;
+use crate::values::seed::Seed;
+use crate::verdicts::judging::{self, CheckOptions};
+use crate::verdicts::{Check, VerdictDocument};
+use clap::{Args, FromArgMatches};
+use cluster::Behaviour;
+use parking_lot::Mutex;
+use serde_json::Value;
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+use system::FakeSystem;
+use tempfile::TempDir;
+
+/// The flags that a test need not give. The low rate keeps histories small.
+const USUAL_FLAGS: &str = "run --nodes 3 --clients 6 --rate 40";
+/// The keys that every system's file needs. With `restart`, a restart has exactly the `recovery_limit`.
+const USUAL_KEYS: &str =
+    "name = 'fake'\nabout = 'x'\nstart = 'x'\nrestart = 'x'\nclient = 'x'\nports.client = 1\n";
+/// A run that takes this long in simulated time hangs.
+const HANG_LIMIT: Duration = Duration::from_secs(3_600);
+
+type Action = Box<dyn FnOnce(&Cluster) + Send>;
+
+/// A run that has not begun. By default, the system is correct and like a built-in one: its nodes report a leader,
+/// log indexes and digests, and it claims to recover within 10 s.
+#[derive(Default)]
+pub(super) struct Simulation {
+    keys: Option<String>,
+    schedule: Option<String>,
+    behaviour: Behaviour,
+    options: Options,
+    edit: Option<fn(&mut Plan)>,
+    actions: Vec<(Duration, Action)>,
+}
+
+impl Simulation {
+    /// Simulates the system of a file with these further keys. With any `probe`, its nodes report their roles.
+    pub(super) fn of_file(keys: &str) -> Self {
+        Self { keys: Some(format!("{USUAL_KEYS}{keys}")), ..Self::default() }
+    }
+
+    /// Plays the schedule with this text.
+    pub(super) fn schedule(self, text: &str) -> Self {
+        Self { schedule: Some(text.to_owned()), ..self }
+    }
+
+    /// Decides how a running node treats each operation.
+    pub(super) fn replying(mut self, reply: impl Fn(&Call) -> Reply + Send + 'static) -> Self {
+        self.behaviour.reply = Some(Box::new(reply));
+        self
+    }
+
+    /// Makes each restart take this long. With `Duration::MAX`, a killed node never returns.
+    pub(super) fn restarting_in(mut self, time: Duration) -> Self {
+        self.behaviour.restart_time = time;
+        self
+    }
+
+    /// Makes the cluster lose its data whenever a node restarts.
+    pub(super) fn losing_writes(mut self) -> Self {
+        self.behaviour.loses_writes = true;
+        self
+    }
+
+    pub(super) fn fail_fast(mut self) -> Self {
+        self.options.fail_fast = true;
+        self
+    }
+
+    /// Changes the resolved plan.
+    pub(super) fn editing(self, edit: fn(&mut Plan)) -> Self {
+        Self { edit: Some(edit), ..self }
+    }
+
+    /// Acts on the cluster at this time of the run.
+    pub(super) fn at(
+        mut self,
+        time: Duration,
+        act: impl FnOnce(&Cluster) + Send + 'static,
+    ) -> Self {
+        self.actions.push((time, Box::new(act)));
+        self
+    }
+
+    /// Executes the run with these flags of a [`Request`].
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    pub(super) async fn run(self, flags: &str) -> SimulatedRun {
+        let (directory, clock) =
+            (TempDir::with_prefix("harness-test-").unwrap(), RunClock::simulated());
+        let request = self.request(flags, &directory);
+        let seed = request.seed.unwrap_or(Seed(1));
+        let cluster = Cluster::new(self.behaviour, seed);
+        let system = SharedSystem::Owned(Arc::new(FakeSystem::new(&request, cluster.clone())));
+        let subject = Subject { system: Some(system), ..Subject::default() };
+        let mut plan = Plan::resolve_for(&request, seed, subject).unwrap();
+        self.edit.into_iter().for_each(|edit| edit(&mut plan));
+        let folder =
+            RunFolder::create(directory.path(), "simulated", &plan.workload, seed).unwrap();
+        engine::write_plan(&plan, &folder).unwrap();
+        for (time, act) in self.actions {
+            let cluster = cluster.clone();
+            tokio::spawn(async move {
+                tokio::time::sleep(time).await;
+                act(&cluster);
+            });
+        }
+        let events = Arc::<Events>::default();
+        let setup = RunSetup {
+            host: &Host::Test(None),
+            plan: &plan,
+            folder: &folder,
+            options: &self.options,
+            sink: events.clone(),
+            signals: Signals { count: cluster.signals() },
+            launch: launch(cluster),
+            clock: clock.clone(),
+            secrets: Secrets::default(),
+        };
+        let ended = tokio::time::timeout(HANG_LIMIT, Box::pin(engine::run(setup))).await;
+        let result = ended.unwrap_or_else(|_| Err(Failure::environment("the run hangs")));
+        let events = std::mem::take(&mut *events.0.lock());
+        SimulatedRun { result, folder, events, took: clock.elapsed(), directory }
+    }
+
+    fn request(&self, flags: &str, directory: &TempDir) -> Request {
+        let write = |name: &str, text: &String| {
+            let path = directory.path().join(name);
+            fs::write(&path, text).unwrap();
+            path
+        };
+        let command = Request::augment_args(clap::Command::new("run")).args_override_self(true);
+        let words = USUAL_FLAGS.split(' ').chain(flags.split_whitespace());
+        let matches = command.try_get_matches_from(words).unwrap();
+        let mut request = Request::from_arg_matches(&matches).unwrap();
+        request.schedule = self.schedule.as_ref().map(|text| write("schedule.toml", text));
+        if let Some(keys) = &self.keys {
+            request.system = write("fake.toml", keys).display().to_string();
+        }
+        request
+    }
+}
+
+fn launch(cluster: Cluster) -> Launch {
+    Box::new(move |settings, now, on_wait| {
+        cluster.found(&settings.nodes);
+        let launched = Deployment::launch(settings, now, on_wait, |_, _| {
+            Ok((Box::new(cluster.clone()), Arc::new(cluster)))
+        });
+        Ok(launched?)
+    })
+}
+
+#[derive(Default)]
+struct Events(Mutex<Vec<(Duration, Event)>>);
+
+impl Sink for Events {
+    fn emit(&self, at: Duration, event: Event) {
+        self.0.lock().push((at, event));
+    }
+}
+
+/// A run that has ended. A test that fails keeps its folder, and names it.
+pub(super) struct SimulatedRun {
+    pub(super) result: Result<RunResult, Failure>,
+    pub(super) folder: RunFolder,
+    /// What the terminal would have been told, and when.
+    pub(super) events: Vec<(Duration, Event)>,
+    /// The simulated length of the run.
+    pub(super) took: Duration,
+    directory: TempDir,
+}
+
+impl SimulatedRun {
+    /// Asserts the exit code.
+    #[track_caller]
+    pub(super) fn expect(self, exit: Exit) -> Self {
+        let seen = self.result.as_ref().map_or_else(|failure| failure.exit, |result| result.exit);
+        assert_eq!(seen, exit, "{:?}", self.result);
+        self
+    }
+
+    pub(super) fn verdict(&self) -> &VerdictDocument {
+        &self.result.as_ref().unwrap().verdict
+    }
+
+    pub(super) fn check(&self, name: &str) -> &Check {
+        self.verdict().checks.iter().find(|check| check.name == name).expect(name)
+    }
+
+    /// Judges the folder as `harness check` does.
+    pub(super) fn judge_again(&self) -> VerdictDocument {
+        judging::judge_folder(&self.folder, &CheckOptions::default()).unwrap().document
+    }
+
+    /// Returns the lines of a file such as `history.jsonl`, without its header.
+    pub(super) fn lines(&self, file: &str) -> Vec<Value> {
+        let text = fs::read_to_string(self.folder.root().join(file)).unwrap();
+        text.lines().skip(1).map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+}
+
+impl Drop for SimulatedRun {
+    #[allow(clippy::print_stderr, reason = "the test runner shows the line with the failure")]
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.directory.disable_cleanup(true);
+            eprintln!("the run is kept in {}", self.folder.root().display());
+        }
+    }
+}

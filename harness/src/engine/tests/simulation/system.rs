@@ -1,0 +1,188 @@
+//! The profile, the clients and the probes of a simulated cluster.
+
+use super::cluster::{Cluster, HEARTBEAT, Reply};
+use crate::plans::Request;
+use crate::systems::described::ClientKind;
+use crate::systems::{
+    ClientObservers, ClientSettings, NodeCommand, NodeSpec, NodeStatus, Probe, Profile, Recovery,
+    ReplicaState, Role, Route, SharedSystem, System, is_file,
+};
+use faults::{Budget, Link};
+use history::NodeId;
+use std::future::ready;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use workloads::{BoxFuture, ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
+
+/// The classes of faults that the model reacts to.
+const CLASSES: [&str; 5] = ["partition", "slow", "kill", "crash", "pause"];
+
+pub(super) struct FakeSystem {
+    profile: Profile,
+    /// The system whose claims this one makes.
+    file: Option<SharedSystem>,
+    cluster: Cluster,
+}
+
+impl FakeSystem {
+    pub(super) fn new(request: &Request, cluster: Cluster) -> Self {
+        let load = || SharedSystem::load(&request.selection(), ClientKind::Program).unwrap();
+        let (file, mut profile) = (is_file(&request.system).then(load), Profile::new("fake", ""));
+        if let Some(file) = file.as_deref().map(System::profile) {
+            profile.nodes.lifecycle.clone_from(&file.nodes.lifecycle);
+            profile.nodes.ready_limit = file.nodes.ready_limit;
+            profile.nodes.has_leaders = file.nodes.has_leaders;
+            profile.clients.operations.clone_from(&file.clients.operations);
+            profile.faults = file.faults.clone();
+            (profile.failover, profile.is_leaderless) = (file.failover, file.is_leaderless);
+        } else {
+            (profile.nodes.has_leaders, profile.nodes.takes_settings) = (true, true);
+            profile.faults.recovery = Recovery::claimed(Duration::from_secs(10), 0);
+        }
+        let all = faults::registry::all().iter().map(|class| (class.name(), "it is not simulated"));
+        profile.faults.impossible = all.filter(|(class, _)| !CLASSES.contains(class)).collect();
+        Self { profile, file, cluster }
+    }
+}
+
+impl System for FakeSystem {
+    fn profile(&self) -> &Profile {
+        &self.profile
+    }
+
+    fn command(&self, _: &NodeSpec) -> NodeCommand {
+        unreachable!("a simulated node is no process")
+    }
+
+    fn client(&self, settings: &ClientSettings, _: &ClientObservers) -> Box<dyn KvClient> {
+        Box::new(FakeClient { cluster: self.cluster.clone(), route: settings.route, asked: None })
+    }
+
+    fn probe(&self, _: Option<&NodeSpec>, address: SocketAddr) -> Box<dyn Probe> {
+        let (cluster, node) = (self.cluster.clone(), NodeId(address.port()));
+        Box::new(FakeProbe { cluster, node, has_log: self.file.is_none() })
+    }
+
+    fn fault_budget(&self, nodes: u16) -> Budget {
+        self.file.as_ref().map_or(Budget::majority(nodes.into()), |file| file.fault_budget(nodes))
+    }
+}
+
+struct FakeClient {
+    cluster: Cluster,
+    route: Route,
+    asked: Option<NodeId>,
+}
+
+impl FakeClient {
+    /// Waits for as long as a message takes between the client, `node` and the leader.
+    async fn travel(&self, node: NodeId) {
+        let time = {
+            let mut state = self.cluster.lock();
+            let delay = state.network.rule(Link::new(node, state.leader)).delay;
+            delay + Duration::from_millis(1 + state.random.below(10))
+        };
+        sleep(time).await;
+    }
+
+    /// Makes one attempt. Returns `None` if the node cannot answer yet.
+    async fn attempt(
+        &self,
+        node: NodeId,
+        operation: &KvOperation,
+    ) -> Result<Option<KvAnswer>, ClientError> {
+        let reply = self.cluster.lock().reply(node, operation);
+        if let Reply::Slow(time) = reply {
+            sleep(time).await;
+        }
+        let mut state = self.cluster.lock();
+        let own = state.node(node);
+        match (reply, operation) {
+            _ if !own.is_listening() => Err(ClientError::definite("not-sent", "")),
+            _ if own.is_paused => Ok(None),
+            (Reply::Refuse(error), _) => Err(ClientError::definite(error, "")),
+            (Reply::Stale, KvOperation::Read { key }) => {
+                Ok(Some(KvAnswer::Value(own.copy.values.get(key).copied())))
+            }
+            _ => Ok(state.reaches_leader(node).then(|| state.execute(operation))),
+        }
+    }
+
+    async fn perform(&mut self, operation: &KvOperation) -> Result<KvAnswer, ClientError> {
+        loop {
+            let node = match self.route {
+                Route::Node(node) => node,
+                Route::Leader => self.cluster.lock().leader,
+            };
+            self.asked = Some(node);
+            self.travel(node).await;
+            if let Some(answer) = self.attempt(node, operation).await? {
+                self.travel(node).await;
+                return Ok(answer);
+            }
+            sleep(HEARTBEAT).await;
+        }
+    }
+}
+
+impl KvClient for FakeClient {
+    fn call<'a>(
+        &'a mut self,
+        operation: &'a KvOperation,
+        deadline: Duration,
+    ) -> BoxFuture<'a, Result<KvAnswer, ClientError>> {
+        let late =
+            ClientError { class: ErrorClass::Indefinite, code: "timeout", message: String::new() };
+        Box::pin(
+            async move { timeout(deadline, self.perform(operation)).await.unwrap_or(Err(late)) },
+        )
+    }
+
+    fn node(&self) -> Option<NodeId> {
+        self.asked
+    }
+}
+
+struct FakeProbe {
+    cluster: Cluster,
+    node: NodeId,
+    /// Whether the node reports log indexes and digests.
+    has_log: bool,
+}
+
+impl FakeProbe {
+    fn answer<T: Send + 'static>(&self, answer: T) -> BoxFuture<'static, Result<T, String>> {
+        let is_running = self.cluster.lock().node(self.node).is_running();
+        Box::pin(ready(if is_running { Ok(answer) } else { Err("no answer".to_owned()) }))
+    }
+}
+
+impl Probe for FakeProbe {
+    fn status(&mut self, _: Duration) -> BoxFuture<'_, Result<NodeStatus, String>> {
+        let mut state = self.cluster.lock();
+        let leader = state.reaches_leader(self.node).then_some(state.leader);
+        let role = if leader == Some(self.node) { Role::Leader } else { Role::Follower };
+        let last = if self.has_log { state.node(self.node).copy.index } else { 0 };
+        let status = NodeStatus::of(role, state.term);
+        drop(state);
+        self.answer(NodeStatus {
+            leader,
+            commit: last,
+            applied: last,
+            durable: last,
+            last,
+            ..status
+        })
+    }
+
+    fn state(&mut self, _: Duration) -> BoxFuture<'_, Result<Option<ReplicaState>, String>> {
+        let copy = self.cluster.lock().node(self.node).copy.clone();
+        let digests = [("data".to_owned(), format!("{:?}", copy.values))].into();
+        self.answer(self.has_log.then_some(ReplicaState {
+            index: copy.index,
+            digests,
+            content: None,
+        }))
+    }
+}
