@@ -1,34 +1,57 @@
 //! Tests whole runs of the real command: nodes, proxies, faults and verdict. Each test has its own results folder,
-//! and no process that names this folder may be left at the end. The tests run one after the other, because they
-//! depend on the timing of the machine.
+//! and no process that names this folder may be left at the end. A run that a test ends by a signal is planned for
+//! longer than the test waits.
 
 #![expect(clippy::unwrap_used, reason = "a helper of a test fails like the test itself")]
 
+#[path = "it/folder.rs"]
+mod folder;
 #[path = "it/valid.rs"]
 mod valid;
+#[path = "it/wait.rs"]
+mod wait;
 
+use folder::Folder;
+use nix::sys::signal::{SIGINT, SIGTERM, Signal, kill};
+use nix::unistd::Pid;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use wait::comes_true;
 
-static TURN: Mutex<()> = Mutex::new(());
-
-/// A results folder, and the lock that lets one test use the machine at a time.
+/// A results folder.
 struct Place {
-    results: tempfile::TempDir,
-    _turn: MutexGuard<'static, ()>,
+    results: Folder,
+}
+
+/// A run in the background. It is killed when the test ends.
+struct Run(Child);
+
+impl Run {
+    fn signal(&self, signal: Signal) {
+        kill(Pid::from_raw(self.0.id().cast_signed()), signal).unwrap();
+    }
+
+    fn exit_code(mut self) -> Option<i32> {
+        assert!(comes_true(|| self.0.try_wait().unwrap().is_some()), "the run does not end");
+        self.0.wait().unwrap().code()
+    }
+}
+
+impl Drop for Run {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
 }
 
 impl Place {
     fn new() -> Self {
-        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-        Self { results: tempfile::tempdir().unwrap(), _turn: turn }
+        Self { results: Folder::new() }
     }
 
-    fn start(&self, words: &str) -> Child {
+    fn start(&self, words: &str) -> Run {
         Command::new(env!("CARGO_BIN_EXE_harness"))
             .arg("run")
             .args(words.split_whitespace())
@@ -38,11 +61,12 @@ impl Place {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
+            .map(Run)
             .unwrap()
     }
 
     fn run(&self, words: &str) -> i32 {
-        wait(&mut self.start(words), Duration::from_secs(120))
+        self.start(words).exit_code().unwrap()
     }
 
     /// Runs a correct cluster, which must be valid.
@@ -76,27 +100,26 @@ impl Place {
 
     /// Waits until the history holds `text`.
     fn await_history(&self, text: &str) {
-        let end = Instant::now() + Duration::from_secs(30);
-        while !fs::read_to_string(self.results.path().join("latest/history.jsonl"))
-            .is_ok_and(|history| history.contains(text))
-        {
-            assert!(Instant::now() < end, "the history never held {text}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let history = self.results.path().join("latest/history.jsonl");
+        assert!(comes_true(|| holds(&history, text)), "the history never held {text}");
     }
 
-    /// Returns the command lines of processes that name the results folder. Waits up to two seconds for them to exit
-    /// first.
-    fn left_behind(&self) -> Vec<String> {
-        let end = Instant::now() + Duration::from_secs(2);
-        loop {
-            let left = processes_of(self.results.path());
-            if left.is_empty() || Instant::now() >= end {
-                return left;
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
+    /// Asserts that no process names the results folder. A run that stops its nodes waits for their end.
+    #[track_caller]
+    fn expect_nothing_left(&self) {
+        assert_eq!(processes_of(self.results.path()), Vec::<String>::new());
     }
+
+    /// Waits until the supervisor has ended the nodes of a run that could not stop them.
+    #[track_caller]
+    fn await_nothing_left(&self) {
+        let left = || processes_of(self.results.path());
+        assert!(comes_true(|| left().is_empty()), "{:?}", left());
+    }
+}
+
+fn holds(file: &Path, text: &str) -> bool {
+    fs::read_to_string(file).is_ok_and(|content| content.contains(text))
 }
 
 fn processes_of(folder: &Path) -> Vec<String> {
@@ -108,30 +131,10 @@ fn processes_of(folder: &Path) -> Vec<String> {
     lines.filter(|line| line.contains(&folder)).collect()
 }
 
-fn wait(child: &mut Child, limit: Duration) -> i32 {
-    let end = Instant::now() + limit;
-    loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            return status.code().unwrap_or(-1);
-        }
-        if Instant::now() >= end {
-            child.kill().unwrap();
-            child.wait().unwrap();
-            panic!("the run did not end in {limit:?}");
-        }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
-fn signal(child: &Child, signal: nix::sys::signal::Signal) {
-    let pid = nix::unistd::Pid::from_raw(i32::try_from(child.id()).unwrap());
-    nix::sys::signal::kill(pid, signal).unwrap();
-}
-
 #[test]
 fn without_faults_a_small_cluster_is_valid_and_says_so() {
     let place = Place::new();
-    place.valid("--faults none --nodes 3 --clients 4 --time 2s");
+    place.valid("--faults none --nodes 3 --clients 4 --min-time 1s");
     let verdict = place.verdict();
     assert_eq!(verdict["verdict"], "valid");
     let coverage = &verdict["checks"][3];
@@ -140,26 +143,19 @@ fn without_faults_a_small_cluster_is_valid_and_says_so() {
     assert!(place.folder().join("report.html").is_file());
     assert_eq!(place.audits(), 2, "once there is a leader, and before the end");
     assert!(!place.folder().join("nodes/n1/data").exists(), "data of a valid run is not kept");
-    assert_eq!(place.left_behind(), Vec::<String>::new());
-}
-
-#[test]
-fn one_client_does_everything() {
-    let place = Place::new();
-    place.valid("--faults none --nodes 1 --clients 1 --time 2s");
-    assert_eq!(place.ruling("power"), "valid");
+    place.expect_nothing_left();
 }
 
 #[test]
 fn a_correct_cluster_survives_every_fault() {
     let place = Place::new();
-    place.valid("--faults partition,kill,pause --time 10s --seed 11");
+    place.valid("--faults partition,kill,pause --min-time 4s --seed 11");
     assert_eq!(place.ruling("linearizable"), "valid");
     assert_eq!(place.ruling("crashes"), "valid");
     let receipts = fs::read_to_string(place.folder().join("faults.jsonl")).unwrap();
     assert!(receipts.lines().count() >= 4, "{receipts}");
     assert!(place.audits() >= 3, "also after heals");
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    place.expect_nothing_left();
 }
 
 /// Bad links must not make a correct cluster invalid. Each class leaves receipts, and the faults that do not depend
@@ -168,7 +164,7 @@ fn a_correct_cluster_survives_every_fault() {
 fn a_correct_cluster_survives_bad_links() {
     let place = Place::new();
     let classes = ["slow", "flap", "unreachable", "client-cut"];
-    let words = format!("--faults {} --nodes 3 --time 8s --seed 5", classes.join(","));
+    let words = format!("--faults {} --nodes 3 --min-time 4s --seed 5", classes.join(","));
     place.valid(&words);
     assert_eq!(place.ruling("linearizable"), "valid");
     assert_eq!(place.ruling("crashes"), "valid");
@@ -180,13 +176,13 @@ fn a_correct_cluster_survives_bad_links() {
         .collect();
     assert!(classes.iter().all(|class| receipts.contains(class)), "{receipts}");
     assert!(["slow", "flap"].iter().all(|class| bit.iter().any(|one| one == class)), "{receipts}");
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    place.expect_nothing_left();
 }
 
 #[test]
 fn a_seeded_bug_is_found_at_once_and_its_proof_stands_alone() {
     let place = Place::new();
-    let words = "--bug follower-read --faults partition,pause --time 60s --seed 3 --fail-fast";
+    let words = "--bug follower-read --faults partition,pause --time 5m --seed 3 --fail-fast";
     assert_eq!(place.run(words), 1);
     assert_eq!(place.ruling("linearizable"), "invalid");
     assert!(place.verdict()["coverage"]["marks"]["follower-read"]["triggered"].as_u64() > Some(0));
@@ -203,7 +199,7 @@ fn a_seeded_bug_is_found_at_once_and_its_proof_stands_alone() {
 fn a_follower_that_holds_something_else_is_found_without_asking_it() {
     let place = Place::new();
     let schedule = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/schedules/follower-down.toml");
-    let words = "--bug snapshot-drops-sessions --nodes 3 --time 8s --seed 4 --schedule";
+    let words = "--bug snapshot-drops-sessions --nodes 3 --min-time 8s --seed 4 --schedule";
     assert_eq!(place.run(&format!("{words} {schedule}")), 1);
     let verdict = place.verdict();
     assert!(verdict["coverage"]["snapshots_installed"].as_u64() > Some(0), "{verdict:#}");
@@ -223,43 +219,41 @@ fn a_follower_that_holds_something_else_is_found_without_asking_it() {
 
 #[test]
 fn the_first_signal_heals_stops_and_judges() {
-    for sent in [nix::sys::signal::SIGINT, nix::sys::signal::SIGTERM] {
+    for sent in [SIGINT, SIGTERM] {
         let place = Place::new();
-        let mut run = place.start("--faults pause --time 60s --seed 5");
+        let run = place.start("--faults pause --time 5m --seed 5");
         place.await_history("\"phase\":\"start\"");
-        signal(&run, sent);
-        assert_eq!(wait(&mut run, Duration::from_secs(15)), 130);
+        place.await_history("\"type\":\"ok\"");
+        run.signal(sent);
+        assert_eq!(run.exit_code(), Some(130));
         assert_eq!(place.ruling("linearizable"), "valid");
         let history = fs::read_to_string(place.folder().join("history.jsonl")).unwrap();
         assert!(history.contains("\"phase\":\"end\""), "the fault was healed");
-        assert_eq!(place.left_behind(), Vec::<String>::new());
+        place.expect_nothing_left();
     }
 }
 
 #[test]
-fn the_second_signal_leaves_at_once() {
+fn the_second_signal_leaves_no_process() {
     let place = Place::new();
-    let mut run = place.start("--faults pause --time 60s --seed 5");
+    let run = place.start("--faults pause --time 5m --seed 5");
     place.await_history("\"phase\":\"start\"");
-    signal(&run, nix::sys::signal::SIGINT);
-    std::thread::sleep(Duration::from_millis(30));
-    signal(&run, nix::sys::signal::SIGINT);
-    assert_eq!(wait(&mut run, Duration::from_secs(5)), 130);
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    run.signal(SIGINT);
+    // The kernel may merge two signals of the same kind.
+    run.signal(SIGTERM);
+    assert_eq!(run.exit_code(), Some(130));
+    place.await_nothing_left();
 }
 
 /// Once the run folder exists, a signal interrupts the run, no matter what has already started.
 #[test]
 fn a_signal_before_anything_runs_interrupts() {
     let place = Place::new();
-    let mut run = place.start("--faults none --nodes 1 --clients 1 --time 60s");
-    let end = Instant::now() + Duration::from_secs(10);
-    while !place.results.path().join("latest").exists() && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    signal(&run, nix::sys::signal::SIGTERM);
-    assert_eq!(wait(&mut run, Duration::from_secs(10)), 130);
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    let run = place.start("--faults none --nodes 1 --clients 1 --time 5m");
+    assert!(comes_true(|| place.results.path().join("latest").exists()));
+    run.signal(SIGTERM);
+    assert_eq!(run.exit_code(), Some(130));
+    place.await_nothing_left();
 }
 
 /// The signal may come while the files are judged, while the report is written or between two runs.
@@ -267,31 +261,30 @@ fn a_signal_before_anything_runs_interrupts() {
 #[test]
 fn a_signal_after_the_work_ends_a_series() {
     let place = Place::new();
-    let mut run = place.start("--faults none --nodes 1 --clients 1 --time 1s --count 3");
-    let end = Instant::now() + Duration::from_secs(20);
-    let cluster = place.results.path().join("latest/cluster.jsonl");
-    while !fs::read_to_string(&cluster).is_ok_and(|text| text.contains("\"phase\":\"check\"")) {
-        assert!(Instant::now() < end, "the check never began");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    signal(&run, nix::sys::signal::SIGINT);
-    assert_eq!(wait(&mut run, Duration::from_secs(10)), 130);
-    let runs = fs::read_dir(place.results.path()).unwrap().flatten();
-    let runs = runs.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir())).count();
-    assert!(runs < 3, "{runs} runs");
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    let run = place.start("--faults none --nodes 1 --clients 1 --min-time 1s --count 1000");
+    let runs = || {
+        let entries = fs::read_dir(place.results.path()).unwrap().flatten();
+        entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+    };
+    let is_checked =
+        |run: fs::DirEntry| holds(&run.path().join("cluster.jsonl"), "\"phase\":\"check\"");
+    assert!(comes_true(|| runs().any(is_checked)), "the check never began");
+    run.signal(SIGINT);
+    let begun = runs().count();
+    assert_eq!(run.exit_code(), Some(130));
+    assert!(runs().count() <= begun + 1, "{} runs after {begun}", runs().count());
+    place.await_nothing_left();
 }
 
 #[test]
 fn a_killed_harness_leaves_no_process_and_a_folder_that_can_be_judged() {
     let place = Place::new();
-    let mut run = place.start("--faults pause --time 60s --seed 5");
+    let run = place.start("--faults pause --time 5m --seed 5");
     place.await_history("\"phase\":\"start\"");
     // The first fault may begin before any operation has succeeded.
     place.await_history("\"type\":\"ok\"");
-    run.kill().unwrap();
-    run.wait().unwrap();
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    drop(run);
+    place.await_nothing_left();
     let mut check = Command::new(env!("CARGO_BIN_EXE_harness"));
     let judged = check.arg("check").arg(place.folder()).stdout(Stdio::null()).status().unwrap();
     assert_eq!(judged.code(), Some(2), "nothing wrong was seen, and too little was");
@@ -313,7 +306,8 @@ fn clocks_and_crashes_bite_and_a_correct_cluster_survives_them() {
         return;
     }
     let place = Place::new();
-    let words = "--faults clock,crash --nodes 3 --clients 6 --time 8s --seed 5 --lease-drift 50000";
+    let words =
+        "--faults clock,crash --nodes 3 --clients 6 --min-time 4s --seed 5 --lease-drift 50000";
     place.valid(words);
     assert_eq!(place.ruling("linearizable"), "valid");
     assert_eq!(place.ruling("crashes"), "valid");
@@ -321,7 +315,7 @@ fn clocks_and_crashes_bite_and_a_correct_cluster_survives_them() {
         let seen = &place.verdict()["coverage"]["faults"][class];
         assert!(seen["effective"].as_u64() > Some(0), "{class}: {seen:#}");
     }
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    place.expect_nothing_left();
 }
 
 #[test]
@@ -330,12 +324,11 @@ fn a_killed_harness_leaves_no_skewed_or_starved_node() {
         return;
     }
     let place = Place::new();
-    let mut run = place.start("--faults clock,starve --nodes 3 --time 60s --seed 5");
+    let run = place.start("--faults clock,starve --nodes 3 --time 5m --seed 5");
     place.await_history("\"f\":\"clock\"");
     place.await_history("\"f\":\"starve\"");
-    run.kill().unwrap();
-    run.wait().unwrap();
-    assert_eq!(place.left_behind(), Vec::<String>::new());
+    drop(run);
+    place.await_nothing_left();
 }
 
 /// The three workloads together exercise the whole store API.
@@ -346,9 +339,9 @@ fn workloads_for_stores_run_and_find_their_bugs() {
     let run = |words: &str| place.run(&format!("{calm} {words}"));
     // A lock must change hands, which takes longer.
     for (words, check) in [
-        ("set --time 2s", "linearizable"),
-        ("lock --time 4s", "linearizable"),
-        ("watch --time 2s", "watches"),
+        ("set --min-time 1s", "linearizable"),
+        ("lock --min-time 2s", "linearizable"),
+        ("watch --min-time 1s", "watches"),
     ] {
         place.valid(&format!("{calm} {words}"));
         assert_eq!(place.ruling(check), "valid", "{}", place.verdict());

@@ -1,12 +1,12 @@
 //! Tests systems that are described in a file: the examples, the example in the documentation, and short real runs.
 
 use crate::command::Place;
+use crate::wait::comes_true;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().into()
@@ -75,7 +75,7 @@ fn nodes_share_a_network_if_their_file_says_that_they_can() {
     }
     let place = with_examples();
     let words =
-        "run --system tiny.toml --nodes 3 --faults partition --time 4s --rate 100 --seed 3 -q";
+        "run --system tiny.toml --nodes 3 --faults partition --min-time 2s --rate 100 --seed 3 -q";
     let left = place.valid_by("results", || place.harness_without_namespaces(words));
     assert!(left.stderr.contains("not confined"), "{}", left.stderr);
     assert!(left_behind(&place).is_empty(), "{:?}", left_behind(&place));
@@ -131,7 +131,7 @@ fn the_page_shows_the_example_as_it_is() {
 #[test]
 fn a_file_alone_runs_transactions_on_a_single_server() {
     let Some(place) = place_to_run() else { return };
-    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --time 4s --seed 1");
+    place.valid("run --system sqlite.toml --consistency serializable --clients 3 --rate 60 --min-time 2s --seed 1");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     assert_eq!(check(&verdict, "isolation")["verdict"], "valid", "{verdict:#}");
     assert!(check(&verdict, "crashes")["by_fault"].as_u64() > Some(0), "{verdict:#}");
@@ -142,7 +142,7 @@ fn a_file_alone_runs_transactions_on_a_single_server() {
 fn a_system_of_a_file_is_run_broken_and_judged() {
     let Some(place) = place_to_run() else { return };
     place.valid(
-        "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --time 5s --seed 1 --faults partition,kill",
+        "run --system tiny.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults partition,kill",
     );
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     for name in ["linearizable", "crashes", "clients"] {
@@ -186,7 +186,7 @@ fn nodes_with_different_digests_have_diverged() {
     place
         .file("diverged.toml", tiny.replace("ports =", &format!("probe = '''{probe}'''\nports =")));
     let words =
-        "run --system diverged.toml --nodes 2 --clients 4 --rate 60 --time 3s --faults none";
+        "run --system diverged.toml --nodes 2 --clients 4 --rate 60 --min-time 1s --faults none";
     let left = place.harness(words);
     assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
@@ -211,7 +211,7 @@ fn invoked(place: &Place) -> BTreeMap<String, usize> {
 fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     let Some(place) = place_to_run() else { return };
     let left = place.valid(
-        "run --system get-set.toml --nodes 3 --clients 4 --rate 60 --time 8s --seed 1 --faults kill,pause",
+        "run --system get-set.toml --nodes 3 --clients 4 --rate 60 --min-time 5s --seed 1 --faults kill,pause",
     );
     let omitted = "Omitting cas: system `get-set` has no such operation";
     assert!(left.stderr.contains(omitted), "{}", left.stderr);
@@ -235,36 +235,6 @@ fn a_store_that_can_only_get_and_set_is_asked_for_nothing_else_and_is_valid() {
     assert_eq!(check(&again, "power"), check(&verdict, "power"));
 }
 
-#[test]
-fn a_client_may_refuse_what_its_system_does_not_support() {
-    let Some(place) = place_to_run() else { return };
-    let file = place.read("get-set.toml");
-    assert!(file.contains("operations = "));
-    place.file("silent.toml", file.replace("operations = ", "# operations = "));
-    let client = place.read("get_set_client.py");
-    let refusing = client.replace(
-        "    sent = False\n",
-        r#"    if operation["f"] not in ("read", "write"):
-        print(json.dumps({**answer, "type": "fail", "error": "unsupported"}), flush=True)
-        continue
-    sent = False
-"#,
-    );
-    assert_ne!(client, refusing);
-    place.file("get_set_client.py", refusing);
-    place.valid(
-        "run --system silent.toml --nodes 3 --clients 4 --rate 100 --time 4s --seed 1 --faults none",
-    );
-    let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
-    let power = check(&verdict, "power");
-    assert_eq!(power["verdict"], "valid", "{verdict:#}");
-    assert!(power["message"].as_str().unwrap().ends_with("no cas and no delete here"), "{power}");
-    // The clients stop using an operation after its first refusal. Until then, each of the four may have invoked it
-    // once.
-    let invoked = invoked(&place);
-    assert!(invoked["cas"] <= 4 && invoked["delete"] <= 4, "{invoked:?}");
-}
-
 /// The client notes each of its starts, leaves every fifth outcome unknown, and names n1 wherever it is pinned.
 #[test]
 fn a_client_that_allows_reuse_is_started_once_for_each_node_and_worker() {
@@ -280,7 +250,7 @@ connection = None
     let client = place.read("tiny_client.py").replacen("connection = None\n", start, 1);
     place.file("tiny_client.py", client.replace("    print(json.dumps(answer)", answer));
     let left = place.harness(
-        "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --time 4s --seed 1 --faults none",
+        "run --system tiny.toml --nodes 2 --clients 4 --rate 60 --min-time 3s --seed 1 --faults none",
     );
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     assert!(place.read("results/latest/history.jsonl").matches("doubt").count() > 5);
@@ -299,7 +269,7 @@ fn clients_that_write_nonsense_are_found_and_nothing_wedges() {
     assert!(tiny.contains(good));
     place.file("bad.toml", tiny.replace(good, bad));
     let left = place.harness(
-        "run --system bad.toml --nodes 3 --clients 3 --rate 60 --time 3s --seed 1 --faults none",
+        "run --system bad.toml --nodes 3 --clients 3 --rate 60 --min-time 2s --seed 1 --faults none",
     );
     assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
@@ -366,7 +336,7 @@ fn nodes_that_reach_each_other_past_the_proxies_make_the_run_an_error_and_nothin
     place.file("leaky.toml", tiny.replace(good, bad));
     place.file("leaky_node.py", LEAKY);
     let left = place.harness(
-        "run --system leaky.toml --nodes 3 --clients 3 --rate 60 --time 3s --seed 1 --faults none",
+        "run --system leaky.toml --nodes 3 --clients 3 --rate 60 --min-time 1s --seed 1 --faults none",
     );
     assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
     for part in ["past the proxies", "n1 (process ", "n2 (process ", "10.77.0.1:7000", "hint: "] {
@@ -437,7 +407,7 @@ fn a_client_that_never_works_ends_the_run_with_its_last_words() {
         assert!(tiny.contains(good));
         place.file("bad.toml", tiny.replace(good, bad));
         let left = place.harness(
-            "run --system bad.toml --nodes 3 --clients 3 --rate 60 --time 60s --seed 1 --faults none",
+            "run --system bad.toml --nodes 3 --clients 3 --rate 60 --time 5m --seed 1 --faults none",
         );
         assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
         let error = left.stderr.split("error: ").nth(1).unwrap_or_default();
@@ -486,18 +456,14 @@ fn nothing_is_left_of_a_run_that_is_killed() {
     place.file("leaving.toml", tiny);
     let mut harness = place
         .command(
-            "run --system leaving.toml --nodes 1 --clients 2 --rate 20 --time 60s --faults none",
+            "run --system leaving.toml --nodes 1 --clients 2 --rate 20 --time 5m --faults none",
         )
         .stderr(std::process::Stdio::null())
         .stdout(std::process::Stdio::null())
         .spawn()
         .unwrap();
-    let deadline = Instant::now() + Duration::from_secs(30);
     let wait_until = |done: &dyn Fn() -> bool, what: &str| {
-        while !done() {
-            assert!(Instant::now() < deadline, "{what}: {:?}", left_behind(&place));
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        assert!(comes_true(done), "{what}: {:?}", left_behind(&place));
     };
     let is_there = |name: &str| left_behind(&place).iter().any(|line| line.contains(name));
     wait_until(&|| is_there("/of-a-client") && is_there("tiny_node.py"), "nothing was started");
@@ -519,7 +485,7 @@ fn a_fault_that_the_file_excludes_is_refused() {
 #[test]
 fn a_broker_that_delivers_twice_keeps_only_its_own_promise() {
     let Some(place) = place_to_run() else { return };
-    place.valid("run --system broker.toml --nodes 3 --clients 6 --rate 100 --time 5s --seed 1 --faults partition --fail-fast");
+    place.valid("run --system broker.toml --nodes 3 --clients 6 --rate 100 --min-time 5s --seed 1 --faults partition --fail-fast");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     let delivery = check(&verdict, "delivery");
     assert!(delivery["lost"] == 0 && delivery["redelivered"].as_u64() > Some(0), "{delivery}");

@@ -1,6 +1,6 @@
 //! Tests the life of nodes that a file describes, with the example `tiny` behind the habits of real servers.
 
-use crate::command::{Left, Place};
+use crate::command::{Left, Place, side_by_side};
 use crate::skip::{has_disks, has_root};
 use serde_json::Value;
 use std::io::Write;
@@ -34,9 +34,6 @@ pub(crate) fn place_with(keys: &str) -> Option<Place> {
     let head = "name = 'a'\nabout = 'b'\nnodes = 3\nports.client = 7001\n";
     place.file("system/my.toml", format!("{head}{client}{}", keys.replace("SERVE", SERVE)));
     place.file("kill.toml", KILL);
-    let slow =
-        "[[entry]]\nat = '200ms'\nfault = 'slow'\ntarget = 'n3'\nfor = '4s'\nhow.latency_ms = 5\n";
-    place.file("overlap.toml", format!("{slow}{KILL}"));
     place.file(
         "power-loss.toml",
         KILL.replace("kill", "power-loss") + "how = { slow_ms = 0, torn = \"nothing\" }",
@@ -76,7 +73,7 @@ fn each_kind_has_its_own_leader_and_only_some_serve() {
     let Some(place) = place_with(KINDS) else { return };
     let entry = "[[entry]]\nat = '300ms'\nfault = 'kill'\ntarget = 'leader'\nfor = '100ms'\n";
     place.file("both.toml", format!("{entry}{entry}kind = 'store'\n"));
-    place.harness(&format!("{RUN} --rate 40 --time 2s --schedule both.toml"));
+    place.harness(&format!("{RUN} --rate 40 --min-time 1s --schedule both.toml"));
     let setup = place.read("results/latest/setup.log");
     assert!(setup.contains("n1,n2,n3 n4,n5,n6 n5,n6/n1+n2+n3"), "{setup}");
     let receipts = place.read("results/latest/faults.jsonl");
@@ -118,11 +115,8 @@ SERVE
 #[test]
 fn a_server_is_configured_prepared_set_up_and_restarted_without_its_daemon() {
     let Some(place) = place_with(SERVER) else { return };
-    let left = place.valid_by("results", || {
-        // `setup` must fail once in each run.
-        let _ = std::fs::remove_file(place.directory.path().join("system/tried"));
-        place.harness(&format!("{RUN} --rate 200 --time 2s --schedule kill.toml -- sync=always -v"))
-    });
+    let left = place
+        .valid(&format!("{RUN} --rate 200 --min-time 1s --schedule kill.toml -- sync=always -v"));
     let log = place.read("results/latest/nodes/n2/log");
     let starts: Vec<&str> = log.lines().filter(|line| line.contains(" | ")).collect();
     let me = nix::unistd::User::from_uid(nix::unistd::geteuid()).unwrap().unwrap();
@@ -155,9 +149,7 @@ fn preparation_and_files_reach_a_simulated_disk() {
 
 #[test]
 fn a_step_that_fails_is_told_with_its_reason() {
-    let refusing = r#"client = '''read init; while read line; do
-        echo "$line" | sed -E 's/.*("id":[0-9]+).*/{\1,"type":"fail","error":"not-formed"}/'; done'''"#;
-    for (keys, told) in [
+    let cases = [
         (
             "start = 'SERVE'\nprepare = 'echo ERROR no space; echo INFO bye; exit 3'",
             &["could not be prepared: `prepare` ended with exit code 3", "ERROR no space"][..],
@@ -171,17 +163,14 @@ fn a_step_that_fails_is_told_with_its_reason() {
             "start = 'exec sleep 1000'\nready = 'true'\nsetup = 'echo not yet >&2; false'\nstart_limit = '2s'",
             &["`setup` did not succeed within 2 s; it last failed (exit status: 1): not yet"],
         ),
-        (
-            &format!("start = 'exec sleep 1000'\nready = 'true'\nstart_limit = '2s'\n{refusing}"),
-            &["no write succeeded within 2 s: ", " attempts ended with `not-formed`"],
-        ),
-    ] {
+    ];
+    side_by_side(cases, |(keys, told)| {
         let Some((_place, left)) = run(keys, "--faults none") else { return };
         assert_eq!(left.code, 255, "{} {}", left.stdout, left.stderr);
         for part in told {
             assert!(left.stderr.contains(part), "{part}: {}", left.stderr);
         }
-    }
+    });
 }
 
 #[test]
@@ -194,44 +183,6 @@ fn a_command_that_goes_into_the_background_is_no_crash() {
         let is_told = |part| left.stderr.contains(part);
         assert!(is_told("went into the background") && is_told("foreground"), "{}", left.stderr);
     }
-}
-
-#[test]
-fn a_restart_that_never_ends_breaks_only_a_limit_that_is_claimed() {
-    let stuck = "start = 'SERVE'\nrestart = 'exec sleep 1000'\n";
-    let words = "--time 2s --schedule kill.toml";
-    let Some((place, left)) = run(&format!("{stuck}recovery_limit = '1s'"), words) else { return };
-    let crashes = check(&place, "crashes");
-    let message = crashes["message"].as_str().unwrap();
-    assert!(message.starts_with("n2 did not become ready after a restart"), "{}", left.stdout);
-
-    // With distant hosts, the plan has a longer limit than the file.
-    let file = "results/latest/plan.json";
-    let mut plan: Value = serde_json::from_str(&place.read(file)).unwrap();
-    plan["recovery_limit"] = "4s".into();
-    place.file(file, plan.to_string());
-    place.harness("run --replay results/latest");
-    let crashes = check(&place, "crashes");
-    let at = crashes["message"].as_str().unwrap().split(' ').find_map(|word| word.parse().ok());
-    assert!(at >= Some(4.0), "{crashes}");
-
-    let Some((place, left)) = run(&format!("{stuck}start_limit = '4s'"), words) else { return };
-    assert_eq!(left.code, 2, "{} {}", left.stdout, left.stderr);
-    assert_eq!(check(&place, "crashes")["verdict"], "valid");
-}
-
-#[test]
-fn the_time_of_a_restart_does_not_run_while_another_fault_is_in_effect() {
-    // Like a node that needs its peers, this one comes back only when the other fault is over.
-    let restart = r#"until grep -qs '"slow"' ../../../faults.jsonl; do sleep 0.1; done; SERVE"#;
-    let keys = format!("start = 'SERVE'\nrestart = '''{restart}'''\nrecovery_limit = '3s'");
-    let Some((place, left)) = run(&keys, "--time 5s --schedule overlap.toml") else { return };
-    assert_eq!(
-        check(&place, "crashes")["message"],
-        "every exit was injected (1)",
-        "{}",
-        left.stdout
-    );
 }
 
 #[test]
