@@ -70,8 +70,8 @@ pub use environment::{
     Members, Network, ObservedProcess, PowerEffect, PowerStep, ProcessState, ProcessUsage,
     Processors, Receipt, RestoreOutcome, Shard, ShardMap, Shards, SnapshotTaken,
 };
+pub use environment::{Cause, ObservedVersion, Strike, Upgrades};
 pub use environment::{CommandCall, CommandStep, Commands};
-pub use environment::{ObservedVersion, Strike, Upgrades};
 pub use error::{BoxFuture, EnvironmentError};
 pub use fault::{ActivePlans, Budget, Capability, Context, Draft, Evidence, Fault, Load, NodeKind};
 pub use message::Messages;

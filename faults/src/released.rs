@@ -1,5 +1,5 @@
 //! Former names that released code may still use. Each inner module is re-exported at the path that it is named after.
-//! Nothing else in the crate uses these names.
+//! Nothing else in the crate uses these names, except to read the receipts of earlier releases.
 
 use crate::netns::{NamespaceHandle, Namespaces};
 use crate::{Capability, Context, Round, RoundOptions, ScheduleError, Settings};
@@ -242,3 +242,27 @@ impl std::panic::RefUnwindSafe for clock::ClockPage {}
 impl std::panic::UnwindSafe for clock::ClockPage {}
 impl std::panic::RefUnwindSafe for Namespaces {}
 impl std::panic::UnwindSafe for Namespaces {}
+
+impl crate::Cause {
+    /// Reads the cause of a receipt that has only a sentence. The phrases are those of earlier releases, and never change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn from_released_reason(reason: &str) -> Self {
+        let phrases = [
+            ("nothing tried to cross a held link", Self::NoTraffic),
+            ("no connection attempt was observed", Self::NoTraffic),
+            ("no packet was sent over these links", Self::NoTraffic),
+            ("the members did not change", Self::MembersUnchanged),
+        ];
+        let found = phrases.into_iter().find(|(phrase, _)| reason.contains(phrase));
+        found.map_or(Self::Other, |(_, cause)| cause)
+    }
+}
+
+impl crate::Receipt {
+    /// Returns whether `reason` is that of a network fault that found no traffic to act on. Prefer [`Self::cause`].
+    #[must_use]
+    pub fn is_lack_of_traffic(reason: &str) -> bool {
+        crate::Cause::from_released_reason(reason) == crate::Cause::NoTraffic
+    }
+}

@@ -4,9 +4,9 @@
 //! The proxy reads its counters at exactly the moments when a plan takes effect. The difference between two readings is
 //! therefore exactly what happened under that plan.
 
-use crate::environment::AppliedPlan;
+use crate::environment::{AppliedPlan, Cause};
 use crate::error::EnvironmentError;
-use crate::fault::Context;
+use crate::fault::{Context, Evidence};
 use crate::network::link::{Link, LinkCounters, LinkRule, NetworkPlan};
 use history::NodeId;
 use serde::{Deserialize, Serialize};
@@ -91,4 +91,10 @@ pub(crate) fn deltas_since(seen: &Value, now: &AppliedPlan) -> Vec<TrafficDelta>
 /// Returns the sum of one counter over all directions.
 pub(crate) fn total(deltas: &[TrafficDelta], counter: impl Fn(&LinkCounters) -> u64) -> u64 {
     deltas.iter().map(|delta| counter(&delta.counters)).sum()
+}
+
+/// Returns the evidence of a fault that was in place, and found no traffic to act on.
+pub(crate) fn idle(reason: &str, mut evidence: Value) -> Evidence {
+    Cause::NoTraffic.store(&mut evidence);
+    Evidence { effective: false, reason: reason.to_owned(), evidence }
 }

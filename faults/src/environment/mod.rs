@@ -23,7 +23,7 @@ pub use backups::{BackupMode, Backups, RestoreOutcome};
 pub use commands::{CommandCall, CommandStep, Commands};
 pub use power::{PowerEffect, PowerStep};
 pub use process::{CpuShare, ObservedProcess, ProcessState, ProcessUsage, Processors};
-pub use receipt::{Receipt, Strike};
+pub use receipt::{Cause, Receipt, Strike};
 pub use shards::{Shard, ShardMap, Shards};
 pub use upgrades::{ObservedVersion, Upgrades};
 

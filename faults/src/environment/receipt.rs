@@ -16,6 +16,34 @@ use std::time::Duration;
 
 /// The field of the evidence that holds the [`Strike`].
 const STRIKE: &str = "strike";
+/// The field of the evidence that holds the [`Cause`].
+const CAUSE: &str = "cause";
+
+/// Why a fault does not count as effective. Code decides by the cause, and never by [`Receipt::reason`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Cause {
+    /// A network fault was in place, and found no traffic to act on.
+    NoTraffic,
+    /// The fault was not healed, because the cluster did not complete a membership change in time.
+    MembersUnchanged,
+    /// Any other cause.
+    #[serde(other)]
+    Other,
+}
+
+impl Cause {
+    pub(crate) fn stored(evidence: &Value) -> Option<Self> {
+        Self::deserialize(evidence.get(CAUSE)?).ok()
+    }
+
+    pub(crate) fn store(self, evidence: &mut Value) {
+        if evidence.is_null() || evidence.is_object() {
+            evidence[CAUSE] = serde_json::json!(self);
+        }
+    }
+}
 
 /// The moment at which a fault struck.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,17 +121,11 @@ pub struct Receipt {
 }
 
 impl Receipt {
-    pub(crate) const NOTHING_CROSSED: &str = "nothing tried to cross a held link";
-    pub(crate) const NO_CONNECTION: &str = "no connection attempt was observed";
-    pub(crate) const NO_PACKET: &str = "no packet was sent over these links";
-
-    /// Returns whether `reason` is that of a network fault that found no traffic to act on. Files store these reasons,
-    /// so their wording is a part of the format.
+    /// Returns why the fault does not count as effective, or `None` if it does.
     #[must_use]
-    pub fn is_lack_of_traffic(reason: &str) -> bool {
-        [Self::NOTHING_CROSSED, Self::NO_CONNECTION, Self::NO_PACKET]
-            .iter()
-            .any(|text| reason.contains(text))
+    pub fn cause(&self) -> Option<Cause> {
+        let released = || Cause::from_released_reason(&self.reason);
+        (!self.effective).then(|| Cause::stored(&self.evidence).unwrap_or_else(released))
     }
 
     /// Returns the moment at which the fault struck, if it waited for one.

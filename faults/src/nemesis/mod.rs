@@ -27,7 +27,7 @@ pub use rounds::Playback;
 use crate::classes::registry;
 use crate::disk::WatchCommand;
 use crate::entry::{Entry, Trigger};
-use crate::environment::{Environment, Receipt};
+use crate::environment::{Cause, Environment, Receipt};
 use crate::error::{BoxFuture, EnvironmentError, TryFuture};
 use crate::fault::{ActivePlans, Budget, Capability, Context, Evidence, Fault, Load};
 use crate::join::run_all;
@@ -190,6 +190,8 @@ impl ActiveFault {
 
 /// A fault's receipt, and the error if it could not be healed.
 type EndedFault = (Receipt, Option<String>);
+/// The evidence of a healed fault, or the error of the last attempt with its cause, if that is known.
+type HealResult = Result<Evidence, (EnvironmentError, Option<Cause>)>;
 
 impl<'a> Player<'a> {
     fn new(environment: &'a dyn Environment) -> Self {
@@ -452,7 +454,7 @@ impl<'a> Player<'a> {
         &self,
         id: u64,
         failed: Option<String>,
-        healed: Result<Evidence, EnvironmentError>,
+        healed: HealResult,
     ) -> (Receipt, Option<String>) {
         let mut active = self.active.lock();
         let ActiveFault { mut receipt, down, .. } =
@@ -466,8 +468,14 @@ impl<'a> Player<'a> {
                 strike.iter().for_each(|strike| receipt.set_strike(strike));
                 receipt.effective = found.effective && failed.is_none();
                 receipt.reason = found.reason;
+                // The cause that the class has found counts only if the fault was in place.
+                let cause = Cause::stored(&receipt.evidence).filter(|_| failed.is_none());
+                if !receipt.effective {
+                    cause.unwrap_or(Cause::Other).store(&mut receipt.evidence);
+                }
             }
-            Err(error) => {
+            Err((error, cause)) => {
+                cause.iter().for_each(|cause| cause.store(&mut receipt.evidence));
                 receipt.reason = format!("could not be healed: {error}");
                 failure = Some(receipt.reason.clone());
                 if down {
@@ -503,6 +511,7 @@ impl Drop for Player<'_> {
         self.environment.release(&paused);
         for ActiveFault { mut receipt, .. } in active.into_values() {
             receipt.reason = "the run was abandoned while it was in effect".to_owned();
+            Cause::Other.store(&mut receipt.evidence);
             self.environment.record(&receipt.fault, event(&receipt, "end"));
             self.environment.receipt(&receipt);
         }
@@ -519,12 +528,17 @@ async fn heal(
     context: &Context<'_>,
     seen: &Value,
     limit: Duration,
-) -> Result<Evidence, EnvironmentError> {
+) -> HealResult {
+    let administration =
+        context.administration().ok().filter(|_| fault.power() == Capability::Membership);
+    let timeouts = || administration.map_or(Some(0), |one| one.timed_out_changes(context.nodes));
     let mut attempt = 1;
     loop {
+        let before = timeouts();
+        let cause = |now| if Some(now) > before { Cause::MembersUnchanged } else { Cause::Other };
         match with_time_limit(limit, "the heal", fault.heal(context, seen)).await {
             Err(_) if attempt < HEAL_ATTEMPTS => attempt += 1,
-            last => return last,
+            last => return last.map_err(|error| (error, timeouts().map(cause))),
         }
         sleep(HEAL_PAUSE).await;
     }

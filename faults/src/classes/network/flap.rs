@@ -7,7 +7,6 @@
 
 use crate::classes::traffic::{self, TrafficDelta};
 use crate::entry::Entry;
-use crate::environment::Receipt;
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
 use crate::network::link::{Heal, Link, LinkRule};
@@ -125,6 +124,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
     let leaked = traffic::total(deltas, |counters| counters.leaked_bytes);
     let held = traffic::total(deltas, |counters| counters.held_bytes);
     let hung = traffic::total(deltas, |counters| counters.hung);
+    let evidence = json!({ "wires": deltas });
     let (effective, reason) = if deltas.is_empty() {
         (false, "it never took effect".to_owned())
     } else if leaked > 0 {
@@ -132,7 +132,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
     } else if holds < 2 {
         (false, format!("a link was held {holds} times only"))
     } else if held == 0 && hung == 0 {
-        (false, Receipt::NOTHING_CROSSED.to_owned())
+        return traffic::idle("nothing tried to cross a held link", evidence);
     } else {
         (
             true,
@@ -141,7 +141,7 @@ fn prove(deltas: &[TrafficDelta]) -> Evidence {
             ),
         )
     };
-    Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
+    Evidence { effective, reason, evidence }
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@
 //! Any IP network may do these things, so they are fair to every system. TCP repairs them and only becomes slower. A
 //! protocol on UDP sees them. A fault counts as effective if it affected at least one packet.
 
-use crate::classes::traffic::links_touching;
+use crate::classes::traffic::{idle, links_touching};
 use crate::entry::Entry;
-use crate::environment::Receipt;
 use crate::error::{EnvironmentError, TryFuture};
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load, draw_target};
 use crate::packets::{Disturbance, Packets};
@@ -188,14 +187,15 @@ fn end(context: &Context<'_>, fate: &str) -> Evidence {
     let counts = packets(context).map(|packets| packets.end(context.entry.id)).unwrap_or_default();
     let sent: u64 = counts.values().map(|counts| counts.sent).sum();
     let affected: u64 = counts.values().map(|counts| counts.affected).sum();
-    let reason = match sent {
-        _ if counts.is_empty() => "it never took effect".to_owned(),
-        0 => Receipt::NO_PACKET.to_owned(),
-        _ => format!("{affected} of {sent} packets {fate}"),
-    };
     let link = |(link, counts)| json!({"link": link, "counts": counts});
     let links: Vec<Value> = counts.into_iter().map(link).collect();
-    Evidence { effective: affected > 0, reason, evidence: json!({ "links": links }) }
+    let evidence = json!({ "links": links });
+    let reason = match sent {
+        _ if links.is_empty() => "it never took effect".to_owned(),
+        0 => return idle("no packet was sent over these links", evidence),
+        _ => format!("{affected} of {sent} packets {fate}"),
+    };
+    Evidence { effective: affected > 0, reason, evidence }
 }
 
 fn packets<'a>(context: &Context<'a>) -> Result<&'a dyn Packets, EnvironmentError> {

@@ -13,7 +13,6 @@
 
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
-use crate::environment::Receipt;
 use crate::environment::{Environment, Shards};
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault, Load};
@@ -314,14 +313,15 @@ pub(crate) fn are_unused(deltas: &[TrafficDelta]) -> bool {
 pub(crate) fn prove(deltas: &[TrafficDelta]) -> Evidence {
     let links: Vec<HeldLink> = deltas.iter().filter_map(HeldLink::new).collect();
     let tried = links.iter().filter(|link| link.was_tried()).count();
+    let evidence = json!({ "links": links });
     let (effective, reason) = match links.iter().find(|link| link.leaked()) {
         _ if links.is_empty() => (false, "it never took effect".to_owned()),
         Some(leak) => (false, format!("{} bytes crossed {}", leak.forwarded_bytes, leak.link)),
-        None if tried == 0 => (false, Receipt::NOTHING_CROSSED.to_owned()),
+        None if tried == 0 => return traffic::idle("nothing tried to cross a held link", evidence),
         None => (
             true,
             format!("nothing crossed {} held links; {tried} of them were tried", links.len()),
         ),
     };
-    Evidence { effective, reason, evidence: json!({ "links": links }) }
+    Evidence { effective, reason, evidence }
 }

@@ -14,7 +14,6 @@
 
 use crate::classes::traffic::{self, TrafficDelta, TrafficDirection};
 use crate::entry::Entry;
-use crate::environment::Receipt;
 use crate::error::TryFuture;
 use crate::fault::{Budget, Capability, Context, Draft, Evidence, Fault};
 use crate::network::link::{ClientRule, Heal, Link, LinkRule, NetworkPlan};
@@ -166,6 +165,7 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
     let reset = traffic::total(deltas, |counters| counters.reset);
     let closed = deltas.iter().all(|delta| delta.counters.closed >= 2);
     let is_portless = |delta: &TrafficDelta| delta.counters.closed == 0;
+    let evidence = json!({ "wires": deltas });
     let (effective, reason) = match accept {
         _ if deltas.is_empty() => (false, "it never took effect".to_owned()),
         _ if opened > 0 => (false, format!("{opened} connections got through")),
@@ -195,9 +195,9 @@ fn prove(accept: AcceptPolicy, deltas: &[TrafficDelta]) -> Evidence {
                 "each port refused a call at both ends, {reset} connections had been reset, none got through"
             ),
         ),
-        _ => (false, Receipt::NO_CONNECTION.to_owned()),
+        _ => return traffic::idle("no connection attempt was observed", evidence),
     };
-    Evidence { effective, reason, evidence: json!({ "wires": deltas }) }
+    Evidence { effective, reason, evidence }
 }
 
 #[cfg(test)]
