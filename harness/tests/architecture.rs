@@ -247,7 +247,8 @@ fn the_parts_of_the_harness_depend_in_one_direction() {
         // A grouped import would hide the name of a part.
         words.extend((*part != "released").then_some("crate::{"));
         let why = format!("`{part}` may only use the parts before it in {PARTS:?}");
-        forbid(&format!("harness/src/{part}"), &words, &[], &why);
+        // This file only declares modules, and keeps the released checks at their public paths.
+        forbid(&format!("harness/src/{part}"), &words, &["harness/src/verdicts/mod.rs"], &why);
     }
 }
 

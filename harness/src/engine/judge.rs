@@ -12,7 +12,7 @@ use crate::records::recorder::ring;
 use crate::values::exit::{Exit, Failure};
 use crate::verdicts::explanation::scene;
 use crate::verdicts::judging::{self, CheckInput, CheckOptions};
-use crate::verdicts::{Verdict, VerdictDocument, injections};
+use crate::verdicts::{Verdict, VerdictDocument, injection::injections};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;

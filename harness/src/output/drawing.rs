@@ -4,14 +4,12 @@
 //! linear, except for long gaps in which no operation is in flight.
 
 use crate::values::text::{duration, label};
-use crate::verdicts::explanation::fault_text;
-use crate::verdicts::{Explanation, OperationRow, OutcomeKind, Violation};
+use crate::verdicts::explanation::fault_captions;
+use crate::verdicts::{Check, CheckName, Explanation, OperationRow, OutcomeKind, Violation};
 use serde::Serialize;
 
 /// The maximum number of operations to draw.
 const BARS_LIMIT: usize = 40;
-/// The maximum number of faults to draw.
-const BANDS_LIMIT: usize = 6;
 /// The maximum length of the text of an operation, in characters.
 const TEXT_LIMIT: usize = 200;
 /// No test lasts 30 days, so a larger timestamp must have another origin, such as the Unix epoch.
@@ -43,6 +41,9 @@ pub struct Drawing {
     /// The number of operations that are not drawn.
     pub(crate) omitted: usize,
     pub(crate) bands: Vec<Band>,
+    /// What to call the operations.
+    #[serde(skip)]
+    pub(crate) noun: &'static str,
 }
 
 /// An operation.
@@ -70,7 +71,9 @@ pub(crate) struct Band {
 }
 
 impl Drawing {
-    pub(crate) fn new(violation: &Violation, explanation: &Explanation) -> Self {
+    /// Lays out the violation of a check that has this number.
+    pub(crate) fn new(check: &Check, number: usize, explanation: &Explanation) -> Self {
+        let violation = &check.violations[number];
         let rows = drawn_rows(violation, explanation);
         let origin = rows.iter().map(|row| span(row).0).min().unwrap_or_default();
         let bars: Vec<Bar> = rows.iter().map(|row| bar(row, origin, explanation)).collect();
@@ -83,15 +86,16 @@ impl Drawing {
             0 => Unit::None,
             _ => Unit::Time,
         };
-        let faults =
-            violation.faults.iter().skip(violation.faults.len().saturating_sub(BANDS_LIMIT));
+        let captions = fault_captions(check, number);
+        let earlier = violation.faults.len().saturating_sub(captions.len());
+        let faults = violation.faults[earlier..].iter().zip(captions);
         let position = |time: history::Nanos| time.0.saturating_sub(origin).min(length);
         let since = |start| match start < origin.min(LONGEST_RUN_NANOS) {
             true => format!(", since {}", duration(start)),
             false => String::new(),
         };
-        let bands = faults.filter(|_| unit == Unit::Time).map(|fault| Band {
-            text: fault_text(&fault.fault, &fault.detail) + &since(fault.start.0),
+        let bands = faults.filter(|_| unit == Unit::Time).map(|(fault, caption)| Band {
+            text: caption + &since(fault.start.0),
             start: position(fault.start),
             end: fault.end.map_or(length, position),
         });
@@ -103,13 +107,8 @@ impl Drawing {
             omitted: violation.operations.len() - bars.len(),
             bars,
             bands: bands.collect(),
+            noun: if check.is(CheckName::Isolation) { "transaction" } else { "operation" },
         }
-    }
-
-    /// Returns what to call the operations. Only transactions are numbered.
-    pub(crate) fn noun(&self) -> &'static str {
-        let is_numbered = self.bars.first().is_some_and(|bar| bar.text.starts_with("T1  "));
-        if is_numbered { "transaction" } else { "operation" }
     }
 
     /// Explains the marks around the wrong reads of transactions, if there are any.

@@ -51,6 +51,7 @@ mod unwinding {
 #[doc(hidden)]
 #[deprecated(note = "use `harness::verdicts::judging`")]
 pub mod check;
+pub(crate) mod checks;
 #[doc(hidden)]
 #[deprecated(note = "use `harness::commands`")]
 pub mod cli;

@@ -1,8 +1,11 @@
-//! Reads what releases up to 0.3.0 said only in sentences. The phrases here are theirs, and never change.
+//! Reads what earlier releases said only in sentences. The phrases here are theirs, and never change.
 
+use crate::verdicts::facts::Injection;
 use crate::verdicts::{
-    Check, CheckName, OperationRow, Reason, Verdict, VerdictDocument, Violation,
+    Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation,
 };
+use faults::{Link, PartitionShape};
+use history::NodeId;
 use workloads::Rule;
 
 impl VerdictDocument {
@@ -72,4 +75,28 @@ impl Violation {
         let named = format!("{} ({}", row.text, row.process);
         self.sentences.iter().any(|one| one.starts_with("But ") && one.contains(&named))
     }
+}
+
+impl Overlap {
+    /// Reads the values in a detail: `n2`, `one-way-in n2`, `n1 ┃ n2 n3` or `n1 ┃ n3 bridged by n2`.
+    pub(crate) fn released_injection(&self) -> Injection {
+        let Self { fault, detail, start, end } = self.clone();
+        let (sides, nodes, shape) = match detail.split_once(" bridged by ") {
+            Some((sides, nodes)) => (sides, nodes, Some("bridge")),
+            None if detail.contains('┃') => (&*detail, "", None),
+            None => ("", &*detail, detail.split(' ').next()),
+        };
+        let shape = PartitionShape::ALL.into_iter().find(|one| Some(one.name()) == shape);
+        let (nodes, all, mut cut) = (named_nodes(nodes), named_nodes(sides), Vec::new());
+        for side in sides.split('┃').map(named_nodes) {
+            for to in all.iter().filter(|node| !side.contains(node)) {
+                cut.extend(side.iter().map(|from| Link::new(*from, *to)));
+            }
+        }
+        Injection { fault, nodes, cut, shape, detail, start, end, ..Injection::default() }
+    }
+}
+
+fn named_nodes(text: &str) -> Vec<NodeId> {
+    text.split(|c: char| !c.is_alphanumeric()).flat_map(str::parse::<NodeId>).collect()
 }

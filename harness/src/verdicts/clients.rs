@@ -1,6 +1,7 @@
 //! The check `clients`: external client programs must follow their protocol.
 
-use super::{Check, CheckName, Facts, Verdict};
+use super::facts::Facts;
+use super::{Check, CheckName, Verdict};
 use crate::records::Observed;
 
 /// The maximum length of a check's message that fits on a terminal line, in characters.
@@ -11,7 +12,7 @@ const QUOTE_LIMIT: usize = 20;
 /// Judges the findings about client programs. The verdict is unknown if a client wrote something invalid or did not
 /// answer, because its other answers are then less reliable too.
 #[must_use]
-pub fn clients(facts: &Facts<'_>) -> Check {
+pub(crate) fn clients(facts: &Facts<'_>) -> Check {
     let found = |observed: &Observed| match observed {
         Observed::Finding { node, text } => {
             let who = node.map_or("a client".to_owned(), |node| format!("a client of {node}"));
@@ -61,7 +62,6 @@ mod tests {
     use super::*;
     use crate::records::Observation;
     use history::{Header, History, Nanos, NodeId, Order};
-    use std::time::Duration;
 
     #[test]
     fn the_first_finding_is_quoted_and_the_others_are_counted() {
@@ -73,15 +73,10 @@ mod tests {
             };
             let observations: Vec<Observation> = findings.iter().map(observation).collect();
             clients(&Facts {
-                requested: &[],
                 nodes: 3,
                 own_clients: true,
-                recovery_limit: Duration::ZERO,
-                recovery_claimed: true,
-                functions: &[],
-                history: &history,
-                injections: &[],
                 observations: &observations,
+                ..Facts::of(&history)
             })
         };
         assert_eq!(check(&[]).verdict, Verdict::Valid);

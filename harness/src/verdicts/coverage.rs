@@ -1,9 +1,9 @@
 //! The check `coverage`: a fault without an effect has not tested anything.
 
 use super::causes::advice;
-use super::facts::{completed, ok_operations};
+use super::facts::{Facts, Injection, completed, ok_operations};
 use super::judging::outages::crashes_majority;
-use super::{Check, CheckName, Coverage, Facts, FaultCoverage, Injection, Mark, Reason, Verdict};
+use super::{Check, CheckName, Coverage, FaultCoverage, Mark, Reason, Verdict};
 use crate::records::Counters;
 use crate::records::Observed;
 use crate::records::event::Phase;
@@ -17,7 +17,7 @@ use workloads::Properties;
 /// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
 /// only cause a warning.
 #[must_use]
-pub fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
+pub(crate) fn coverage(facts: &Facts<'_>) -> (Check, Coverage) {
     let (mut check, coverage) = coverage_of(facts, &facts.properties(), &[]);
     warn_of_one_leader(&mut check, facts);
     (check, coverage)
@@ -205,9 +205,9 @@ fn never_killed(facts: &Facts<'_>) -> Option<String> {
     let kills = facts.injections.iter().filter(|one| {
         faults::registry::by_name(&one.fault).is_some_and(faults::Fault::tests_crashes)
     });
-    let killed: Vec<&str> = kills.flat_map(|one| one.detail.split(' ')).collect();
-    let nodes = (1..=facts.nodes).map(|number| format!("n{number}"));
-    let spared: Vec<String> = nodes.filter(|node| !killed.contains(&node.as_str())).collect();
+    let killed: Vec<&NodeId> = kills.flat_map(|one| &one.nodes).collect();
+    let spared = (1..=facts.nodes).map(NodeId).filter(|node| !killed.contains(&node));
+    let spared: Vec<String> = spared.map(|node| node.to_string()).collect();
     (!killed.is_empty() && !spared.is_empty()).then(|| {
         format!("no kill hit {}; a longer `--time` reaches more nodes", spared.join(" or "))
     })
@@ -388,7 +388,7 @@ mod tests {
             detail: String::new(),
             start: Nanos(start),
             end: end.map(Nanos),
-            ineffective: None,
+            ..Injection::default()
         };
         let all = [one(30, None), one(5, Some(9)), one(1, Some(6)), one(10, Some(12))];
         let spans = merged_spans(all.iter());

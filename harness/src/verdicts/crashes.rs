@@ -1,7 +1,8 @@
 //! The check `crashes`: no node may exit unless a fault explains it.
 
 use super::causes::starvation::{self, Wait};
-use super::{Check, CheckName, Facts, Verdict};
+use super::facts::Facts;
+use super::{Check, CheckName, Verdict};
 use crate::records::fatal_error;
 use crate::records::{ExitCause, Observed};
 use crate::values::text::first_of;
@@ -15,7 +16,7 @@ const BUILT_IN_RESTART_LIMIT: Duration = Duration::from_secs(10);
 /// then quotes the node's own fatal error. An exit that a fault permits is only listed. If a node did not become
 /// ready after a restart, the verdict is invalid too, or unknown if a busy machine explains that.
 #[must_use]
-pub fn crashes(facts: &Facts<'_>) -> Check {
+pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
     let mut unexplained = Vec::new();
     let mut starved = Vec::new();
     let (mut ready, mut by_fault) = (0_u64, 0_u64);

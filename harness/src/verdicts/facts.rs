@@ -3,6 +3,7 @@
 use super::document::Overlap;
 use crate::records::event::Phase;
 use crate::records::{Observation, Observed, Role};
+use faults::{Cause, Link, PartitionShape};
 use history::{History, Nanos, NodeId, Operation, Outcome};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,48 +11,56 @@ use workloads::{Properties, Workload};
 
 /// The input of all checks.
 #[derive(Clone, Copy, Debug)]
-pub struct Facts<'a> {
+pub(crate) struct Facts<'a> {
     /// The requested classes of faults.
-    pub requested: &'a [String],
+    pub(crate) requested: &'a [String],
     /// The number of nodes.
-    pub nodes: u16,
+    pub(crate) nodes: u16,
     /// Whether the harness's own clients wrote the history. If so, its errors describe the answers of the system.
-    pub own_clients: bool,
+    pub(crate) own_clients: bool,
     /// How long the system may take to recover after the last heal.
-    pub recovery_limit: Duration,
+    pub(crate) recovery_limit: Duration,
     /// Whether the system itself states its recovery limit.
-    pub recovery_claimed: bool,
+    pub(crate) recovery_claimed: bool,
     /// The functions of the workload, except those that the system is known to lack.
-    pub functions: &'a [&'static str],
+    pub(crate) functions: &'a [&'static str],
     /// The history.
-    pub history: &'a History,
+    pub(crate) history: &'a History,
     /// The injected faults, sorted by start time.
-    pub injections: &'a [Injection],
+    pub(crate) injections: &'a [Injection],
     /// Observations of the nodes and the harness, sorted by time.
-    pub observations: &'a [Observation],
+    pub(crate) observations: &'a [Observation],
 }
 
 /// A fault that was injected, with the facts from its receipt and its events.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Injection {
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Injection {
     /// The id that pairs the fault's start and end events.
-    pub id: u64,
+    pub(crate) id: u64,
     /// The class of the fault.
-    pub fault: String,
-    /// The affected nodes: `n2`, or for a partition its sides, such as `n1 n3 | n2 n4 n5`.
-    pub detail: String,
+    pub(crate) fault: String,
+    /// The nodes that the fault hit.
+    pub(crate) nodes: Vec<NodeId>,
+    /// The links that the fault held.
+    pub(crate) cut: Vec<Link>,
+    /// The shape of a partition.
+    pub(crate) shape: Option<PartitionShape>,
+    /// The nodes or the sides in words, only for display.
+    pub(crate) detail: String,
     /// When the fault took effect.
-    pub start: Nanos,
+    pub(crate) start: Nanos,
     /// When the fault was healed; `None` if it never was.
-    pub end: Option<Nanos>,
-    /// The reason why the fault had no effect; `None` if it had one.
-    pub ineffective: Option<String>,
+    pub(crate) end: Option<Nanos>,
+    /// Why the fault had no effect; `None` if it had one.
+    pub(crate) cause: Option<Cause>,
+    /// The cause in words, which are only for display.
+    pub(crate) ineffective: Option<String>,
 }
 
 impl Injection {
     /// Returns whether the fault was in effect at any time from `from` to `to`, inclusive.
     #[must_use]
-    pub fn overlaps(&self, from: Nanos, to: Nanos) -> bool {
+    pub(crate) fn overlaps(&self, from: Nanos, to: Nanos) -> bool {
         self.start <= to && self.end.is_none_or(|end| end >= from)
     }
 }
@@ -62,10 +71,25 @@ impl From<&Injection> for Overlap {
     }
 }
 
-impl Facts<'_> {
+impl<'a> Facts<'a> {
+    /// Returns the facts of a history about whose run nothing is known.
+    pub(crate) fn of(history: &'a History) -> Self {
+        Self {
+            requested: &[],
+            nodes: 0,
+            own_clients: false,
+            recovery_limit: Duration::ZERO,
+            recovery_claimed: true,
+            functions: &[],
+            history,
+            injections: &[],
+            observations: &[],
+        }
+    }
+
     /// Returns the time of the last recorded event.
     #[must_use]
-    pub fn end(&self) -> Nanos {
+    pub(crate) fn end(&self) -> Nanos {
         let observed = self.observations.last().map(|observation| observation.time);
         let seen =
             self.history.operations.iter().map(|op| completed(op).unwrap_or(op.invoked)).max();
@@ -75,7 +99,7 @@ impl Facts<'_> {
     /// Returns when the last fault was healed. `None` if there were no faults, or if one was never
     /// healed.
     #[must_use]
-    pub fn last_heal(&self) -> Option<Nanos> {
+    pub(crate) fn last_heal(&self) -> Option<Nanos> {
         let ends: Option<Vec<Nanos>> = self.injections.iter().map(|one| one.end).collect();
         ends?.into_iter().max()
     }
@@ -88,7 +112,7 @@ impl Facts<'_> {
 
     /// Returns when a phase began, or `None` if it was not reached.
     #[must_use]
-    pub fn phase(&self, wanted: Phase) -> Option<Nanos> {
+    pub(crate) fn phase(&self, wanted: Phase) -> Option<Nanos> {
         self.observations.iter().find_map(|observation| match observation.what {
             Observed::Phase { phase } if phase == wanted => Some(observation.time),
             _ => None,
@@ -110,7 +134,7 @@ impl Facts<'_> {
     /// Returns the observed changes of leader as (time, node, term). Leaders that appear before the work, and the first
     /// leader, do not count. In a system without terms, a change is a node that begins to claim the role.
     #[must_use]
-    pub fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
+    pub(crate) fn leader_changes(&self) -> Vec<(Nanos, NodeId, u64)> {
         let work = self.phase(Phase::Work).unwrap_or_default();
         let (mut highest, mut claims) = (None, BTreeSet::new());
         let mut changes = Vec::new();

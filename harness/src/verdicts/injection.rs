@@ -1,9 +1,11 @@
 //! Determines which faults took effect. The facts come from the receipts or, if the harness ended before it wrote
 //! one, from the history.
 
-use super::Injection;
-use faults::{Link, Receipt};
+use super::facts::Injection;
+use crate::values::text::label;
+use faults::{Cause, Link, PartitionShape, Receipt};
 use history::{Event, NodeId};
+use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The reason given for a fault without a receipt.
@@ -11,7 +13,7 @@ const NO_RECEIPT: &str = "it has no receipt: the harness ended first";
 
 /// Combines receipts and nemesis events by id. A fault that never took effect is included as ineffective.
 #[must_use]
-pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
+pub(crate) fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
     let mut by_id: BTreeMap<u64, Injection> = BTreeMap::new();
     for event in nemesis {
         let Some(id) = event.value.get("id").and_then(serde_json::Value::as_u64) else { continue };
@@ -27,21 +29,22 @@ pub fn injections(receipts: &[Receipt], nemesis: &[Event]) -> Vec<Injection> {
     for receipt in receipts {
         by_id.insert(receipt.id, from_receipt(receipt));
     }
-    let mut all: Vec<Injection> = by_id.into_values().collect();
+    let mut all: Vec<Injection> = by_id.into_values().map(Injection::with_detail).collect();
     all.sort_by_key(|one| (one.start, one.id));
     all
 }
 
 fn from_event(id: u64, event: &Event) -> Injection {
-    let list = |name: &str| event.value.get(name).cloned().unwrap_or_default();
-    let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
-    let cut: Vec<(NodeId, NodeId)> = serde_json::from_value(list("cut")).unwrap_or_default();
     Injection {
         id,
         fault: event.f.clone(),
-        detail: detail(&nodes, &cut, ""),
+        nodes: Vec::deserialize(&event.value["nodes"]).unwrap_or_default(),
+        cut: Vec::deserialize(&event.value["cut"]).unwrap_or_default(),
+        shape: PartitionShape::deserialize(&event.value["shape"]).ok(),
+        detail: String::new(),
         start: event.time,
         end: None,
+        cause: Some(Cause::Other),
         ineffective: Some(NO_RECEIPT.to_owned()),
     }
 }
@@ -49,16 +52,65 @@ fn from_event(id: u64, event: &Event) -> Injection {
 /// Creates an injection from its receipt. The end time comes from the receipt only, because the history has an end
 /// event even if healing failed.
 fn from_receipt(receipt: &Receipt) -> Injection {
-    let cut: Vec<(NodeId, NodeId)> =
-        receipt.cut.iter().map(|Link { from, to }| (*from, *to)).collect();
-    let shape = receipt.shape.map_or("", faults::PartitionShape::name);
     Injection {
         id: receipt.id,
         fault: receipt.fault.clone(),
-        detail: detail(&receipt.nodes, &cut, shape),
+        nodes: receipt.nodes.clone(),
+        cut: receipt.cut.clone(),
+        shape: receipt.shape,
+        detail: String::new(),
         start: receipt.in_effect.unwrap_or(receipt.injected),
         end: receipt.healed,
+        cause: receipt.cause(),
         ineffective: (!receipt.effective).then(|| receipt.reason.clone()),
+    }
+}
+
+impl Injection {
+    fn with_detail(self) -> Self {
+        let shape = self.shape.map_or("", PartitionShape::name);
+        Self { detail: detail(&self.nodes, &self.shown_cut(), shape), ..self }
+    }
+
+    /// Returns the links that describe the fault. The sides of a pause would not tell which of them was paused.
+    fn shown_cut(&self) -> Vec<(NodeId, NodeId)> {
+        let cut = self.cut.iter().filter(|_| self.fault != "pause" || self.nodes.is_empty());
+        cut.map(|Link { from, to }| (*from, *to)).collect()
+    }
+
+    /// Returns the separate sides of a partition, the smallest first. Empty if there are none.
+    fn sides(&self) -> Vec<Vec<NodeId>> {
+        let mut sides = sides(&self.shown_cut());
+        sides.sort_by_key(Vec::len);
+        if sides.len() > 1 { sides } else { Vec::new() }
+    }
+
+    /// Returns the nodes that suffered most: the smallest side of a partition, or else the nodes that were hit.
+    pub(super) fn targets(&self) -> Vec<NodeId> {
+        self.sides().into_iter().next().unwrap_or_else(|| self.nodes.clone())
+    }
+
+    /// Describes the fault and its target: `n2 killed`.
+    pub(super) fn caption(&self) -> String {
+        let (Self { fault, detail, shape, .. }, nodes) = (self, names(&self.nodes));
+        let sides = Vec::from_iter(self.sides().iter().map(|side| names(side)));
+        let is_split = *shape != Some(PartitionShape::Bridge);
+        let text = match (fault.as_str(), &sides[..]) {
+            ("partition", [few, many]) if is_split => format!("{few} cut off from {many}"),
+            ("partition", _) => match shape {
+                Some(PartitionShape::OneWayIn) => format!("traffic to {nodes} cut off"),
+                Some(PartitionShape::OneWayOut) => format!("traffic from {nodes} cut off"),
+                _ => format!("network partition {detail}"),
+            },
+            ("power-loss", []) => format!("{nodes} lost power"),
+            ("wipe", []) => format!("data of {nodes} wiped"),
+            ("move" | "split", []) => format!("{fault} of a shard"),
+            ("kill" | "crash", []) => format!("{nodes} killed"),
+            ("pause", []) => format!("{nodes} paused"),
+            (_, [few, many]) if is_split => format!("{fault}, with {few} cut off from {many}"),
+            _ => format!("{fault} {detail}"),
+        };
+        label(text.trim(), 90)
     }
 }
 
@@ -110,7 +162,8 @@ fn sides(cut: &[(NodeId, NodeId)]) -> Vec<Vec<NodeId>> {
 #[cfg(test)]
 mod tests {
     use super::{NO_RECEIPT, detail, injections};
-    use faults::Receipt;
+    use crate::verdicts::Overlap;
+    use faults::{Cause, Receipt};
     use history::{Event, Kind, Nanos, NodeId, Process};
     use serde_json::json;
 
@@ -126,6 +179,46 @@ mod tests {
         let one_way: Vec<_> = cut.into_iter().step_by(2).collect();
         assert_eq!(detail(&[NodeId(1), NodeId(3)], &one_way, "one-way-out"), "one-way-out n1 n3");
         assert_eq!(detail(&[NodeId(2)], &[], ""), "n2");
+    }
+
+    fn receipt(fault: &str, fields: &serde_json::Value) -> Receipt {
+        let mut receipt = json!({"id": 1, "fault": fault, "target": "one", "nodes": ["n2"], "injected": 3,
+            "in_effect": 4, "healed": null, "evidence": null, "effective": false, "reason": ""});
+        receipt.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        serde_json::from_value(receipt).unwrap()
+    }
+
+    #[test]
+    fn a_released_detail_has_the_caption_of_its_values() {
+        let (alone, bridged) = (both(&[2], &[1, 3]), both(&[1], &[3]));
+        for (fault, shape, cut, caption) in [
+            ("kill", None, &[][..], "n2 killed"),
+            ("pause", None, &alone, "n2 paused"),
+            ("flap", None, &alone, "flap, with n2 cut off from n1 n3"),
+            ("partition", Some("isolate"), &alone, "n2 cut off from n1 n3"),
+            ("partition", Some("one-way-out"), &alone[..1], "traffic from n2 cut off"),
+            ("partition", Some("bridge"), &bridged, "network partition n1 ┃ n3 bridged by n2"),
+        ] {
+            let new = &injections(&[receipt(fault, &json!({"shape": shape, "cut": cut}))], &[])[0];
+            let old = Overlap::from(new).released_injection();
+            assert_eq!([new.caption(), old.caption()], [caption; 2]);
+            assert_eq!(new.targets(), old.targets());
+        }
+    }
+
+    #[test]
+    fn the_sentence_of_a_receipt_counts_only_if_it_has_no_cause() {
+        let stuck = "could not be healed: the members did not change in 14 s: no node leads";
+        for (evidence, reason, cause) in [
+            (json!(null), stuck, Cause::MembersUnchanged),
+            (json!({}), "nothing tried to cross a held link", Cause::NoTraffic),
+            (json!({"cause": "other"}), stuck, Cause::Other),
+            (json!({"cause": "of-a-later-version"}), stuck, Cause::Other),
+            (json!({"cause": "no-traffic"}), stuck, Cause::NoTraffic),
+        ] {
+            let receipt = receipt("flap", &json!({"evidence": evidence, "reason": reason}));
+            assert_eq!(injections(&[receipt], &[])[0].cause, Some(cause), "{evidence}");
+        }
     }
 
     fn event(time: u64, phase: &str) -> Event {
@@ -153,12 +246,7 @@ mod tests {
 
     #[test]
     fn only_the_receipt_says_that_a_fault_was_healed() {
-        let receipt = json!({
-            "id": 1, "fault": "kill", "target": "one", "nodes": ["n2"], "injected": 3,
-            "in_effect": 4, "healed": null, "evidence": null, "effective": false,
-            "reason": "could not be healed",
-        });
-        let receipt: Receipt = serde_json::from_value(receipt).unwrap();
+        let receipt = receipt("kill", &json!({}));
         let found = injections(&[receipt], &[event(3, "start"), event(9, "end")]);
         assert_eq!((found.len(), found[0].end), (1, None));
     }

@@ -8,32 +8,31 @@
 //! part that does I/O.
 
 mod causes;
-mod clients;
-mod coverage;
-mod crashes;
+pub(crate) mod clients;
+pub(crate) mod coverage;
+pub(crate) mod crashes;
 mod document;
 pub(crate) mod explanation;
-mod facts;
-mod injection;
+pub(crate) mod facts;
+pub(crate) mod injection;
 pub mod judging;
 mod planted;
-mod power;
+pub(crate) mod power;
 mod promises;
-mod protocol;
-mod recovery;
-mod replicas;
-mod revisions;
+pub(crate) mod protocol;
+pub(crate) mod recovery;
+pub(crate) mod replicas;
+pub(crate) mod revisions;
 mod spread;
-mod workload;
+pub(crate) mod workload;
 
 #[cfg(test)]
 mod tests;
 
+// These take the released `Facts` and `Injection`. The crate uses their successors in `facts`.
+pub use crate::released::checks::*;
 pub use crate::values::verdict::Verdict;
 pub(crate) use causes::redirect::is_redirect;
-pub use clients::clients;
-pub use coverage::coverage;
-pub use crashes::crashes;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,
@@ -41,13 +40,7 @@ pub use document::{
 };
 pub(crate) use document::{CheckName, Reason};
 pub(crate) use facts::is_handover;
-pub use facts::{Facts, Injection};
-pub use injection::{detail, injections};
+pub use injection::detail;
 pub use planted::planted;
-pub use power::{power, unsuccessful};
-pub use protocol::protocol;
-pub use recovery::recovery;
-pub use replicas::replicas;
 pub(crate) use replicas::shards::ShardComparison;
-pub use revisions::{name_known_bug, name_lease_bug, revisions};
-pub use workload::{isolation, workload};
+pub use revisions::{name_lease_bug, revisions};

@@ -10,7 +10,8 @@
 //! Messages that were dropped because the receiver was too slow do not affect the verdict either, because a network
 //! may lose messages too. They are reported, because a node that never retransmits may fail other checks as a result.
 
-use super::{Check, CheckName, Facts, Verdict};
+use super::facts::Facts;
+use super::{Check, CheckName, Verdict};
 use crate::records::Observed;
 use crate::records::lost_output::LostOutput;
 use history::NodeId;
@@ -20,7 +21,7 @@ use std::collections::BTreeSet;
 /// output of a node's last process was not read completely. This must only be called if the harness reads the nodes'
 /// messages.
 #[must_use]
-pub fn protocol(facts: &Facts<'_>) -> Check {
+pub(crate) fn protocol(facts: &Facts<'_>) -> Check {
     let mut broken = 0;
     let mut breaking = Vec::new();
     let mut read: BTreeSet<NodeId> = BTreeSet::new();
@@ -89,7 +90,6 @@ mod tests {
     use super::*;
     use crate::records::Observation;
     use history::{Header, History, Nanos, Order};
-    use std::time::Duration;
 
     fn judge(nodes: &[(u64, bool, &[&str])]) -> (Verdict, String) {
         let unread = |end| LostOutput { end, ..LostOutput::default() };
@@ -123,15 +123,10 @@ mod tests {
             })
             .collect();
         let facts = Facts {
-            requested: &[],
             nodes: 2,
             own_clients: true,
-            recovery_limit: Duration::ZERO,
-            recovery_claimed: true,
-            functions: &[],
-            history: &history,
-            injections: &[],
             observations: &observations,
+            ..Facts::of(&history)
         };
         let check = protocol(&facts);
         (check.verdict, check.message)

@@ -6,7 +6,8 @@
 //! the same revision. Each broken rule is an exact proof that needs no search, even if the values of every single key
 //! look correct. If no rule is broken, the history may still be invalid for other reasons.
 
-use super::{Check, CheckName, Injection, Reason, Verdict};
+use super::facts::Injection;
+use super::{Check, CheckName, Reason, Verdict};
 use crate::records::Revision;
 use crate::values::text::and_more;
 use faults::Capability;
@@ -49,7 +50,7 @@ pub fn revisions(revisions: &[Revision]) -> Check {
 /// Attributes the invalid checks to `bug`, a known bug of the tested version, if stale reads after a pause explain the
 /// violations. They do if only reads have too low a revision, and a node was paused before the first such read. Lost
 /// writes would look different: later writes would reuse existing revisions.
-pub fn name_known_bug(
+pub(crate) fn name_known_bug(
     checks: &mut [Check],
     revisions: &[Revision],
     injections: &[Injection],
@@ -221,7 +222,7 @@ mod tests {
             detail: "n1".to_owned(),
             start: Nanos(start),
             end: None,
-            ineffective: None,
+            ..Injection::default()
         };
         let check = |name| Check::new(name, Verdict::Invalid, "wrong");
         let mut checks = ["linearizable", "revisions", "crashes"].map(check);

@@ -1,8 +1,10 @@
 //! Tests each check on small examples, and on similar examples with another verdict.
 
-use super::{Facts, Injection, Verdict, coverage, crashes, power, recovery};
+use super::facts::{Facts, Injection};
+use super::{Verdict, coverage::coverage, crashes::crashes, power::power, recovery::recovery};
 use crate::records::event::Phase;
 use crate::records::{ExitCause, Observation, Observed};
+use faults::Cause;
 use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Outcome, Process};
 use serde_json::json;
 use std::time::Duration;
@@ -45,11 +47,10 @@ fn facts<'a>(
         nodes: 2,
         own_clients: true,
         recovery_limit: Duration::from_secs(30),
-        recovery_claimed: true,
         functions: &["read", "write"],
-        history,
         injections,
         observations,
+        ..Facts::of(history)
     }
 }
 
@@ -61,6 +62,9 @@ fn kill(start: u64, end: Option<u64>, ineffective: Option<&str>) -> Injection {
         start: Nanos(start * SECOND),
         end: end.map(|end| Nanos(end * SECOND)),
         ineffective: ineffective.map(str::to_owned),
+        nodes: vec![NodeId(2)],
+        cause: ineffective.map(|_| Cause::Other),
+        ..Injection::default()
     }
 }
 
@@ -142,15 +146,16 @@ fn a_change_of_members_must_complete_within_the_limit_after_all_other_faults() {
     let end = json!({"index": 12, "time": 42 * SECOND, "process": "nemesis", "type": "info",
         "f": "membership", "value": null});
     served.nemesis.push(serde_json::from_value(end).unwrap());
-    let judge = |other_end, why| {
-        let faults = [kill(4, None, Some(why)), kill(5, other_end, None)];
+    let judge = |other_end, (cause, why)| {
+        let change = Injection { cause: Some(cause), ..kill(4, None, Some(why)) };
+        let faults = [change, kill(5, other_end, None)];
         recovery(&facts(&served, &faults, &[], &[])).verdict
     };
-    let stuck = crate::records::MEMBERS_UNCHANGED;
+    let stuck = (Cause::MembersUnchanged, "its data could not be removed");
     assert_eq!(judge(Some(10), stuck), Verdict::Invalid);
     assert_eq!(judge(Some(20), stuck), Verdict::Unknown);
     assert_eq!(judge(None, stuck), Verdict::Unknown);
-    assert_eq!(judge(Some(10), "its data could not be removed"), Verdict::Unknown);
+    assert_eq!(judge(Some(10), (Cause::Other, "the members did not change")), Verdict::Unknown);
 }
 
 #[test]

@@ -147,7 +147,7 @@ fn proof(number: usize, violation: &ViolationPanel, unit: Unit) -> Markup {
 
 fn caption(violation: &ViolationPanel) -> String {
     let drawing = &violation.drawing;
-    let size = count((drawing.bars.len() + drawing.omitted) as u64, drawing.noun());
+    let size = count((drawing.bars.len() + drawing.omitted) as u64, drawing.noun);
     let size = format!("The proof has {size}.");
     let legend = drawing.mark_legend();
     let parts = [

@@ -5,7 +5,7 @@ use super::page::{Arrow, FaultBand, ProofOperation, ViolationPanel};
 use crate::output::drawing::{Drawing, drawn_rows};
 use crate::values::text::label;
 use crate::verdicts::explanation::has_shorter_proof;
-use crate::verdicts::{OperationRow, OutcomeKind, VerdictDocument, Violation};
+use crate::verdicts::{Check, OperationRow, OutcomeKind, VerdictDocument, Violation};
 use history::Operation;
 
 /// How much of the run is shown on each side of a violation that has no operations.
@@ -22,26 +22,20 @@ pub(super) fn panels(
         Ok(place) => clock.span(&all[place]),
         Err(_) => (micros(row.invoked), row.completed.map(micros)),
     };
-    let numbered = verdict.checks.iter().flat_map(|check| {
-        check
-            .violations
-            .iter()
-            .enumerate()
-            .map(|(number, one)| (one, check.moment(number), !has_shorter_proof(check, number)))
-    });
-    numbered
-        .filter_map(|(violation, moment, explains_cycle)| {
-            panel(violation, moment.map(micros), explains_cycle, span)
-        })
-        .collect()
+    let numbered = verdict
+        .checks
+        .iter()
+        .flat_map(|check| (0..check.violations.len()).map(move |number| (check, number)));
+    numbered.filter_map(|(check, number)| panel(check, number, span)).collect()
 }
 
 fn panel(
-    violation: &Violation,
-    moment: Option<u64>,
-    explains_cycle: bool,
+    check: &Check,
+    number: usize,
     span: impl Fn(&OperationRow) -> (u64, Option<u64>),
 ) -> Option<ViolationPanel> {
+    let (violation, moment) = (&check.violations[number], check.moment(number).map(micros));
+    let explains_cycle = !has_shorter_proof(check, number);
     let explanation = violation.explanation.clone()?;
     let rows = drawn_rows(violation, &explanation).into_iter();
     let operations: Vec<ProofOperation> =
@@ -63,7 +57,7 @@ fn panel(
         faults: faults(violation),
         start: first.saturating_sub(margin),
         end: last.saturating_add(margin),
-        drawing: Drawing::new(violation, &explanation),
+        drawing: Drawing::new(check, number, &explanation),
         explanation,
     })
 }

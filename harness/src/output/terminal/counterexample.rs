@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 /// Renders the first violation, surrounded by blank lines. Returns nothing if there is no violation.
 pub(super) fn lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
-    let Some((violation, explanation)) = explanation::first(document) else { return Vec::new() };
-    let drawing = Drawing::new(violation, &explanation);
+    let Some((check, explanation)) = explanation::first(document) else { return Vec::new() };
+    let (violation, drawing) = (&check.violations[0], Drawing::new(check, 0, &explanation));
     let paragraph = |text: &str| style.hanging("  ", text);
     let mut lines = vec![
         String::new(),
@@ -39,7 +39,7 @@ pub(super) fn lines(document: &VerdictDocument, style: &Style) -> Vec<String> {
 fn caption(violation: &Violation, drawing: &Drawing, document: &VerdictDocument) -> String {
     let key =
         violation.key.as_ref().map_or(String::new(), |key| format!(", on key {}", label(key, 36)));
-    let total = count(document.totals().total(), drawing.noun());
+    let total = count(document.totals().total(), drawing.noun);
     let axis = match drawing.unit {
         Unit::Time => "",
         Unit::Events => "; no clock was used",

@@ -2,8 +2,9 @@
 
 use crate::records::event::Phase;
 use crate::records::{NO_PEER_TRAFFIC, Observation, Observed};
+use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::power::TIME_HINT;
-use crate::verdicts::{Check, CheckName, Coverage, Facts, FaultCoverage, Injection};
+use crate::verdicts::{Check, CheckName, Coverage, FaultCoverage};
 use faults::Receipt;
 
 /// After this many faults of a class without a result, more of them are unlikely to give one.

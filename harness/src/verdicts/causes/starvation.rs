@@ -5,7 +5,7 @@
 
 use crate::records::Observed;
 use crate::records::stall::STARVED_P99;
-use crate::verdicts::Facts;
+use crate::verdicts::facts::Facts;
 use history::Nanos;
 use std::time::Duration;
 

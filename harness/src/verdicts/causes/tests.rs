@@ -3,7 +3,8 @@
 use super::advice;
 use crate::records::event::Phase;
 use crate::records::{Observation, Observed};
-use crate::verdicts::{Check, Facts, Injection, Verdict, coverage, power, recovery};
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict, coverage::coverage, power::power, recovery::recovery};
 use history::{Event, Header, History, Nanos, Order};
 use serde_json::json;
 use std::time::Duration;
@@ -41,7 +42,7 @@ impl Run {
             detail: String::new(),
             start: Nanos(5 * SECOND),
             end: Some(Nanos(9 * SECOND)),
-            ineffective: None,
+            ..Injection::default()
         };
         Self {
             history: History::from_events(Header::new("kv"), events, Order::Time).unwrap(),

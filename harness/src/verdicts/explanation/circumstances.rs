@@ -4,8 +4,8 @@
 //! stated for a node that had not answered a poll since it started, or that had stopped answering them.
 
 use crate::records::{Observation, Observed, Role, SURVIVED_PANIC};
-use crate::values::text::{duration, label};
-use crate::verdicts::document::{NodeRole, OperationRow, Violation};
+use crate::values::text::duration;
+use crate::verdicts::document::{NodeRole, OperationRow, Overlap, Violation};
 use crate::verdicts::facts::{Facts, Injection};
 use history::{Nanos, NodeId};
 
@@ -150,9 +150,7 @@ fn role_at(
 fn faults(violation: &Violation, injections: &[Injection], is_run: bool) -> Option<String> {
     let count = violation.faults.len();
     if count > 0 {
-        let last = &violation.faults[count.saturating_sub(FAULTS_LIMIT)..];
-        let mut named: Vec<String> =
-            last.iter().map(|one| fault_text(&one.fault, &one.detail)).collect();
+        let mut named = captions(violation, injections);
         named.dedup();
         named.extend((count > FAULTS_LIMIT).then(|| format!("{} earlier", count - FAULTS_LIMIT)));
         return (!is_run || count > FAULTS_LIMIT)
@@ -167,7 +165,7 @@ fn faults(violation: &Violation, injections: &[Injection], is_run: bool) -> Opti
 fn last_fault(time: Nanos, injections: &[Injection]) -> Option<String> {
     let healed = injections.iter().filter_map(|one| Some((one, time.0.checked_sub(one.end?.0)?)));
     let (last, ago) = healed.min_by_key(|(_, ago)| *ago)?;
-    let (last, ago) = (fault_text(&last.fault, &last.detail), duration(ago));
+    let (last, ago) = (last.caption(), duration(ago));
     Some(format!("No fault was active. The last one ({last}) had ended {ago} earlier."))
 }
 
@@ -178,9 +176,8 @@ pub(in crate::verdicts) fn circumstances_at(
     facts: &Facts<'_>,
 ) -> Vec<String> {
     let active = facts.injections.iter().filter(|one| one.overlaps(time, time)).take(FAULTS_LIMIT);
-    let named = |one: &Injection| {
-        format!("{}, for {}", fault_text(&one.fault, &one.detail), duration(time.0 - one.start.0))
-    };
+    let named =
+        |one: &Injection| format!("{}, for {}", one.caption(), duration(time.0 - one.start.0));
     let active: Vec<String> = active.map(named).collect();
     let faults = match active.is_empty() {
         true => last_fault(time, facts.injections)
@@ -194,26 +191,14 @@ pub(in crate::verdicts) fn circumstances_at(
     [faults].into_iter().chain(role).collect()
 }
 
-/// Describes a fault and its target: `n2 killed`.
-pub(crate) fn fault_text(fault: &str, detail: &str) -> String {
-    let mut sides: Vec<&str> = detail.split(" ┃ ").collect();
-    sides.sort_by_key(|side| side.len());
-    let text = match (fault, &sides[..]) {
-        ("partition", [few, many]) if !detail.contains("bridged") => {
-            format!("{few} cut off from {many}")
-        }
-        ("partition", _) => match detail.split_once(' ') {
-            Some(("one-way-in", nodes)) => format!("traffic to {nodes} cut off"),
-            Some(("one-way-out", nodes)) => format!("traffic from {nodes} cut off"),
-            _ => format!("network partition {detail}"),
-        },
-        ("power-loss", [nodes]) => format!("{nodes} lost power"),
-        ("wipe", [nodes]) => format!("data of {nodes} wiped"),
-        ("move" | "split", [_]) => format!("{fault} of a shard"),
-        ("kill" | "crash", [nodes]) => format!("{nodes} killed"),
-        ("pause", [nodes]) => format!("{nodes} paused"),
-        (_, [few, many]) => format!("{fault}, with {few} cut off from {many}"),
-        _ => format!("{fault} {detail}"),
+/// Describes the last faults of a violation.
+pub(super) fn captions(violation: &Violation, injections: &[Injection]) -> Vec<String> {
+    let caption = |overlap: &Overlap| {
+        let is_same =
+            |one: &&Injection| one.start == overlap.start && Overlap::from(*one) == *overlap;
+        let found = injections.iter().find(is_same).cloned();
+        found.unwrap_or_else(|| overlap.released_injection()).caption()
     };
-    label(text.trim(), 90)
+    let earlier = violation.faults.len().saturating_sub(FAULTS_LIMIT);
+    violation.faults[earlier..].iter().map(caption).collect()
 }

@@ -24,10 +24,8 @@ mod tests;
 
 pub(crate) use checks::{ShownChecks, message};
 pub(super) use circumstances::circumstances_at;
-pub(crate) use circumstances::fault_text;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
-pub(super) use origin::name_paused;
 pub(crate) use promise::promise;
 pub(crate) use scene::{Scene, scene};
 pub(super) use shards::add_shards;
@@ -40,6 +38,7 @@ use crate::values::text::{capitalized, label, printable};
 use circumstances::leaders_between;
 use history::Operation;
 use proof::{Diagnosis, Proof};
+use serde::Deserialize;
 use workloads::{AnomalySummary, Culprit, Object, Properties, Workload};
 
 /// How many violations of a check are explained and drawn.
@@ -48,6 +47,8 @@ pub(crate) const EXPLAINED: usize = 20;
 const HEADLINE_LIMIT: usize = 200;
 /// The fact of a check that lists the violations whose explanation has a shorter proof than their sentences.
 const SHORTER_PROOFS: &str = "shorter_proofs";
+/// The fact of a check that describes the last faults of each explained violation.
+const FAULT_CAPTIONS: &str = "fault_captions";
 
 /// The recorded data that explanations use. Any part may be empty.
 #[derive(Clone, Copy, Default)]
@@ -75,6 +76,11 @@ pub(crate) fn explain(check: &mut Check, recording: &Recording<'_>) {
     if is_new && !shorter.is_empty() {
         check.facts.insert(SHORTER_PROOFS.to_owned(), serde_json::json!(shorter));
     }
+    if is_new && !recording.injections.is_empty() {
+        let explained = check.violations.iter().take(EXPLAINED);
+        let captions = explained.map(|one| circumstances::captions(one, recording.injections));
+        check.facts.insert(FAULT_CAPTIONS.to_owned(), captions.collect());
+    }
     if is_new && !recording.observations.is_empty() {
         let first = &check.violations[0];
         let is_register =
@@ -93,10 +99,17 @@ pub(crate) fn has_shorter_proof(check: &Check, number: usize) -> bool {
     numbers.is_some_and(|numbers| numbers.iter().any(|one| *one == number))
 }
 
-/// Returns the first violation of a document with its explanation.
-pub(crate) fn first(document: &VerdictDocument) -> Option<(&Violation, Explanation)> {
+/// Describes the last faults of a violation, such as `n2 killed`.
+pub(crate) fn fault_captions(check: &Check, number: usize) -> Vec<String> {
+    let stored =
+        check.facts.get(FAULT_CAPTIONS).and_then(|all| Vec::deserialize(&all[number]).ok());
+    stored.unwrap_or_else(|| circumstances::captions(&check.violations[number], &[]))
+}
+
+/// Returns the first check that has violations, with the explanation of the first one.
+pub(crate) fn first(document: &VerdictDocument) -> Option<(&Check, Explanation)> {
     let check = document.checks.iter().find(|check| !check.violations.is_empty())?;
-    Some((&check.violations[0], explanation(check, 0, &Recording::default())))
+    Some((check, explanation(check, 0, &Recording::default())))
 }
 
 /// Says in one line what went wrong, or why there is no decision.

@@ -3,11 +3,12 @@
 //! A history records the node that a client asked, and not the node that produced the answer. So a follower is named
 //! together with its leader, and neither is said to have served the request.
 
-use super::circumstances::{fault_text, followed};
-use super::scene::{Scene, targets};
+use super::circumstances::followed;
+use super::scene::Scene;
 use crate::records::Observation;
 use crate::values::text::duration;
-use crate::verdicts::{Check, Injection, OutcomeKind, Verdict, Violation};
+use crate::verdicts::facts::Injection;
+use crate::verdicts::{Check, OutcomeKind, Verdict, Violation};
 use faults::Receipt;
 use history::{Nanos, NodeId};
 use serde::{Deserialize, Serialize};
@@ -125,19 +126,19 @@ impl Origin {
         let earlier =
             injections.iter().filter(|one| one.start <= scene.to && one.ineffective.is_none());
         let in_scene = earlier.clone().filter(|one| one.overlaps(scene.from, scene.to));
-        let hits = |one: &Injection| targets(one).any(|node| self.nodes.contains(&node));
+        let hits = |one: &Injection| one.targets().iter().any(|node| self.nodes.contains(node));
         let receipt = |fault: &Injection| receipts.iter().find(|one| one.id == fault.id);
         let moves_key = |one: &Injection| receipt(one).and_then(|one| self.moves_key(one));
         let last = earlier.clone().next_back();
         let describe = |one: &Injection| {
-            let text = fault_text(&one.fault, &one.detail);
+            let text = one.caption();
             let text = match moves_key(one) {
                 Some(true) => format!("{} of the key's shard", one.fault),
                 // An older handover may have brought the key to a previous group.
                 Some(false) if last.is_some_and(|last| last.id == one.id) => {
                     format!("{} that handed over another shard", one.fault)
                 }
-                _ if receipt(one).is_some_and(is_pause_with_cut) => text + " and cut off",
+                _ if one.fault == "pause" && !one.cut.is_empty() => text + " and cut off",
                 _ => text,
             };
             timed(&text, one, scene.to)
@@ -171,10 +172,6 @@ impl Origin {
     }
 }
 
-fn is_pause_with_cut(receipt: &Receipt) -> bool {
-    receipt.fault == "pause" && !receipt.cut.is_empty()
-}
-
 fn timed(text: &str, fault: &Injection, failed: Nanos) -> String {
     let ago = |time: Nanos| duration(failed.0 - time.0);
     let start = ago(fault.start);
@@ -182,24 +179,4 @@ fn timed(text: &str, fault: &Injection, failed: Nanos) -> String {
         Some(end) => format!("{text}, from {start} to {} before the failure", ago(end)),
         None => format!("{text}, starting {start} before the failure"),
     }
-}
-
-/// Names the paused nodes in the violations, and returns the injections with the same names. A pause that also cuts
-/// links is otherwise described by its sides, which do not tell which side was paused.
-pub(in crate::verdicts) fn name_paused(
-    checks: &mut [Check],
-    injections: &[Injection],
-    receipts: &[Receipt],
-) -> Vec<Injection> {
-    let mut injections = injections.to_vec();
-    for receipt in receipts.iter().filter(|one| is_pause_with_cut(one)) {
-        let Some(pause) = injections.iter_mut().find(|one| one.id == receipt.id) else { continue };
-        pause.detail = Vec::from_iter(receipt.nodes.iter().map(NodeId::to_string)).join(" ");
-        let violations = checks.iter_mut().flat_map(|check| &mut check.violations);
-        let overlaps = violations.flat_map(|violation| &mut violation.faults);
-        for overlap in overlaps.filter(|one| one.fault == pause.fault && one.start == pause.start) {
-            overlap.detail.clone_from(&pause.detail);
-        }
-    }
-    injections
 }

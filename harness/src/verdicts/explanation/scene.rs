@@ -2,7 +2,8 @@
 
 use super::leaders_between;
 use crate::records::{ExitCause, Observation, Observed};
-use crate::verdicts::{Check, CheckName, Injection, Verdict, VerdictDocument};
+use crate::verdicts::facts::Injection;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
 
 /// The length of a scene that neither a fault nor an operation begins.
@@ -40,15 +41,12 @@ pub(crate) fn scene(
         from => from.max(Nanos(to.0.saturating_sub(LONGEST_NANOS))),
     };
     nodes.extend(leaders_between(from, to, observations));
-    nodes.extend(injections.iter().filter(|one| one.overlaps(from, to)).flat_map(targets));
+    nodes.extend(
+        injections.iter().filter(|one| one.overlaps(from, to)).flat_map(Injection::targets),
+    );
     let mut seen = std::collections::BTreeSet::new();
     nodes.retain(|node| seen.insert(*node));
     Some(Scene { from, to, nodes, key })
-}
-
-/// Returns the nodes that a fault hit. The smallest side of a partition is its target.
-pub(super) fn targets(fault: &Injection) -> impl Iterator<Item = NodeId> {
-    named_nodes(fault.detail.split(" ┃ ").min_by_key(|side| side.len()).unwrap_or_default())
 }
 
 fn of_operations(check: &Check) -> Option<Scene> {

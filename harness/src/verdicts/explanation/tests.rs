@@ -2,8 +2,9 @@
 
 use super::{Origin, Scene, scene};
 use crate::records::Observation;
+use crate::verdicts::facts::Injection;
 use crate::verdicts::judging::{CheckInput, CheckOptions, judge};
-use crate::verdicts::{Check, Explanation, Injection, Verdict, VerdictDocument};
+use crate::verdicts::{Check, Explanation, Verdict, VerdictDocument};
 use history::{Nanos, NodeId};
 use serde_json::{Value, json};
 
@@ -137,14 +138,15 @@ fn a_role_that_was_not_observed_is_not_stated() {
 }
 
 fn partition(start_ms: u64) -> Injection {
-    let (fault, detail) = ("partition".to_owned(), "n1 n2 n4 ┃ n5".to_owned());
+    let links = |other| [faults::Link::new(NodeId(5), other), faults::Link::new(other, NodeId(5))];
     Injection {
         id: start_ms,
-        fault,
-        detail,
+        fault: "partition".to_owned(),
+        cut: [1, 2, 4].map(NodeId).into_iter().flat_map(links).collect(),
+        // No explanation may take its nodes from this text.
+        detail: "n8 ┃ n9".to_owned(),
         start: Nanos(start_ms * 1_000_000),
-        end: None,
-        ineffective: None,
+        ..Injection::default()
     }
 }
 
@@ -231,7 +233,12 @@ fn times_replace_the_cases_of_a_proof() {
 #[test]
 fn the_last_fault_is_effective_and_precedes_the_answer() {
     let document = judged("kv", "write 41; read null", &[(0, "n2", "leader", 1)]);
-    let kill = Injection { fault: "kill".to_owned(), detail: "n2".to_owned(), ..partition(1) };
+    let kill = Injection {
+        fault: "kill".to_owned(),
+        nodes: vec![NodeId(2)],
+        cut: Vec::new(),
+        ..partition(1)
+    };
     let idle = Injection { ineffective: Some(String::new()), ..partition(6) };
     let faults = [kill, partition(3), idle, partition(16)];
     let mut origin = Origin::of(&document.checks[0]);

@@ -4,7 +4,8 @@
 use crate::plans::Plan;
 use crate::values::duration::{short, text};
 use crate::verdicts::coverage::warn_of_one_leader;
-use crate::verdicts::{Check, Facts, Injection, Verdict, VerdictDocument};
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict, VerdictDocument};
 use faults::Receipt;
 use std::time::Duration;
 
@@ -159,13 +160,10 @@ mod tests {
         let facts = Facts {
             requested: &plan.faults,
             nodes: 3,
-            own_clients: false,
-            recovery_limit: Duration::ZERO,
             recovery_claimed: false,
-            functions: &[],
-            history: &history,
-            injections: &crate::verdicts::injections(receipts, &[]),
+            injections: &crate::verdicts::injection::injections(receipts, &[]),
             observations,
+            ..Facts::of(&history)
         };
         let mut check = Check::new("coverage", Verdict::Valid, "faults");
         add_to_coverage(&mut check, &facts, &plan, receipts);
@@ -235,7 +233,8 @@ mod tests {
         ];
         let omitted = |may_omit, receipts: &[Receipt]| {
             let plan = plan(Pacing { may_omit, ..Pacing::default() });
-            required_classes(&plan, &crate::verdicts::injections(receipts, &[]))[1].join(" ")
+            required_classes(&plan, &crate::verdicts::injection::injections(receipts, &[]))[1]
+                .join(" ")
         };
         assert_eq!(omitted(true, &receipts), "kill");
         assert_eq!(omitted(true, &receipts[..2]), "kill slow");

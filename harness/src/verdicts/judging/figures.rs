@@ -2,7 +2,8 @@
 
 use crate::records::Observed;
 use crate::records::event::Phase;
-use crate::verdicts::{Facts, HarnessFacts, OutcomeCounts, Seconds};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{HarnessFacts, OutcomeCounts, Seconds};
 use history::{Nanos, Operation, Outcome};
 use std::collections::BTreeMap;
 

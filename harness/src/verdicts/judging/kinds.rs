@@ -2,15 +2,16 @@
 
 use crate::plans::Plan;
 use crate::records::Observation;
-use crate::verdicts::{self, Check, Facts};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{self, Check};
 
 /// Compares the replicas within each kind, and returns the worst result.
 pub(super) fn replicas(facts: &Facts<'_>, plan: &Plan) -> Option<Check> {
     if plan.kinds.is_empty() {
-        return verdicts::replicas(facts);
+        return verdicts::replicas::replicas(facts);
     }
     let checks = plan.kinds.iter().rev().filter_map(|one| {
-        verdicts::replicas(&Facts {
+        verdicts::replicas::replicas(&Facts {
             observations: &Observation::of_kind(facts.observations, Some(&one.kind)),
             ..*facts
         })

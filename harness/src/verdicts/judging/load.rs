@@ -12,7 +12,7 @@ use crate::records::{
 };
 use crate::systems;
 use crate::values::exit::{Exit, Failure};
-use crate::verdicts::{Facts, Injection};
+use crate::verdicts::facts::{Facts, Injection};
 use faults::Receipt;
 use history::{Header, History, HistoryError, Order, read_jsonl_parallel};
 use serde::de::{DeserializeOwned, IgnoredAny};

@@ -33,6 +33,7 @@ pub(crate) use memory::resident as resident_bytes;
 use super::causes::advice;
 use super::coverage::{coverage_of, note_stalled_rounds};
 use super::power::note_unseen_answers;
+use super::{clients::clients, crashes::crashes, protocol::protocol};
 use super::{explanation::add_shards, promises, recovery};
 use super::{replicas::shards, workload::restores::restores};
 use crate::plans::Subject;
@@ -40,9 +41,9 @@ use crate::records::{self, Observed, RunFolder, write_json};
 use crate::systems::{self, KnownBug};
 use crate::values::duration;
 use crate::values::exit::Failure;
+use crate::verdicts::facts::{Facts, Injection};
 use crate::verdicts::{
-    self, Check, CheckName, Coverage, Facts, Injection, Seconds, Verdict, VerdictDocument,
-    Violation,
+    self, Check, CheckName, Coverage, Seconds, Verdict, VerdictDocument, Violation,
 };
 use checker::{Halt, Limits, Order};
 use figures::{harness_facts, seconds};
@@ -206,7 +207,7 @@ pub(crate) fn is_stuck(folder: &RunFolder, subject: Subject) -> bool {
     recorded.plan.iter_mut().for_each(|plan| plan.subject = subject.clone());
     let workload = find_workload(&recorded, &CheckOptions::default());
     let (Some(plan), Ok(workload)) = (&recorded.plan, workload) else { return false };
-    let injections = verdicts::injections(&recorded.receipts, &recorded.history.nemesis);
+    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
     let (functions, shards) = (plan.functions(workload), records::shards::read(folder));
     let facts = recorded.facts(&[], &functions, &injections);
     recovery::is_stuck(&facts, &workload.properties(), &shards.unwrap_or_default())
@@ -322,7 +323,7 @@ fn judge_since(
 ) -> Result<(VerdictDocument, Vec<Order>), Failure> {
     let model = recorded.history.header.consistency.as_deref();
     let workload = workloads::under_model(find_workload(recorded, options)?, model);
-    let injections = verdicts::injections(&recorded.receipts, &recorded.history.nemesis);
+    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
     let requested = requested_classes(recorded, &injections);
     let functions = match &recorded.plan {
         Some(plan) => plan.functions(workload),
@@ -353,7 +354,7 @@ fn judge_since(
         verdicts::planted(workload, facts.history, &judge_options(options, &stop))
     });
     if let Some(own) = &mut own {
-        own.warnings.extend(verdicts::unsuccessful(&facts, &counts));
+        own.warnings.extend(verdicts::power::unsuccessful(&facts, &counts));
         note_unseen_answers(own, workload.properties().needed_answers, facts.history, &counts);
     }
     let (mut checks, coverage) = list_checks(recorded, folder, &facts, workload, own, planted);
@@ -407,17 +408,17 @@ fn list_checks(
         }
         let reads = figures.reads_across_leader_change;
         checks.extend(promises::checks(statements, facts));
-        checks.push(upgrades::name_in_crashes(verdicts::crashes(facts), facts, plan, receipts));
+        checks.push(upgrades::name_in_crashes(crashes(facts), facts, plan, receipts));
         checks
             .extend(has_operations.then(|| {
                 recovery::recovery_of(facts, &properties, shard_records, without_clients)
             }));
         checks.push(coverage);
-        checks.extend(has_operations.then(|| verdicts::power(watched, reads)));
+        checks.extend(has_operations.then(|| verdicts::power::power(watched, reads)));
         checks.extend(kinds::replicas(facts, plan));
         checks.extend(has_operations.then(|| restores(facts, receipts)).flatten());
-        checks.extend((has_operations && !facts.own_clients).then(|| verdicts::clients(facts)));
-        checks.extend(has_protocol_check(&plan.system).then(|| verdicts::protocol(facts)));
+        checks.extend((has_operations && !facts.own_clients).then(|| clients(facts)));
+        checks.extend(has_protocol_check(&plan.system).then(|| protocol(facts)));
         advice::drop_useless_time(&mut checks, facts, is_stalled);
     }
     checks.extend(revisions.as_deref().filter(|_| has_operations).map(verdicts::revisions));
@@ -479,9 +480,10 @@ fn check_workload(
 ) -> Result<(Check, Vec<Order>), Failure> {
     crate::plans::check_model(workload, facts.history.header.consistency.as_deref())?;
     let stop = stop(options, since);
-    let judged = verdicts::workload(workload, facts, &judge_options(options, &stop), &|| {
-        stop_reason(options)
-    });
+    let judged =
+        verdicts::workload::workload(workload, facts, &judge_options(options, &stop), &|| {
+            stop_reason(options)
+        });
     judged.map_err(|error| match &error {
         DecodeError::Operation { operation, .. } => {
             let line = input::line_of_event(Path::new(name), &ReadLimits::new(options), *operation);
@@ -539,7 +541,7 @@ fn name_known_bugs(checks: &mut [Check], recorded: &CheckInput, facts: &Facts<'_
     for bug in (system.profile().known_bugs)(version) {
         match (bug, &recorded.revisions) {
             (KnownBug::StaleReadAfterPause(bug), Some(revisions)) => {
-                verdicts::name_known_bug(checks, revisions, facts.injections, &bug);
+                verdicts::revisions::name_known_bug(checks, revisions, facts.injections, &bug);
             }
             (KnownBug::EarlyLeaseExpiry(bug), _) if !facts.leader_changes().is_empty() => {
                 verdicts::name_lease_bug(checks, &bug);

@@ -2,8 +2,9 @@
 
 use crate::plans::Plan;
 use crate::records::{RunFolder, moments};
-use crate::verdicts::explanation::{Origin, name_paused, scene};
-use crate::verdicts::{Check, CheckName, Facts, Verdict, VerdictDocument};
+use crate::verdicts::explanation::{Origin, scene};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, CheckName, Verdict, VerdictDocument};
 use faults::{Aim, Entry, Growth, Moment, Receipt, Strike};
 use serde::{Deserialize, Serialize};
 
@@ -75,14 +76,13 @@ pub(super) fn name_last_strike(
 ) -> Option<()> {
     let scene = scene(document, facts.injections, facts.observations)
         .filter(|_| !facts.observations.is_empty())?;
-    let injections = name_paused(&mut document.checks, facts.injections, receipts);
     let last =
         receipts.iter().filter(|one| one.injected <= scene.to).max_by_key(|one| one.injected);
     let (strike, sentence) = last.and_then(strike_sentence).unzip();
     let invalid = document.checks.iter_mut().filter(|check| check.verdict == Verdict::Invalid);
     let check = invalid.min_by_key(|check| check.violations.is_empty())?;
     let mut origin = Origin::of(check);
-    origin.name_faults(&scene, &injections, receipts, sentence.as_deref());
+    origin.name_faults(&scene, facts.injections, receipts, sentence.as_deref());
     match (check.violations.first_mut(), sentence) {
         (Some(violation), _) => origin.name_deposed(violation),
         (None, Some(sentence)) => check.warnings.insert(0, format!("before that, {sentence}")),

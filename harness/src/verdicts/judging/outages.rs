@@ -3,8 +3,8 @@
 //! While one node at a time loses its data, the other nodes repair it. Only a crash of all nodes shows what was
 //! durable. Nothing here changes a verdict, because a run need not test everything.
 
-use crate::verdicts::facts::ok_operations;
-use crate::verdicts::{Check, Facts, Injection, Verdict};
+use crate::verdicts::facts::{Facts, Injection, ok_operations};
+use crate::verdicts::{Check, Verdict};
 use faults::disk::DiskReply;
 use faults::{Budget, Capability, Fault, Receipt, registry};
 use history::NodeId;
@@ -75,7 +75,7 @@ pub(in crate::verdicts) fn crashes_majority(
     nodes: u16,
 ) -> bool {
     registry::by_name(&injection.fault).is_some_and(Fault::tests_crashes)
-        && injection.detail.split(' ').count() * 2 > usize::from(nodes)
+        && injection.nodes.len() * 2 > usize::from(nodes)
         && !receipts.iter().any(|one| one.id == injection.id && is_rolling(one))
 }
 
@@ -131,17 +131,8 @@ mod tests {
             error: None,
         };
         let events = vec![event(0, history::Kind::Invoke), event(1, history::Kind::Ok)];
-        let facts = Facts {
-            requested: &[],
-            nodes: 2,
-            own_clients: false,
-            recovery_limit: std::time::Duration::ZERO,
-            recovery_claimed: false,
-            functions: &[],
-            history: &History::from_events(Header::new("kv"), events, Order::Time).unwrap(),
-            injections: &[],
-            observations: &[],
-        };
+        let history = History::from_events(Header::new("kv"), events, Order::Time).unwrap();
+        let facts = Facts { nodes: 2, recovery_claimed: false, ..Facts::of(&history) };
         let mut check = Check::new("coverage", Verdict::Valid, "");
         note_durability(&mut check, &facts, receipts, &Budget::majority(2));
         check
@@ -172,8 +163,18 @@ mod tests {
         for (kind, is_majority) in [("rolling", false), ("together", true)] {
             let how = json!({ "kind": kind });
             let receipts = [receipt("crash", &["n1", "n2", "n3"], 9, &how, &Value::Null)];
-            let injection = &crate::verdicts::injections(&receipts, &[])[0];
+            let injection = &crate::verdicts::injection::injections(&receipts, &[])[0];
             assert_eq!(crashes_majority(injection, &receipts, 3), is_majority, "{kind}");
+        }
+    }
+
+    #[test]
+    fn a_majority_is_counted_in_nodes_and_not_in_words() {
+        for (count, detail) in [(1, "n1 and no other"), (2, "n1")] {
+            let (fault, detail) = ("kill".to_owned(), detail.to_owned());
+            let nodes = (1..=count).map(NodeId).collect();
+            let kill = Injection { fault, nodes, detail, ..Injection::default() };
+            assert_eq!(crashes_majority(&kill, &[], 3), count == 2);
         }
     }
 

@@ -6,12 +6,13 @@
 use super::input;
 use super::limited::ReadLimits;
 use super::{CheckInput, CheckOptions, CheckOutput, judge_options, stop_reason, unread};
-use crate::verdicts::{self, Check, CheckName, Facts, OutcomeCounts, Seconds, VerdictDocument};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{self, Check, CheckName, OutcomeCounts, Seconds, VerdictDocument};
 use history::{ForeignOptions, Format, Header, History, Order, read_foreign};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use workloads::{StreamedTransactions, Workload};
 
 /// The minimum file size for the fast reader, in bytes.
@@ -55,19 +56,9 @@ pub(super) fn judge(path: &Path, limits: &ReadLimits<'_>) -> Option<CheckOutput>
     if workloads::notation(workload, &history).is_some() {
         return None;
     }
-    let facts = Facts {
-        requested: &[],
-        nodes: 0,
-        own_clients: false,
-        recovery_claimed: true,
-        recovery_limit: Duration::ZERO,
-        functions: workload.functions(),
-        history: &history,
-        injections: &[],
-        observations: &[],
-    };
+    let facts = Facts { functions: workload.functions(), ..Facts::of(&history) };
     let (mut check, orders) =
-        verdicts::isolation(workload, &facts, judged.isolation, &|| stop_reason(options));
+        verdicts::workload::isolation(workload, &facts, judged.isolation, &|| stop_reason(options));
     check.warnings.extend(judged.warnings);
     let document = document(path, check, &transactions, started);
     // Freeing the arrays is slow, and the process is about to exit.

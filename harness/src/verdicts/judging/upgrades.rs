@@ -4,7 +4,8 @@
 use crate::plans::Plan;
 use crate::records::event::Phase;
 use crate::records::{ExitCause, Observed};
-use crate::verdicts::{Check, Facts, Verdict};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, Verdict};
 use faults::{Fault, Receipt, Upgrade};
 use history::{Nanos, NodeId};
 use std::collections::BTreeSet;

@@ -3,7 +3,8 @@
 mod unanswered;
 
 use super::causes::errors::ErrorCounts;
-use super::{Check, CheckName, Facts, OutcomeCounts, Reason, Verdict};
+use super::facts::Facts;
+use super::{Check, CheckName, OutcomeCounts, Reason, Verdict};
 use crate::records::event::Phase;
 use history::{History, Operation, Outcome};
 use std::collections::BTreeMap;
@@ -36,7 +37,7 @@ struct Weakness<'a> {
 /// The message says which functions are missing, how many operations overlapped on a key,
 /// how often a compare-and-set succeeded, and how many reads overlapped a change of leader.
 #[must_use]
-pub fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
+pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check {
     let power = workloads::workload_coverage(facts.history, facts.functions);
     let has_keys = facts.history.operations.iter().any(|operation| operation.key.is_some());
     let scope = if has_keys { "on one key" } else { "at once" };
@@ -181,7 +182,10 @@ fn is_idle_until_last_heal(facts: &Facts<'_>, work: &[&Operation]) -> bool {
 /// Returns a warning if functions were invoked but never succeeded. This is for histories from a
 /// file, to which [`power`] does not apply.
 #[must_use]
-pub fn unsuccessful(facts: &Facts<'_>, counts: &BTreeMap<String, OutcomeCounts>) -> Vec<String> {
+pub(crate) fn unsuccessful(
+    facts: &Facts<'_>,
+    counts: &BTreeMap<String, OutcomeCounts>,
+) -> Vec<String> {
     let is_file = facts.nodes == 0;
     if !is_file || counts.values().all(|count| count.ok > 0) {
         return Vec::new();

@@ -9,8 +9,9 @@
 
 use crate::records::UNKNOWN_ERROR;
 use crate::records::event::Phase;
+use crate::verdicts::facts::Facts;
+use crate::verdicts::is_redirect;
 use crate::verdicts::recovery::asked;
-use crate::verdicts::{Facts, is_redirect};
 use history::{NodeId, Outcome};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,7 +4,8 @@
 use super::{Breach, invalid, source};
 use crate::records::{Assertion, AssertionKind, Stated, Statement};
 use crate::values::text::{first_of, label};
-use crate::verdicts::{Check, CheckName, Facts, Verdict};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, CheckName, Verdict};
 use std::collections::BTreeMap;
 
 pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check> {

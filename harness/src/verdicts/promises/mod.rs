@@ -10,7 +10,8 @@ mod programs;
 mod tests;
 
 use super::explanation::{EXPLAINED, circumstances_at, promise};
-use super::{Check, CheckName, Coverage, Explanation, Facts, Overlap, Reason, Verdict, Violation};
+use super::facts::Facts;
+use super::{Check, CheckName, Coverage, Explanation, Overlap, Reason, Verdict, Violation};
 use crate::records::event::Phase;
 use crate::records::{Stated, Statement};
 use crate::values::text::{label, printable};

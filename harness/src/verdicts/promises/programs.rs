@@ -4,7 +4,8 @@
 use super::{Breach, invalid, source};
 use crate::records::{Ending, ProgramRun, Stated, Statement};
 use crate::values::text::{first_of, label};
-use crate::verdicts::{Check, CheckName, Facts, Injection, Verdict};
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, CheckName, Verdict};
 use faults::{Capability, registry};
 
 const DRIVER_HINT: &str = "a program that runs beside the faults must handle their errors; to report a violation, \
@@ -61,11 +62,10 @@ fn stops(fault: &Injection, statement: &Statement, run: &ProgramRun) -> bool {
     /// A fault is in effect only once the engine has confirmed it, and a program notices it earlier.
     const CONFIRMATION_NANOS: u64 = 2_000_000_000;
     let until = history::Nanos(statement.time.0.saturating_add(CONFIRMATION_NANOS));
-    let is_hit = |node: history::NodeId| fault.detail.split(' ').any(|one| one == node.to_string());
     let powers = [Capability::Kill, Capability::Pause, Capability::Disk];
     // An unknown class is one of the system's own, whose commands may stop a node.
     registry::by_name(&fault.fault).is_none_or(|class| powers.contains(&class.power()))
-        && statement.node.is_some_and(is_hit)
+        && statement.node.is_some_and(|node| fault.nodes.contains(&node))
         && fault.overlaps(run.began, until)
 }
 

@@ -3,7 +3,8 @@
 use super::{checks, coverage};
 use crate::records::event::Phase;
 use crate::records::{Observation, Observed, Statement};
-use crate::verdicts::{Check, Facts, Injection, Verdict};
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, Verdict};
 use history::{Header, History, Nanos, Order};
 use serde_json::{Value, json};
 
@@ -25,22 +26,22 @@ fn judged(lines: &[Value]) -> Vec<Check> {
     let kill = Injection {
         id: 1,
         fault: "kill".to_owned(),
-        detail: "n2".to_owned(),
+        nodes: vec![history::NodeId(2)],
+        // No check may read this text.
+        detail: "n1".to_owned(),
         start: Nanos(5 * SECOND),
         end: Some(Nanos(7 * SECOND)),
-        ineffective: None,
+        ..Injection::default()
     };
     let enters = |phase| Observation { time: Nanos(20 * SECOND), what: Observed::Phase { phase } };
+    let history = History::from_events(Header::new("programs"), Vec::new(), Order::Time).unwrap();
     let facts = Facts {
         requested: &["kill".to_owned()],
         nodes: 3,
-        own_clients: false,
-        recovery_limit: std::time::Duration::ZERO,
         recovery_claimed: false,
-        functions: &[],
-        history: &History::from_events(Header::new("programs"), Vec::new(), Order::Time).unwrap(),
         injections: &[kill],
         observations: &[Phase::FinalReads, Phase::Stop].map(enters),
+        ..Facts::of(&history)
     };
     checks(&statements, &facts).into_iter().chain([coverage(&statements, &facts).0]).collect()
 }

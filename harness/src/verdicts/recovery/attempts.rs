@@ -5,8 +5,8 @@
 //! that answered, or reports the redirect as its error. Some node must then really serve.
 
 use crate::verdicts::causes::starvation::Wait;
-use crate::verdicts::facts::completed;
-use crate::verdicts::{Facts, is_redirect};
+use crate::verdicts::facts::{Facts, completed};
+use crate::verdicts::is_redirect;
 use history::{Nanos, NodeId, Operation, Outcome};
 use std::time::Duration;
 use workloads::Properties;

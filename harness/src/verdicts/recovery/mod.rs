@@ -16,8 +16,8 @@ pub(super) use attempts::asked;
 
 use super::causes::errors::ErrorCounts;
 use super::causes::starvation::{self, Wait};
-use super::{Check, CheckName, Facts, Reason, Verdict, Violation};
-use crate::records::MEMBERS_UNCHANGED;
+use super::facts::Facts;
+use super::{Check, CheckName, Reason, Verdict, Violation};
 use crate::records::event::Phase;
 use crate::records::shards::ShardRecord;
 use crate::records::{ExitCause, Observed};
@@ -33,7 +33,7 @@ use workloads::Properties;
 /// is unknown if a busy machine explains the delay, the run ended too soon, no operation was invoked, or the
 /// system states no limit.
 #[must_use]
-pub fn recovery(facts: &Facts<'_>) -> Check {
+pub(crate) fn recovery(facts: &Facts<'_>) -> Check {
     recovery_of(facts, &facts.properties(), &[], &[])
 }
 
@@ -261,7 +261,7 @@ fn node_behind(facts: &Facts<'_>) -> Option<(Wait, String)> {
 fn stuck_change(facts: &Facts<'_>) -> Option<(Wait, String)> {
     let open: Vec<_> = facts.injections.iter().filter(|one| one.end.is_none()).collect();
     let [change] = open[..] else { return None };
-    change.ineffective.as_ref().filter(|why| why.contains(MEMBERS_UNCHANGED))?;
+    change.cause.filter(|cause| *cause == faults::Cause::MembersUnchanged)?;
     let since = facts.injections.iter().map(|one| one.end.unwrap_or(one.start)).max()?;
     let given_up = facts.history.nemesis.last()?.time;
     let (node, limit) = (&change.detail, short(facts.recovery_limit));

@@ -5,7 +5,8 @@ use crate::records::shards::tests::split;
 use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord};
 use crate::records::{ExitCause, Observation, Observed};
 use crate::verdicts::causes::advice::drop_useless_time;
-use crate::verdicts::{Check, Facts, Injection, coverage};
+use crate::verdicts::facts::{Facts, Injection};
+use crate::verdicts::{Check, coverage::coverage};
 use history::{Event, Header, History, Nanos, NodeId, Order};
 use serde_json::json;
 use std::ops::Range;
@@ -18,7 +19,14 @@ fn at(second: u64) -> Nanos {
 
 fn fault(class: &str, start: u64, end: Option<u64>) -> Injection {
     let (fault, detail) = (class.to_owned(), "n1".to_owned());
-    Injection { id: start, fault, detail, start: at(start), end: end.map(at), ineffective: None }
+    Injection {
+        id: start,
+        fault,
+        detail,
+        start: at(start),
+        end: end.map(at),
+        ..Injection::default()
+    }
 }
 
 struct Run {

@@ -11,7 +11,8 @@
 
 pub(super) mod shards;
 
-use super::{Check, CheckName, Facts, Reason, Verdict};
+use super::facts::Facts;
+use super::{Check, CheckName, Reason, Verdict};
 use crate::records::Observed;
 use crate::values::text::first_of;
 use history::NodeId;
@@ -28,7 +29,7 @@ struct Replica<'a> {
 /// Returns `None` if no node was asked, because the system does not provide digests or the run ended
 /// early.
 #[must_use]
-pub fn replicas(facts: &Facts<'_>) -> Option<Check> {
+pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     let mut indexes: BTreeMap<u64, Vec<Replica<'_>>> = BTreeMap::new();
     let (mut apart, mut earlier) = (Vec::new(), 0);
     for observation in facts.observations {
@@ -131,7 +132,6 @@ mod tests {
     use super::*;
     use crate::records::Observation;
     use history::{Event, Header, History, Nanos, Order};
-    use std::time::Duration;
 
     /// A node that holds only the key `k`.
     fn replica(node: u16, index: u64, value: &str) -> Observed {
@@ -155,15 +155,10 @@ mod tests {
         let observations: Vec<Observation> =
             observed.into_iter().map(|what| Observation { time: Nanos(0), what }).collect();
         replicas(&Facts {
-            requested: &[],
             nodes: 3,
             own_clients: true,
-            recovery_limit: Duration::ZERO,
-            recovery_claimed: true,
-            functions: &[],
-            history: &history.unwrap(),
-            injections: &[],
             observations: &observations,
+            ..Facts::of(&history.unwrap())
         })
     }
 

@@ -1,6 +1,7 @@
 //! Adds what is known about lost commits to the check of a transactional history.
 
-use crate::verdicts::{Check, Facts, Verdict};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, Verdict};
 use workloads::TransactionVerdict;
 
 /// Adds the warnings and the number of lost writes. A run does not pass if a commit seems lost and the final reads

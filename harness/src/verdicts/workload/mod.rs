@@ -8,10 +8,10 @@ mod wrong_answers;
 
 use super::coverage::overlapping;
 use super::explanation::{Recording, explain};
-use super::facts::completed;
+use super::facts::{Facts, completed};
 use super::{
-    Blocked, Check, CheckName, Earlier, EventPositions, Facts, OperationRow, OutcomeKind, Reason,
-    Step, UnknownKey, Verdict, Violation,
+    Blocked, Check, CheckName, Earlier, EventPositions, OperationRow, OutcomeKind, Reason, Step,
+    UnknownKey, Verdict, Violation,
 };
 use checker::{CheckResult, Halt};
 use history::{History, Operation, Order, Outcome};
@@ -27,7 +27,7 @@ use workloads::{
 ///
 /// # Errors
 /// When an operation does not belong to the workload.
-pub fn workload(
+pub(crate) fn workload(
     workload: &dyn Workload,
     facts: &Facts<'_>,
     options: &JudgeOptions<'_>,
@@ -111,7 +111,7 @@ fn judge(
 }
 
 /// Converts the result of the isolation checker to a [`Check`].
-pub fn isolation(
+pub(crate) fn isolation(
     workload: &dyn Workload,
     facts: &Facts<'_>,
     judged: IsolationResult,

@@ -4,7 +4,8 @@
 //! any error text, so the check `clients` reports their mistakes instead.
 
 use crate::values::text::and_more;
-use crate::verdicts::{Check, Facts, Reason, Verdict};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, Reason, Verdict};
 use history::{Operation, Outcome};
 use workloads::Workload;
 
@@ -54,7 +55,6 @@ mod tests {
     use super::*;
     use history::{Event, Header, History, Kind, Nanos, NodeId, Order, Process};
     use serde_json::json;
-    use std::time::Duration;
 
     /// Judges a history of writes that ended with these errors.
     fn judge(errors: &[&str], own_clients: bool, before: Verdict) -> Check {
@@ -76,17 +76,7 @@ mod tests {
         });
         let history = History::from_events(Header::new("kv"), events.collect(), Order::Time);
         let history = history.unwrap();
-        let facts = Facts {
-            requested: &[],
-            nodes: 3,
-            own_clients,
-            recovery_limit: Duration::ZERO,
-            recovery_claimed: true,
-            functions: &[],
-            history: &history,
-            injections: &[],
-            observations: &[],
-        };
+        let facts = Facts { nodes: 3, own_clients, ..Facts::of(&history) };
         let check = Check::new("linearizable", before, "as before");
         invalidate_on_wrong_answer(check, workloads::by_name("kv").unwrap(), &facts)
     }

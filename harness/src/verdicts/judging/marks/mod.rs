@@ -46,6 +46,6 @@ fn primary(plan: &Plan) -> Option<Primary> {
 fn settled_since(recorded: &CheckInput) -> Option<Nanos> {
     let final_reads = Observed::Phase { phase: Phase::FinalReads };
     let from = recorded.observations.iter().find(|one| one.what == final_reads)?.time;
-    let injections = verdicts::injections(&recorded.receipts, &recorded.history.nemesis);
+    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
     injections.iter().all(|fault| fault.end.is_some_and(|end| end <= from)).then_some(from)
 }

@@ -1,12 +1,12 @@
 //! Tests the check against a store that is executed here, so that its true states are known.
 
 use super::restores;
-use crate::verdicts::{Check, Facts, Verdict};
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, Verdict};
 use faults::{Random, Receipt};
 use history::{Event, Header, History, Kind, Nanos, Order, Process};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 const WORKLOADS: [&str; 4] = ["kv", "register", "append", "rw-register"];
 const KEYS: u64 = 3;
@@ -113,17 +113,7 @@ fn judge(history: &History, backups: &[Value]) -> Check {
         "evidence": {"backups": backups}, "effective": true, "reason": "",
     }))
     .unwrap();
-    let facts = Facts {
-        requested: &[],
-        nodes: 3,
-        own_clients: true,
-        recovery_limit: Duration::ZERO,
-        recovery_claimed: true,
-        functions: &[],
-        history,
-        injections: &[],
-        observations: &[],
-    };
+    let facts = Facts { nodes: 3, own_clients: true, ..Facts::of(history) };
     assert!(restores(&facts, &[]).is_none());
     restores(&facts, &[receipt]).unwrap()
 }
