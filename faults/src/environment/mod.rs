@@ -115,6 +115,12 @@ pub trait Environment: Send + Sync {
         Box::pin(async {})
     }
 
+    /// Is called when no further round fits into the planned time. Completes with a class that should get one more
+    /// round and the most time that it may take, or with `None` if the faults are over. It may wait forever.
+    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
+        Box::pin(async { None })
+    }
+
     /// Returns a flag that is set while the workload wants no faults. The nemesis then heals all faults at once, and
     /// leaves out those that become due.
     fn quiet(&self) -> Option<tokio::sync::watch::Receiver<bool>> {

@@ -91,17 +91,9 @@ async fn judge_files(run: &mut RunContext<'_>) -> Result<VerdictDocument, Failur
     }
     judging::save(run.folder, &recorded, &verdict)?;
     if verdict.harness.starved {
-        let stolen = verdict.harness.cpu_steal_most.map(|share| (share * 100.0).round());
-        let stolen = stolen.filter(|percent| *percent > 0.0).map_or(String::new(), |percent| {
-            format!(", up to {percent} % of its processor time stolen")
-        });
         let machine =
             if run.plan.hosts.is_empty() { "this machine" } else { "this machine or a host" };
-        run.warn(format!(
-            "{machine} was starved at times (timers up to {:.0} ms late{stolen}), which may \
-             have slowed the cluster",
-            verdict.harness.stall_max_ms
-        ));
+        run.warn(format!("{machine} was starved at times, which may have slowed the cluster"));
     }
     if run.load.has_history() {
         run.emit(Event::Checked { took: started.elapsed(), operations, keys });

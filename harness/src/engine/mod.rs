@@ -8,7 +8,7 @@
 //! their own modules:
 //!
 //! 1. The nodes start behind their proxies (`start`), and the run waits until they can take work (`opening`).
-//! 2. The clients work while the nemesis plays the schedule (`work`).
+//! 2. The clients work while the nemesis plays the schedule (`work`), if need be for longer (`load::extension`).
 //! 3. All faults are healed, and the system has to recover within its limit (`load::settle`). If the
 //!    workload only promises that the nodes agree after a delay, the run then waits for that long.
 //! 4. Every key is read through every node (`load::final_reads`), and every node is asked for digests of
@@ -19,7 +19,7 @@
 //! that differs between a run with clients and one with only programs.
 //!
 //! A signal ends a run early, and with `--fail-fast` so does the first violation (`fail_fast`). The run then heals,
-//! stops and judges what it has. A system that is proven to be stuck ends steps 3 and 4 (`load::stuck`).
+//! stops and judges what it has. A system that is proven to be stuck ends steps 3 and 4.
 //!
 //! Every wait has a limit. If something outside the system under test fails, the run
 //! returns a [`Failure`], which names the node if there is one, and the verdict document says `error`. The history
@@ -73,8 +73,6 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 const EARLY_STOP_GRACE: Duration = Duration::from_secs(1);
 /// The time limit of the final audit after an interruption.
 const EARLY_AUDIT_LIMIT: Duration = Duration::from_secs(1);
-/// How long nodes may take to apply the last entries, even if one of them has used up the recovery limit.
-const LEAST_CATCH_UP: Duration = Duration::from_secs(2);
 /// How long judging may take after an interruption.
 const INTERRUPTED_CHECK_LIMIT: Duration = Duration::from_secs(5);
 /// How long a run in a test waits for its threads to end.
@@ -336,7 +334,7 @@ async fn run_until_stop(run: &mut RunContext<'_>) -> Result<EndReason, Failure> 
     if let Some(failure) = run.notes.never_answered() {
         return Err(failure);
     }
-    let (interrupted, stuck) = (run.signals.reached(1), load::stuck::proven(run));
+    let (interrupted, stuck) = (run.signals.reached(1), run.nemesis_hooks.overdue());
     tokio::select! {
         biased;
         () = interrupted => {
@@ -369,10 +367,11 @@ async fn conclude(
         }
         let nodes: Arc<dyn Nodes> = Arc::new(run.deployment.clone());
         // A system file does not promise that followers catch up in the absence of writes.
-        let left = run.plan.recovery_limit.saturating_sub(run.nemesis_hooks.time_behind(&live));
-        let limit = (!run.plan.has_client_program()).then_some(left.max(LEAST_CATCH_UP));
-        debug!(?limit, "asking the nodes for digests");
-        let observed = replicas::observe(&nodes, &live, limit).await;
+        let is_late =
+            |waited| run.worker_context.recorder.has_expired(waited, run.plan.recovery_limit);
+        debug!("asking the nodes for digests");
+        let is_late = (!run.plan.has_client_program()).then_some(is_late);
+        let observed = replicas::observe(&nodes, &live, is_late).await;
         observed.into_iter().for_each(|one| run.journal.observe(one));
     }
     run.check_files()

@@ -112,12 +112,12 @@ fn compared(answers: &BTreeMap<NodeId, Answer>) -> Vec<Observed> {
 }
 
 /// Asks each of `ids` for its state, until all have reached the same index or [`LIMIT`] has passed.
-/// A node that is behind must catch up within `recovery_limit`, if there is one. Returns nothing if
+/// A node that is behind is awaited until `is_late` holds for the time waited, if that is given. Returns nothing if
 /// the system does not provide digests.
 pub(super) async fn observe(
     nodes: &Arc<dyn Nodes>,
     ids: &[NodeId],
-    recovery_limit: Option<Duration>,
+    is_late: Option<impl Fn(Duration) -> bool>,
 ) -> Vec<Observed> {
     let mut answers = ask(nodes, ids).await;
     let start = Instant::now();
@@ -128,14 +128,15 @@ pub(super) async fn observe(
             return Vec::new();
         }
         let behind =
-            states(&answers).filter(|(_, state)| recovery_limit.is_some() && state.index < target);
+            states(&answers).filter(|(_, state)| is_late.is_some() && state.index < target);
         let behind: Vec<Observed> = behind
             .map(|(node, state)| Observed::Behind { node, index: state.index, target })
             .collect();
         if are_comparable(&answers) {
             return observations(answers);
         }
-        if start.elapsed() >= recovery_limit.filter(|_| !behind.is_empty()).unwrap_or(LIMIT) {
+        let (waited, is_late) = (start.elapsed(), is_late.as_ref().filter(|_| !behind.is_empty()));
+        if is_late.map_or(waited >= LIMIT, |is_late| is_late(waited)) {
             return [observations(answers), behind].concat();
         }
         tokio::time::sleep(PAUSE).await;
@@ -271,7 +272,12 @@ mod tests {
 
     async fn observed(value: &'static str, ids: &[u16]) -> Vec<Observed> {
         let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value });
-        observe(&nodes, &ids.iter().copied().map(NodeId).collect::<Vec<_>>(), None).await
+        observe(
+            &nodes,
+            &ids.iter().copied().map(NodeId).collect::<Vec<_>>(),
+            None::<fn(Duration) -> bool>,
+        )
+        .await
     }
 
     #[tokio::test(start_paused = true)]
@@ -296,7 +302,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_misses_the_recovery_limit_is_behind() {
         let nodes: Arc<dyn Nodes> = Arc::new(Three { applied: Arc::default(), value: "1" });
-        let observed = observe(&nodes, &[NodeId(1), NodeId(3)], Some(PAUSE * 2)).await;
+        let observed =
+            observe(&nodes, &[NodeId(1), NodeId(3)], Some(|waited: Duration| waited >= PAUSE * 2))
+                .await;
         assert_eq!(observed[2..], [Observed::Behind { node: NodeId(3), index: 2, target: 5 }]);
     }
 

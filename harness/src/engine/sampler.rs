@@ -1,4 +1,4 @@
-//! Records how busy this machine and the hosts are, at each change of phase and every two seconds in between.
+//! Records how busy this machine and the hosts are, at each change of phase and every second in between.
 //!
 //! A sample holds only the longest of its delays. Samples must therefore be short, or repeated stalls would count as
 //! one.
@@ -6,19 +6,26 @@
 use crate::deployment::Deployment;
 use crate::records::Observed;
 use crate::records::recorder::Journal;
-use crate::records::stall::{StallMonitor, Stalls};
+use crate::records::recovery::{Loss, Wait, WaitRecord};
+use crate::records::stall::{StallMonitor, WaitMeter};
+use history::Nanos;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+const INTERVAL: Duration = Duration::from_secs(1);
+/// A run is reported as starved if a thread waited this long for a processor within one sample.
+const STARVED_WAIT: Duration = Duration::from_millis(900);
 
 /// Takes samples until it is dropped.
 pub(super) struct Sampler(Mutex<SamplerState>);
 
 struct SamplerState {
     monitor: StallMonitor,
+    meter: WaitMeter,
+    sampled: Nanos,
     journal: Arc<Journal>,
     deployment: Option<Deployment>,
     /// When the next sample is due. `None` once the nodes have stopped.
@@ -29,8 +36,9 @@ impl Sampler {
     /// Starts on the current runtime, which must be the one that the clients use.
     pub(super) fn start(journal: Arc<Journal>) -> io::Result<Arc<Self>> {
         let (monitor, due) = (StallMonitor::start()?, Some(Instant::now() + INTERVAL));
-        let sampler =
-            Arc::new(Self(Mutex::new(SamplerState { monitor, journal, deployment: None, due })));
+        let (meter, sampled) = (WaitMeter::start(), journal.now());
+        let state = SamplerState { monitor, meter, sampled, journal, deployment: None, due };
+        let sampler = Arc::new(Self(Mutex::new(state)));
         let weak = Arc::downgrade(&sampler);
         // The probe takes the samples, so that a stall is in the sample that covers its time, and not in the next one.
         tokio::spawn(sampler.0.lock().monitor.probe_with(move || {
@@ -63,15 +71,25 @@ impl Sampler {
 
 impl SamplerState {
     fn sample(&mut self) {
-        let others = self.deployment.iter().map(|deployment| deployment.launcher().take_stalls());
-        let stalls = others.fold(self.monitor.sample(), Stalls::worst);
+        let (own, launcher) =
+            (self.monitor.sample(), self.deployment.as_ref().map(Deployment::launcher));
+        let waits = self
+            .meter
+            .sample(&launcher.map(|one| one.foreign_processes()).unwrap_or_default(), &own);
+        let (of_hosts, lost_on_hosts) = launcher.map(|one| one.take_stalls()).unwrap_or_default();
+        let (stalls, to) = (own.worst(of_hosts), self.journal.now());
+        // A long wait is counted when it ends, so it may have begun before the last sample.
+        let began = Wait::until(to, waits.longest.max(stalls.longest())).from;
+        let from = std::mem::replace(&mut self.sampled, to).min(began);
+        let lost = Nanos(waits.lost.max(lost_on_hosts).as_nanos() as u64);
+        self.journal.note_wait(WaitRecord::Machine(Loss { from, to, lost }));
         self.due = self.due.map(|_| Instant::now() + INTERVAL);
         self.journal.observe(Observed::Harness {
             stall_p99_ms: stalls.stall_p99_ms,
             stall_max_ms: stalls.stall_max_ms,
             cpu_idle: stalls.cpu_idle,
             cpu_steal: stalls.cpu_steal,
-            starved: stalls.starved,
+            starved: stalls.starved || waits.longest >= STARVED_WAIT,
         });
     }
 }
@@ -83,7 +101,7 @@ mod tests {
     use history::Header;
     use serde_json::Value;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn each_of_two_stalls_is_recorded_in_a_sample_of_its_own() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let recorder = Recorder::start(tempfile::tempfile().unwrap(), &Header::new("kv")).unwrap();
@@ -92,18 +110,14 @@ mod tests {
         let long_samples = || {
             let lines = std::fs::read_to_string(file.path()).unwrap();
             let samples = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-            samples.filter(|sample| sample["stall_max_ms"].as_f64() >= Some(2_000.0)).count()
+            samples.filter(|sample| sample["stall_max_ms"].as_f64() >= Some(100_000.0)).count()
         };
         // Lets the probe begin its first sleep.
         tokio::task::yield_now().await;
-        tokio::time::sleep(Duration::from_millis(20)).await;
         for stalls in 1..=2 {
-            std::thread::sleep(INTERVAL + Duration::from_millis(100));
-            let deadline = Instant::now() + Duration::from_secs(10);
-            while long_samples() < stalls {
-                assert!(Instant::now() < deadline, "stall {stalls} is in no sample");
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
+            tokio::time::advance(Duration::from_secs(101)).await;
+            tokio::time::sleep(INTERVAL * 3).await;
+            assert_eq!(long_samples(), stalls);
         }
     }
 }

@@ -20,8 +20,11 @@ use crate::plans::Plan;
 use crate::records::event::{Event, Phase, Sink};
 use crate::records::logs::Stamper;
 use crate::records::recorder::{Journal, JsonLines, Recorder, RevisionLog, RunClock};
+use crate::records::recovery::Claim;
 use crate::records::{Observed, RunFolder, start_file, write_json};
-use crate::systems::{ClientObservers, ClientSettings, Companion, NodeSettings, Route, System};
+use crate::systems::{
+    ClientObservers, ClientSettings, Companion, KindProfile, NodeSettings, Route, System,
+};
 use crate::values::exit::Failure;
 use crate::values::secrets::Secrets;
 use crate::values::seed::Seed;
@@ -67,10 +70,10 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let header = header(plan, workload);
     let recorder =
         Recorder::start_on(clock, start_file(&folder.history(), Ok)?, &header)?.masking(secrets);
+    recorder.recovery().set_claim(claim(plan, workload));
     // Only `--fail-fast` needs the events in memory.
     let recorder = Arc::new(if options.fail_fast { recorder.keep_events() } else { recorder });
-    let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(&recorder), file));
-    let (journal, receipts) = (Arc::new(journal?), receipts(folder, &recorder)?);
+    let (journal, receipts) = (journal(folder, &recorder)?, receipts(folder, &recorder)?);
     let revisions = revisions(host, &*settings.system, folder, &recorder)?;
     let no_thread = |e| Failure::environment(format!("a thread cannot be started: {e}"));
     let is_real = !recorder.clock().is_simulated();
@@ -88,8 +91,7 @@ pub(super) async fn start(setup: RunSetup<'_>) -> Result<RunContext<'_>, Failure
     let record = record_deployment(plan, folder, &deployment)?;
 
     let observer = observer(plan, &deployment, &journal);
-    let view = observer.view();
-    let clients = plan.clients.total();
+    let (view, clients) = (observer.view(), plan.clients.total());
     let notes = Arc::new(RunNotes::new(Arc::clone(&journal), clients, folder.clients_log()));
     let observers = ClientObservers { notes: notes.clone(), revisions: revisions.clone() };
     let worker_context =
@@ -137,6 +139,25 @@ fn observer(plan: &Plan, deployment: &Deployment, journal: &Arc<Journal>) -> Obs
     let kinds = plan.system().kinds(plan.nodes).into_iter().map(|kind| kind.nodes);
     let nodes: Arc<dyn Nodes> = Arc::new(deployment.clone());
     Observer::of_kinds(kinds.zip(are_polled), &nodes, journal)
+}
+
+fn claim(plan: &Plan, workload: &dyn Workload) -> Claim {
+    let (nodes, properties) = (|| (1..=plan.nodes).map(NodeId), workload.properties());
+    let without_clients = KindProfile::without_clients(&plan.kinds);
+    Claim {
+        limit: plan.recovery_limit,
+        is_stated: !plan.recovery_unclaimed && !plan.has_only_programs(),
+        serving: nodes().filter(|node| !without_clients.contains(node)).collect(),
+        replicas: plan.main_kind().map_or_else(|| nodes().collect(), |kind| kind.nodes.clone()),
+        reads: properties.reads,
+        subscriptions: properties.subscriptions,
+        may_redirect: plan.has_client_program(),
+    }
+}
+
+fn journal(folder: &RunFolder, recorder: &Arc<Recorder>) -> Result<Arc<Journal>, Failure> {
+    let journal = start_file(&folder.cluster(), |file| Journal::start(Arc::clone(recorder), file))?;
+    Ok(Arc::new(start_file(&folder.waits(), |file| journal.with_waits(file))?))
 }
 
 fn receipts(folder: &RunFolder, recorder: &Recorder) -> Result<JsonLines, Failure> {
@@ -219,6 +240,7 @@ async fn deploy(
         let (began, clock) = (Instant::now(), Arc::clone(&recorder));
         let on_wait = |what| show_wait(&*sink, Duration::from_nanos(recorder.now().0), began, what);
         launch(settings, Arc::new(move || clock.now()), &on_wait)
+            .inspect(|deployment| deployment.time_restarts_by(Arc::clone(&recorder)))
     };
     let started = clock.spawn_blocking(start).await;
     started.map_err(|e| Failure::environment(format!("the deployment failed: {e}")))?

@@ -64,15 +64,20 @@ fn write_hosts(run: &RunContext<'_>) -> Result<(), Failure> {
 
 /// Warns if no node ever called another one. Only the packet network can prove that, because nothing bypasses it.
 async fn warn_of_unused_links(run: &RunContext<'_>) {
-    let network = run.deployment.traffic().network();
-    if network.packets().is_none() || run.nodes.len() < 2 || run.plan.faults.is_empty() {
-        return;
-    }
-    // Counters are read by applying a plan, and all faults have been healed.
-    let Ok(applied) = network.apply(faults::NetworkPlan::default()).await else { return };
-    if applied.counters.values().all(|link| link.read_bytes == 0 && link.dialled == 0) {
+    if are_links_unused(run).await {
         run.warn(NO_PEER_TRAFFIC.to_owned());
     }
+}
+
+/// Returns whether the nodes have sent each other nothing so far. No fault may be in effect.
+pub(super) async fn are_links_unused(run: &RunContext<'_>) -> bool {
+    let network = run.deployment.traffic().network();
+    if network.packets().is_none() || run.nodes.len() < 2 || run.plan.faults.is_empty() {
+        return false;
+    }
+    // Counters are read by applying a plan.
+    let Ok(applied) = network.apply(faults::NetworkPlan::default()).await else { return false };
+    applied.counters.values().all(|link| link.read_bytes == 0 && link.dialled == 0)
 }
 
 /// Warns if the probe command gives no role for a running node. Faults that aim at the leader may then have missed it.

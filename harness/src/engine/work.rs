@@ -3,13 +3,15 @@
 use super::EndReason;
 use super::context::{PROGRESS_INTERVAL, RunContext};
 use super::fail_fast::{self, WatchResult};
-use super::load::stuck;
+use super::load::extension;
 use super::moments::RunMoments;
+use super::nemesis_hooks::Activity;
 use super::promises::Drivers;
 use crate::deployment::RealEnvironment;
 use crate::engine::worker::{ReadyWorker, WorkerContext, handover, prepare, renewals};
 use crate::records::event::{Event, Phase};
 use crate::records::recorder::RecordError;
+use crate::records::recovery::WaitRecord;
 use crate::values::exit::Failure;
 use faults::{Nemesis, PlayedSchedule};
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 /// How often to check for a stuck cluster, and for files that cannot be written.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long healing may take if the run ends early.
 const EARLY_HEAL_LIMIT: Duration = Duration::from_secs(3);
 /// How long healing may take at the planned end of the run, apart from slow restarts. The nemesis needs
@@ -49,6 +51,9 @@ pub(super) async fn work(
     let ending = await_end(run, start, &mut workers).await;
     stop.send_replace(true);
     drivers.end_work();
+    if let Some(from) = run.nemesis_hooks.waiting_since() {
+        run.journal.note_wait(WaitRecord::Round { from });
+    }
 
     run.enter(Phase::Heal);
     if ending.is_err() {
@@ -63,7 +68,7 @@ pub(super) async fn work(
     let played = tokio::select! {
         played = tokio::time::timeout(limit, &mut nemesis) => played,
         // A handover cannot be cancelled, so the nemesis waits for its end.
-        () = stuck::proven(run), if ending == EndReason::Complete => {
+        () = run.nemesis_hooks.overdue(), if ending == EndReason::Complete => {
             nemesis.abort();
             let _ = nemesis.await;
             return Ok((EndReason::Stuck, None));
@@ -147,24 +152,26 @@ fn spawn_nemesis(
             // An error means that the sender was dropped, which happens only when the run has ended.
             let _ = stopped.wait_for(|stopped| *stopped).await;
         };
-        if has_rounds {
+        let played = if has_rounds {
             let takeover = |node| hooks.await_takeover(node);
             Nemesis::play_drawn(&rounds, &settings, playback, &environment, takeover, stop).await
         } else if repeats {
             Nemesis::play_repeating(&schedule, &budget, &environment, stop).await
         } else {
             Nemesis::play(&schedule, &environment, stop).await
-        }
+        };
+        hooks.activity.send_replace(Activity::Ended);
+        played
     }))
 }
 
 /// Waits until the planned time has passed or something ends the work early.
 async fn await_end(
-    run: &mut RunContext<'_>,
+    run: &RunContext<'_>,
     start: Instant,
     workers: &mut JoinSet<Result<(), RecordError>>,
 ) -> Result<EndReason, Failure> {
-    let end = start + run.plan.time;
+    let end = extension::await_end(run, start);
     let interrupted = run.signals.reached(1);
     let recorder = Arc::clone(&run.worker_context.recorder);
     let watch_nodes = fail_fast::watch_nodes(
@@ -177,7 +184,7 @@ async fn await_end(
     let mut watching = fail_fast && run.load.has_history();
     let broken_assertion = Arc::clone(&run.collector).violation();
     let (leak, not_a_client) = (run.audits.leak(), run.notes.not_a_client());
-    tokio::pin!(interrupted, watch_nodes, watch, leak, not_a_client, broken_assertion);
+    tokio::pin!(end, interrupted, watch_nodes, watch, leak, not_a_client, broken_assertion);
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     checks.reset();
@@ -187,7 +194,7 @@ async fn await_end(
             () = &mut interrupted => return Ok(EndReason::Interrupted),
             leak = &mut leak => return Err(leak),
             failure = &mut not_a_client => return Err(failure),
-            () = tokio::time::sleep_until(end) => return Ok(EndReason::Complete),
+            () = &mut end => return Ok(EndReason::Complete),
             () = &mut watch_nodes, if fail_fast => return Ok(EndReason::Violated),
             () = &mut broken_assertion, if fail_fast => return Ok(EndReason::Violated),
             seen = &mut watch, if watching => match seen {
@@ -201,7 +208,7 @@ async fn await_end(
             _ = progress.tick() => run.emit(run.load.progress(run, start.elapsed())),
             _ = checks.tick() => {
                 // No further fault is injected into a stuck cluster. The next phase decides whether it is a violation.
-                if fail_fast && run.nemesis_hooks.waiting_time() > run.plan.recovery_limit {
+                if fail_fast && run.nemesis_hooks.is_late(run.plan.recovery_limit) {
                     run.warn("the work ended early, because the cluster was not seen to recover".to_owned());
                     return Ok(EndReason::Complete);
                 }

@@ -33,13 +33,17 @@ pub(crate) struct Pacing {
     /// Whether further rounds strike the moments that the run learns.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) strikes_moments: bool,
+    /// The least length of the work, if it goes on until the run has tested enough.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(serialize_with = "write_time", deserialize_with = "read_time")]
+    pub(crate) min_time: Option<Duration>,
 }
 
 impl Pacing {
     /// Returns the pacing of a run whose faults keep their times.
-    pub(super) fn of(system: &dyn System) -> Self {
+    pub(super) fn of(system: &dyn System, request: &super::Request) -> Self {
         let Profile { failover, is_leaderless, .. } = *system.profile();
-        Self { failover, is_leaderless, ..Self::default() }
+        Self { failover, is_leaderless, min_time: request.min_time, ..Self::default() }
     }
 
     pub(crate) fn playback(self) -> Playback {
@@ -53,6 +57,25 @@ impl Pacing {
 
     pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
+    }
+}
+
+impl super::Plan {
+    /// How long a run without `--time` may go on.
+    pub(crate) const LONGEST_EXTENSION: Duration = Duration::from_secs(120);
+
+    /// Returns the length of the work that a progress bar shows at `elapsed`.
+    pub(crate) fn time_limit_at(&self, elapsed: Duration) -> Duration {
+        let goes_on =
+            self.pacing.min_time.is_some() && elapsed > self.time + Duration::from_secs(1);
+        if goes_on { self.time + Self::LONGEST_EXTENSION } else { self.time }
+    }
+
+    /// Plans at least this much time, unless the user has given the exact time.
+    pub(super) fn make_room(&mut self, time: Duration) {
+        if self.pacing.min_time.is_some() {
+            self.time = self.time.max(time.min(Duration::from_secs(24 * 3_600)));
+        }
     }
 }
 

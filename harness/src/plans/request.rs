@@ -7,6 +7,7 @@ use super::scaling::{CHOSEN_KEYS, SHARDED_CLIENTS, with_shards};
 use crate::systems::{Isolation, Selection};
 use crate::values::duration;
 use crate::values::seed::Seed;
+use clap::builder::ArgPredicate;
 use clap::{Args, FromArgMatches};
 use history::NodeId;
 use std::path::PathBuf;
@@ -72,7 +73,13 @@ pub struct Request {
     /// Operations per second, of all clients together [default: 500; with shards 100]
     #[arg(long, value_name = "N")]
     pub rate: Option<u32>,
-    /// How long clients work
+    /// How long clients work at least; a run that has tested too little goes on for up to 2m
+    // This field comes first, so that the default of `time` does not count as present.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
+    #[arg(conflicts_with = "time", default_value_if("time", ArgPredicate::IsPresent, None))]
+    pub(crate) min_time: Option<Duration>,
+    /// How long clients work exactly, in place of `--min-time`
+    #[arg(hide_default_value = true)]
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub time: Duration,
     /// Fixes the plan of the run, but not its timing; random by default
@@ -122,14 +129,24 @@ pub struct Request {
 }
 
 impl Default for Request {
-    /// Returns the request of `harness run` without flags.
+    /// Returns the request of `harness run --time 30s`.
     fn default() -> Self {
         let matches = Self::augment_args(clap::Command::new("run")).get_matches_from(["run"]);
-        Self::from_arg_matches(&matches).expect("every flag is optional")
+        Self { min_time: None, ..Self::from_arg_matches(&matches).expect("every flag is optional") }
     }
 }
 
 impl Request {
+    /// Returns how long the clients work at least.
+    pub(crate) fn least_time(&self) -> Duration {
+        self.min_time().unwrap_or(self.time)
+    }
+
+    /// Returns `None` if the time is exact. A program may have set `time` after the flags were parsed.
+    pub(super) fn min_time(&self) -> Option<Duration> {
+        self.min_time.filter(|_| self.time == Duration::from_secs(30))
+    }
+
     /// Returns the system with its program and arguments.
     pub(crate) fn selection(&self) -> Selection {
         let (name, program) = (self.system.clone(), self.bin.clone());

@@ -94,7 +94,9 @@ impl Plan {
         if classes == 0 {
             return Ok(());
         }
-        if self.time < LEAST_CLASS_TIME * if may_omit { 1 } else { classes as u32 } {
+        let least = LEAST_CLASS_TIME * if may_omit { 1 } else { classes as u32 };
+        self.make_room(least.max(Duration::from_secs(1)));
+        if self.time < least {
             let error = ScheduleError::TooShort { work: self.time, classes };
             return Err(Failure::usage(error.to_string()).hint("try a longer `--time`"));
         }

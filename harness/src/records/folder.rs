@@ -213,6 +213,11 @@ impl RunFolder {
         self.root.join("shards.jsonl")
     }
 
+    /// Returns the path of the measured waits. Runs of earlier releases have no such file.
+    pub(crate) fn waits(&self) -> PathBuf {
+        self.root.join("waits.jsonl")
+    }
+
     /// Returns the path of the verdict document.
     #[must_use]
     pub fn verdict(&self) -> PathBuf {

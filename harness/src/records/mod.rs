@@ -7,6 +7,7 @@
 //!
 //! Read `folder` first, then [`recorder`], which writes the history, and `observation`, which is a line of
 //! `cluster.jsonl`. The engine writes these records and the checks read them, so neither needs to know the other.
+//! `recovery` is the one rule that both apply.
 
 mod counts;
 pub mod event;
@@ -20,6 +21,7 @@ pub(crate) mod moments;
 pub(crate) mod network;
 mod observation;
 pub mod recorder;
+pub(crate) mod recovery;
 mod revision;
 pub(crate) mod shards;
 pub mod stall;

@@ -198,7 +198,7 @@ pub enum Observed {
         /// The last error.
         text: String,
     },
-    /// A running node did not catch up with the others within the recovery limit, after the clients had stopped.
+    /// A running node did not catch up with the others within the recovery limit.
     Behind {
         /// The node.
         node: NodeId,

@@ -62,6 +62,7 @@ impl CheckInput {
             observations: self.observations.clone(),
             revisions: self.revisions.clone(),
             statements: Vec::new(),
+            waits: None,
             notes: self.notes.clone(),
         }
     }

@@ -36,7 +36,8 @@ macro_rules! run_args {
 
         impl From<cli::RunArgs> for RunArgs {
             fn from(new: cli::RunArgs) -> Self {
-                Self { $($asked: new.request.$asked,)* $($own: new.$own,)* }
+                let time = new.request.least_time();
+                Self { time, ..Self { $($asked: new.request.$asked,)* $($own: new.$own,)* } }
             }
         }
     };

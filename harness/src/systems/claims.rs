@@ -23,7 +23,7 @@ pub struct FaultProfile {
     pub loses_messages: bool,
     /// The guarantees of the system's simulated disks: those of POSIX alone, or those of ext4.
     pub disk_promises: Promises,
-    /// How soon the nodes serve requests again after the last fault.
+    /// How soon the nodes serve requests again after a fault.
     pub recovery: Recovery,
     /// Whether drawn faults begin with a crash of all nodes.
     pub(crate) opens_with_outage: bool,

@@ -56,8 +56,9 @@ impl Test {
 
     /// Tests a built-in system; see `harness list systems`.
     pub fn built_in(name: &str) -> Self {
+        let usual = Request::default();
         Self {
-            request: Request { system: name.to_owned(), ..Request::default() },
+            request: Request { system: name.to_owned(), min_time: Some(usual.time), ..usual },
             subject: Subject::default(),
             client: None,
             seed: None,
@@ -132,9 +133,16 @@ impl Test {
         self.configure(|request| request.rate = Some(per_second))
     }
 
-    /// Sets how long the clients work.
+    /// Sets how long the clients work at least, by default 30 s. A run that has tested too little goes on.
+    pub fn min_time(self, time: Duration) -> Self {
+        self.configure(|request| {
+            (request.time, request.min_time) = (Request::default().time, Some(time))
+        })
+    }
+
+    /// Sets how long the clients work exactly.
     pub fn time(self, time: Duration) -> Self {
-        self.configure(|request| request.time = time)
+        self.configure(|request| (request.time, request.min_time) = (time, None))
     }
 
     /// Sets how long a client may take for one operation, before its outcome counts as unknown.

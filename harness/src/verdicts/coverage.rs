@@ -3,15 +3,20 @@
 use super::causes::advice;
 use super::facts::{Facts, Injection, completed, ok_operations};
 use super::judging::outages::crashes_majority;
+use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, Coverage, FaultCoverage, Mark, Reason, Verdict};
 use crate::records::Counters;
 use crate::records::Observed;
 use crate::records::event::Phase;
+use crate::records::recovery::{WaitRecord, time_between};
 use faults::Receipt;
 use history::{Nanos, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use workloads::Properties;
+
+/// A round may wait this long for the cluster, however short the run is.
+pub(super) const USUAL_WAIT: Duration = Duration::from_secs(5);
 
 /// Judges how much a run tested. The verdict is unknown if a requested fault class never had an effect, or if no
 /// operation succeeded during faults or after the last heal. Events that depend on chance, such as changes of leader,
@@ -30,18 +35,9 @@ pub(super) fn coverage_of(
     receipts: &[Receipt],
 ) -> (Check, Coverage) {
     let coverage = measure(facts, properties.reads);
-    let is_idle = |class: &str| facts.nodes == 1 && !follows_work(facts, class);
-    let mut missing = untested_classes(facts, &coverage, is_idle);
-    if !facts.injections.is_empty() {
-        let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
-        // A single node serves nothing while it is down, and a cluster nothing while a majority is.
-        let could_serve = effective.any(|one| !crashes_majority(one, receipts, facts.nodes));
-        if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
-            missing.push("no operation succeeded during a fault".to_owned());
-        }
-        if facts.last_heal().is_some() && coverage.ok_after_heal == 0 {
-            missing.push("no operation succeeded after the last heal".to_owned());
-        }
+    let mut missing = texts(facts, lacks(facts, &coverage, Some(receipts)));
+    if facts.last_heal().is_some() && coverage.ok_after_heal == 0 {
+        missing.push("no operation succeeded after the last heal".to_owned());
     }
     missing.extend(missing_part(facts).map(str::to_owned));
     let work = format!("{} ok during faults", coverage.ok_during_faults);
@@ -59,7 +55,7 @@ pub(super) fn coverage_of_faults(
     work: &str,
 ) -> (Check, Coverage) {
     let coverage = measure(facts, &[]);
-    let mut all = untested_classes(facts, &coverage, |_| false);
+    let mut all = texts(facts, lacks(facts, &coverage, None));
     let are_classes_tested = all.is_empty();
     all.extend(missing.iter().map(|text| (*text).to_owned()));
     let (mut check, coverage) = conclude(facts, coverage, &all, work);
@@ -68,12 +64,14 @@ pub(super) fn coverage_of_faults(
     (check, coverage)
 }
 
-/// Says which requested classes were not tested. `is_idle` returns whether a class struck only before any work.
-fn untested_classes(
-    facts: &Facts<'_>,
-    coverage: &Coverage,
-    is_idle: impl Fn(&str) -> bool,
-) -> Vec<String> {
+/// Returns what the faults of a run in progress have yet to test. `receipts` is `None` for a run without operations.
+pub(super) fn shortfalls(facts: &Facts<'_>, receipts: Option<&[Receipt]>) -> Vec<Shortfall> {
+    lacks(facts, &measure(facts, &[]), receipts)
+}
+
+fn lacks(facts: &Facts<'_>, coverage: &Coverage, receipts: Option<&[Receipt]>) -> Vec<Shortfall> {
+    let is_idle =
+        |class: &str| receipts.is_some() && facts.nodes == 1 && !follows_work(facts, class);
     let untested = |class: &String| match coverage.faults.get(class) {
         Some(one) if one.effective > 0 => {
             is_idle(class).then(|| format!("no operation had succeeded before the last {class}"))
@@ -84,15 +82,29 @@ fn untested_classes(
         }
         _ => Some(format!("no {class} was injected")),
     };
-    // No fault follows one that could not be healed, so that alone explains what is missing.
-    let mut unhealed = facts.injections.iter().filter(|one| one.end.is_none());
-    match unhealed.next() {
-        Some(Injection { fault, .. }) => {
-            let article = if fault.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
-            vec![format!("the faults ended with {article} {fault} that was not healed")]
-        }
-        None => facts.requested.iter().filter_map(untested).collect(),
+    let of_class = |class: &String| {
+        Some(Shortfall { text: untested(class)?, remedy: Remedy::Round(Some(class.clone())) })
+    };
+    let mut lacks = Vec::from_iter(facts.requested.iter().filter_map(of_class));
+    let mut effective = facts.injections.iter().filter(|one| one.ineffective.is_none());
+    // A single node serves nothing while it is down, and a cluster nothing while a majority is.
+    let could_serve = receipts
+        .is_some_and(|receipts| effective.any(|one| !crashes_majority(one, receipts, facts.nodes)));
+    if could_serve && facts.nodes != 1 && coverage.ok_during_faults == 0 {
+        let text = "no operation succeeded during a fault".to_owned();
+        lacks.push(Shortfall { remedy: Remedy::Round(None), text });
     }
+    lacks
+}
+
+/// No fault follows one that could not be healed, so that alone explains what is missing.
+fn texts(facts: &Facts<'_>, lacks: Vec<Shortfall>) -> Vec<String> {
+    let Some(Injection { fault, .. }) = facts.injections.iter().find(|one| one.end.is_none())
+    else {
+        return lacks.into_iter().map(|lack| lack.text).collect();
+    };
+    let article = if fault.starts_with(['a', 'e', 'i', 'o', 'u']) { "an" } else { "a" };
+    vec![format!("the faults ended with {article} {fault} that was not healed")]
 }
 
 fn conclude(
@@ -176,20 +188,28 @@ pub(super) fn note_stalled_rounds(
     rounds: &[faults::Round],
     planned: Duration,
 ) -> bool {
-    /// How long the fault-free tail of a run may exceed the longest round before it counts as a stall.
-    const USUAL_REST_SECONDS: f64 = 5.0;
     let longest = rounds.iter().map(faults::Round::length).max();
-    let times = [facts.phase(Phase::Work), facts.last_heal(), facts.phase(Phase::Heal)];
-    let (Some(longest), [Some(start), Some(healed), Some(end)]) =
-        (longest, times.map(|time| time.map(|time| time.as_seconds())))
+    let waiting_since = |wait: &WaitRecord| match wait {
+        WaitRecord::Round { from } => Some(*from),
+        WaitRecord::Machine(_) => None,
+    };
+    let (since, usual) = match facts.waits {
+        Some(waits) => {
+            (facts.last_heal().and(waits.iter().find_map(waiting_since)), Some(USUAL_WAIT))
+        }
+        // Earlier releases did not record the wait. Their last round may only have been too long to fit.
+        None => (facts.last_heal(), longest.map(|longest| longest + USUAL_WAIT)),
+    };
+    let (Some(usual), [Some(start), Some(since), Some(end)]) =
+        (usual, [facts.phase(Phase::Work), since, facts.phase(Phase::Heal)])
     else {
         return false;
     };
-    let is_mostly_idle =
-        end - healed > (healed - start).max(longest.as_secs_f64() + USUAL_REST_SECONDS);
+    let is_mostly_idle = time_between(since, end) > time_between(start, since).max(usual);
     // A violation or a signal also ends the work early, but then the run does not settle.
     let has_ended_early =
-        facts.phase(Phase::Settle).is_some() && end - start < planned.as_secs_f64();
+        facts.phase(Phase::Settle).is_some() && time_between(start, end) < planned;
+    let healed = since.as_seconds();
     if is_mostly_idle || has_ended_early {
         check.set_reason(None);
         check.verdict = Verdict::Unknown;

@@ -1,9 +1,9 @@
 //! The check `crashes`: no node may exit unless a fault explains it.
 
-use super::causes::starvation::{self, Wait};
 use super::facts::Facts;
 use super::{Check, CheckName, Verdict};
 use crate::records::fatal_error;
+use crate::records::recovery::Wait;
 use crate::records::{ExitCause, Observed};
 use crate::values::text::first_of;
 use history::Nanos;
@@ -77,5 +77,8 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
 fn is_excused(facts: &Facts<'_>, time: Nanos) -> bool {
     let is_claimed = !facts.own_clients && !facts.lacks_opening();
     let limit = if is_claimed { facts.recovery_limit } else { BUILT_IN_RESTART_LIMIT };
-    starvation::explains(facts, Wait::given_up(time, limit), limit)
+    let lost = facts.lost_time();
+    let wait =
+        if is_claimed { lost.given_up(Nanos(0), time, limit) } else { Wait::until(time, limit) };
+    lost.explains(wait, limit)
 }

@@ -2,6 +2,7 @@
 
 use super::document::Overlap;
 use crate::records::event::Phase;
+use crate::records::recovery::{LostTime, WaitRecord};
 use crate::records::{Observation, Observed, Role};
 use faults::{Cause, Link, PartitionShape};
 use history::{History, Nanos, NodeId, Operation, Outcome};
@@ -30,6 +31,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) injections: &'a [Injection],
     /// Observations of the nodes and the harness, sorted by time.
     pub(crate) observations: &'a [Observation],
+    /// The lines of `waits.jsonl`. `None` if the run has no such file.
+    pub(crate) waits: Option<&'a [WaitRecord]>,
 }
 
 /// A fault that was injected, with the facts from its receipt and its events.
@@ -84,6 +87,7 @@ impl<'a> Facts<'a> {
             history,
             injections: &[],
             observations: &[],
+            waits: None,
         }
     }
 
@@ -104,10 +108,14 @@ impl<'a> Facts<'a> {
         ends?.into_iter().max()
     }
 
-    /// Like [`Self::last_heal`], but a handover that has not ended counts from its start, because it disables nothing.
-    pub(super) fn calm_since(&self) -> Option<Nanos> {
-        let end = |one: &Injection| one.end.or(is_handover(&one.fault).then_some(one.start));
-        self.injections.iter().map(end).collect::<Option<Vec<Nanos>>>()?.into_iter().max()
+    /// Returns the time that the nodes lost to a busy machine.
+    pub(super) fn lost_time(&self) -> LostTime {
+        let Some(waits) = self.waits else { return LostTime::estimated(self.observations) };
+        let losses = waits.iter().filter_map(|wait| match wait {
+            WaitRecord::Machine(loss) => Some(*loss),
+            WaitRecord::Round { .. } => None,
+        });
+        LostTime::measured(losses.collect())
     }
 
     /// Returns when a phase began, or `None` if it was not reached.

@@ -32,7 +32,6 @@ mod tests;
 // These take the released `Facts` and `Injection`. The crate uses their successors in `facts`.
 pub use crate::released::checks::*;
 pub use crate::values::verdict::Verdict;
-pub(crate) use causes::redirect::is_redirect;
 pub use document::{
     Blocked, Check, Coverage, Dependency, Earlier, EventPositions, Explanation, FaultCoverage,
     HarnessFacts, Mark, NodeRole, OperationRow, OutcomeCounts, OutcomeKind, Overlap, Seconds, Step,

@@ -186,7 +186,7 @@ fn the_reads_of_a_users_workload_do_not_count_as_writes() {
     let facts = Facts { functions: &["put", "get"], ..facts(&history, &faults, &end, &[]) };
     let mut properties = workloads::Properties::DEFAULT;
     properties.reads = &["get"];
-    assert_ne!(recovery::recovery_of(&facts, &properties, &[], &[]).verdict, Verdict::Valid);
+    assert_ne!(super::recovery::recovery_of(&facts, &properties, &[], &[]).verdict, Verdict::Valid);
 }
 
 #[test]
@@ -427,7 +427,7 @@ fn rounds_that_stop_early_are_no_pass() {
     {
         let mut check = super::Check::new("coverage", Verdict::Valid, "");
         let (history, injections) = (history(&[]), [kill(1, Some(healed), None)]);
-        coverage::note_stalled_rounds(
+        super::coverage::note_stalled_rounds(
             &mut check,
             &facts(&history, &injections, &phases, &[]),
             &rounds,

@@ -52,7 +52,7 @@ impl Nemesis {
     /// Classes that have had no effect get further attempts.
     ///
     /// No further fault is injected if the cluster does not recover ([`Environment::recovered`]), or if a fault could
-    /// not be healed. The exception is a run that is about to end without a class that it must fit in.
+    /// not be healed. After the planned time, the environment may ask for [more](Environment::further_round).
     ///
     /// In scaled rounds, `await_takeover` is called when a node is about to be cut off or stopped. It completes with
     /// the time that other nodes needed to take over, or with `None` if they did not miss the node. It may never
@@ -76,12 +76,10 @@ impl Nemesis {
         // The disks count their moments from now on.
         watch_all(environment, &nodes, WatchCommand::Report, Stage::Running).await;
         while !is_stopped && played.unhealed.is_empty() {
-            let longest_wait = pacer.longest_wait(left()).filter(|_| timed.is_empty());
             tokio::select! {
                 biased;
                 () = &mut stop => break,
                 () = environment.recovered() => {}
-                () = sleep(longest_wait.unwrap_or_default()), if longest_wait.is_some() => {}
             }
             watch_all(environment, &nodes, WatchCommand::Report, Stage::Running).await;
             strikes.end_round(start.elapsed());
@@ -91,8 +89,18 @@ impl Nemesis {
                 strikes.next(environment, &mut log, failover, (start.elapsed(), left()))
             });
             let next = next.map(|round| (round, false)).or_else(|| pacer.next(left()));
-            let next = next.or_else(|| Some((timed.upcoming(start.elapsed())?, false)));
-            let Some((mut schedule, is_measuring)) = next else { break };
+            let mut next = next.or_else(|| Some((timed.upcoming(start.elapsed())?, false)));
+            if next.is_none() {
+                tokio::select! {
+                    biased;
+                    () = &mut stop => break,
+                    asked = environment.further_round() => {
+                        let Some((class, left)) = asked else { break };
+                        next = pacer.further(&class, left);
+                    }
+                }
+            }
+            let Some((mut schedule, is_measuring)) = next else { continue };
             let watched = pacer.aim(&mut schedule, environment).filter(|_| is_measuring);
             last_id = schedule.renumber(last_id);
             let mut takeover = None;

@@ -15,7 +15,7 @@ use crate::schedule::rounds::{Round, restarts_nodes, scale};
 use crate::schedule::settings::Settings;
 use crate::target::Target;
 use history::NodeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The time that is kept for each class that must still have its turn: a brief fault, and the recovery from it.
@@ -53,6 +53,8 @@ pub(super) struct Pacer<'a> {
     unmissed: usize,
     /// How many rounds were aimed at the next node in turn.
     turn: usize,
+    /// How many rounds each class has had after the planned time.
+    further_turns: BTreeMap<String, u32>,
 }
 
 impl<'a> Pacer<'a> {
@@ -77,6 +79,7 @@ impl<'a> Pacer<'a> {
             can_measure: playback.is_scaled,
             unmissed: 0,
             turn: 0,
+            further_turns: BTreeMap::new(),
         }
     }
 
@@ -108,11 +111,27 @@ impl<'a> Pacer<'a> {
         if is_new { spare.max(left / (2 * others + 1)) } else { spare }
     }
 
-    /// Returns how long to wait for the recovery, or `None` if the run has time to wait for as long as it takes.
-    pub(super) fn longest_wait(&self, left: Duration) -> Option<Duration> {
-        let unplayed = self.unplayed.len() as u32;
-        let is_hurried = self.position > 0 && left < TIME_PER_CLASS * 2 * unplayed;
-        (self.playback.fits_classes && is_hurried).then(|| left / (2 * unplayed))
+    /// Like [`Self::next`], for a round with `class` after the planned time. Single faults are preferred, and last
+    /// longer with each turn.
+    pub(super) fn further(&mut self, class: &str, left: Duration) -> Option<(Schedule, bool)> {
+        self.unplayed.clear();
+        let turn =
+            *self.further_turns.entry(class.to_owned()).and_modify(|turn| *turn += 1).or_insert(1);
+        let mut rounds = Vec::from_iter(
+            self.rounds.iter().filter(|one| one.schedule.classes().contains(&class)),
+        );
+        rounds.sort_by_key(|round| round.schedule.entries.len());
+        let (count, skipped) = (rounds.len(), turn as usize - 1);
+        rounds.into_iter().cycle().skip(skipped).take(count).find_map(|round| {
+            let is_measuring = round.name == Round::FAILOVER
+                && self.can_measure
+                && self.known_failover().is_some();
+            let mut schedule = self.fitted(round, false, is_measuring, left)?;
+            if let ([entry], false) = (&mut schedule.entries[..], round.name == Round::WRITTEN) {
+                entry.duration = (entry.duration * turn).min(left);
+            }
+            Some((schedule, is_measuring))
+        })
     }
 
     /// Returns the next schedule that ends within `left`, and whether it measures a failover.
@@ -149,7 +168,7 @@ impl<'a> Pacer<'a> {
         is_measuring: bool,
         left: Duration,
     ) -> Option<Schedule> {
-        let (work, known) = (self.settings.work, self.known_failover());
+        let (work, known) = (self.settings.work.max(left), self.known_failover());
         let (mut schedule, room) =
             (round.schedule.clone(), self.room(&round.schedule.classes(), left));
         if self.playback.is_scaled {
@@ -221,11 +240,11 @@ impl<'a> Pacer<'a> {
             // A search with restarts would take too long. The next such round tries the next node.
             Some(None) if restarts => {}
             Some(None) if unmissed < self.settings.nodes => {
-                (self.unmissed, self.position) = (unmissed, self.position - 1);
+                (self.unmissed, self.position) = (unmissed, self.position.saturating_sub(1));
             }
             Some(None) if self.measured.is_empty() => {
                 // The round is played once more, for its full length.
-                (self.can_measure, self.position) = (false, self.position - 1);
+                (self.can_measure, self.position) = (false, self.position.saturating_sub(1));
             }
             Some(None) => {}
             None => self.can_measure = !self.measured.is_empty(),

@@ -15,10 +15,6 @@ impl<'a> TimedFaults<'a> {
         Self(environment.timed_faults())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Takes the next fault if it is due at `elapsed`.
     pub(super) fn due(&mut self, elapsed: Duration) -> Option<Schedule> {
         self.0.first().filter(|entry| entry.trigger.earliest() <= elapsed)?;

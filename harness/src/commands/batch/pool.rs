@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinSet;
 
 /// How long a run may take beyond its work phase. This exceeds the sum of the time limits of all other phases.
-const GRACE: Duration = Duration::from_secs(600);
+const GRACE: Duration = Duration::from_secs(900);
 /// The same with `--hosts`, where a failed run also copies the data of its nodes back.
 const GRACE_WITH_HOSTS: Duration = Duration::from_secs(2 * 3_600);
 

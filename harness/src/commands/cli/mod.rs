@@ -171,7 +171,7 @@ impl RunArgs {
 }
 
 /// The flags that conflict with `--replay`, because the plan already fixes their values.
-const FIXED_BY_PLAN: [&str; 26] = [
+const FIXED_BY_PLAN: [&str; 27] = [
     "schedule",
     "system",
     "bin",
@@ -191,6 +191,7 @@ const FIXED_BY_PLAN: [&str; 26] = [
     "clients",
     "rate",
     "time",
+    "min_time",
     "seed",
     "bug",
     "keys",

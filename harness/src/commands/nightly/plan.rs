@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(crate) struct NightPlan {
     /// The name of the file without its extension. Nights with the same name are compared.
     pub(crate) name: String,
-    /// The time budget of each shard. All its work phases must end within this time.
+    /// The time budget of each shard. All its planned work must end within this time.
     pub(crate) budget: Option<Duration>,
     pub(crate) combinations: Vec<Combination>,
 }
@@ -29,7 +29,7 @@ pub(crate) struct Combination {
 
 impl Combination {
     pub(crate) fn new(command: RunCommand, seeds: u64) -> Result<Self, Failure> {
-        Ok(Self { time: command.parse()?.request.time, command, seeds })
+        Ok(Self { time: command.parse()?.request.least_time(), command, seeds })
     }
 }
 

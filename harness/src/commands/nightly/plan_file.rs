@@ -47,7 +47,14 @@ pub(super) fn parse(name: &str, text: &str) -> Result<NightPlan, Failure> {
     })?;
     let mut combinations: Vec<Combination> = Vec::new();
     for (number, table) in (1..).zip(tables) {
-        let keys = defaults.clone().into_iter().chain(table);
+        // The two flags conflict, so either replaces both defaults.
+        let is_time = |key: &String| matches!(key.as_str(), "time" | "min-time" | "min_time");
+        let has_time = table.keys().any(is_time);
+        let keys = defaults
+            .clone()
+            .into_iter()
+            .filter(|(key, _)| !(has_time && is_time(key)))
+            .chain(table);
         let table = keys.map(|(key, value)| (key.replace('_', "-"), value)).collect();
         combinations.extend(expand(table).map_err(|e| e.within(&format!("`[[runs]]` {number}")))?);
         let runs: u64 = combinations.iter().map(|one| one.seeds).sum();

@@ -552,6 +552,10 @@ impl Launcher for Arc<ContainerLauncher> {
         warnings.into_iter().collect()
     }
 
+    fn foreign_processes(&self) -> Vec<i32> {
+        self.clocks.processes()
+    }
+
     fn owner_pid(&self) -> Option<u32> {
         self.guardian.supervisor.pid()
     }

@@ -54,6 +54,11 @@ pub trait RunObserver: Send + Sync {
         Box::pin(async {})
     }
 
+    /// See [`Environment::further_round`].
+    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
+        Box::pin(async { None })
+    }
+
     /// Returns the shards of the system, or `None` if it has none.
     fn shards(&self) -> Option<&dyn Shards> {
         None
@@ -167,6 +172,10 @@ impl<W: RunObserver> Environment for RealEnvironment<W> {
                 let _ = quiet.wait_for(|is_quiet| !is_quiet).await;
             }
         })
+    }
+
+    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
+        self.observer.further_round()
     }
 
     fn quiet(&self) -> Option<watch::Receiver<bool>> {

@@ -47,8 +47,8 @@ pub(super) struct Connection {
     pub(super) clock: Mutex<HostClock>,
     /// When the last request for the time was answered.
     answered: Mutex<Instant>,
-    /// The worst delays of the host that have not been recorded yet.
-    stalls: Mutex<Stalls>,
+    /// The worst delays and the lost time of the host that have not been recorded yet.
+    stalls: Mutex<(Stalls, Duration)>,
     pub(super) listener: OnceLock<Box<dyn Listener>>,
     pub(super) ssh: Ssh,
     to_agent: Mutex<Option<Pipe>>,
@@ -139,16 +139,16 @@ impl Connection {
 
     /// Notes that the host, or the way to it, has stood still for this long.
     pub(super) fn note_delay(&self, delay: Duration) {
-        self.note_stalls(Stalls::from_silence(delay));
+        self.note_stalls(Stalls::from_silence(delay), Duration::ZERO);
     }
 
-    fn note_stalls(&self, stalls: Stalls) {
+    fn note_stalls(&self, stalls: Stalls, lost: Duration) {
         let mut worst = self.stalls.lock();
-        *worst = worst.worst(stalls);
+        *worst = (worst.0.worst(stalls), (worst.1 + lost).max(stalls.longest()));
     }
 
-    /// Returns the worst delays since the last call.
-    pub(super) fn take_stalls(&self) -> Stalls {
+    /// Returns the worst delays and the lost time since the last call.
+    pub(super) fn take_stalls(&self) -> (Stalls, Duration) {
         std::mem::take(&mut self.stalls.lock())
     }
 
@@ -201,8 +201,8 @@ impl Connection {
                 let _ = self.forget(id).map(|caller| caller.try_send(reply));
                 Ok(())
             }
-            (FromAgent::Heartbeat(stalls), _) => {
-                self.note_stalls(Stalls::from_host(stalls));
+            (FromAgent::Heartbeat(stalls, lost), _) => {
+                self.note_stalls(Stalls::from_host(stalls), lost);
                 Ok(())
             }
             (other, bytes) => self.listener.get().map_or(Ok(()), |one| one.take(other, &bytes)),

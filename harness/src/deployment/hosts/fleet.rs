@@ -309,7 +309,7 @@ impl Listener for Inbox {
                 fleet.changed.notify_all();
                 Ok(())
             }
-            FromAgent::Reply(..) | FromAgent::Heartbeat(_) => Ok(()),
+            FromAgent::Reply(..) | FromAgent::Heartbeat(..) => Ok(()),
         };
         stored.map_err(|error| {
             io::Error::other(format!("its files cannot be written to the run folder: {error}"))

@@ -184,9 +184,9 @@ impl Launcher for HostLauncher {
         self.fleet.hosts.iter().map(of).max().unwrap_or_default()
     }
 
-    fn take_stalls(&self) -> Stalls {
+    fn take_stalls(&self) -> (Stalls, Duration) {
         let stalls = self.fleet.hosts.iter().map(|host| host.connection.take_stalls());
-        stalls.fold(Stalls::default(), Stalls::worst)
+        stalls.reduce(|one, other| (one.0.worst(other.0), one.1.max(other.1))).unwrap_or_default()
     }
 
     fn loss(&self) -> watch::Receiver<Option<Failure>> {

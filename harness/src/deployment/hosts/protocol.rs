@@ -47,7 +47,7 @@ pub(super) enum ToAgent {
 pub(super) enum FromAgent {
     Reply(u64, Result<Value, Refusal>),
     /// Comes every second, with how busy the host has been since the last one.
-    Heartbeat(Stalls),
+    Heartbeat(Stalls, Duration),
     Exited {
         node: NodeId,
         pid: i32,

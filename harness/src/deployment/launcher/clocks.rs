@@ -29,6 +29,11 @@ impl NodeClocks {
         *self.of(node).lister.lock() = Box::new(lister);
     }
 
+    /// Returns the processes of all nodes.
+    pub(in crate::deployment) fn processes(&self) -> Vec<i32> {
+        self.0.lock().values().flat_map(|tracked| tracked.lister.lock()()).collect()
+    }
+
     fn of(&self, node: NodeId) -> Arc<Tracked> {
         let create = || {
             let lister = Arc::new(Mutex::new(Box::new(Vec::new) as Lister));

@@ -207,9 +207,14 @@ pub(crate) trait Launcher: Send + Sync {
         Duration::ZERO
     }
 
-    /// Returns the worst delays of other machines, and of the ways to them, since the last call.
-    fn take_stalls(&self) -> Stalls {
-        Stalls::default()
+    /// Returns the worst delays of other machines and of the ways to them, and the time lost there, since the last call.
+    fn take_stalls(&self) -> (Stalls, Duration) {
+        Default::default()
+    }
+
+    /// Returns the processes of nodes that run on this machine, but do not descend from the harness.
+    fn foreign_processes(&self) -> Vec<i32> {
+        Vec::new()
     }
 
     /// Returns a receiver of the failure that ends the run when a machine is lost.

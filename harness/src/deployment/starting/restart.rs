@@ -9,26 +9,29 @@ use crate::deployment::launcher::{NodeSignal, Step};
 use crate::deployment::process_log::Intent;
 use crate::deployment::{DeployError, Deployment, Inner, KILL_LIMIT, NodeProcess};
 use crate::records::ExitCause;
+use crate::records::recorder::Recorder;
 use crate::systems::Lifecycle;
 use history::NodeId;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The faults that are in effect.
-#[derive(Debug)]
 pub(in crate::deployment) struct ActiveFaults {
     /// By the ID of the fault: the nodes that it kills. Empty for a fault that kills none.
     killed: BTreeMap<u64, Vec<NodeId>>,
     /// When a fault was last seen in effect, or a node was last started.
     calm_since: Instant,
+    /// The recorder of the run, which knows how much time the nodes have lost.
+    recorder: Option<Arc<Recorder>>,
 }
 
 impl Default for ActiveFaults {
     fn default() -> Self {
-        Self { killed: BTreeMap::new(), calm_since: Instant::now() }
+        Self { killed: BTreeMap::new(), calm_since: Instant::now(), recorder: None }
     }
 }
 
@@ -47,6 +50,11 @@ impl Deployment {
         lifecycle.map_or(Duration::ZERO, |one| {
             self.inner.restart_limit(one) + one.longest_fault_commands()
         })
+    }
+
+    /// Lets the limit of a restart leave out lost time, as all limits on recovery do.
+    pub(crate) fn time_restarts_by(&self, recorder: Arc<Recorder>) {
+        self.inner.active_faults.lock().recorder = Some(recorder);
     }
 
     /// Notes that a fault of this class begins or ends.
@@ -110,7 +118,11 @@ impl Inner {
                 self.spawn(node, Step::Restart)?
             }
         };
-        let is_over = || self.calm_time() >= limit;
+        let recorder = self.active_faults.lock().recorder.clone();
+        let is_over = || match &recorder {
+            Some(recorder) => recorder.has_expired(self.calm_time(), limit),
+            None => self.calm_time() >= limit,
+        };
         let connected = self.connect_fixed(process, limit, &is_over, &drop);
         if connected.is_err() && lifecycle.claimed_restart_limit().is_some() && is_over() {
             self.kill_unready(process);

@@ -7,7 +7,7 @@
 //! If no node serves a key, one process per node keeps asking for it. The check `recovery` then sees whether it is stuck.
 
 use crate::engine::worker::{Session, WorkerContext};
-use crate::records::recorder::RecordError;
+use crate::records::recorder::{RecordError, Recorder};
 use history::NodeId;
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -125,6 +125,7 @@ impl FinalRead {
 
 /// The reads through one node, which its processes share.
 struct NodeReads {
+    recorder: Arc<Recorder>,
     keys: Arc<[FinalRead]>,
     next: AtomicUsize,
     end: Instant,
@@ -144,7 +145,8 @@ async fn read_through(
     first.ready().await;
     let (next, end, has_insisted) =
         (AtomicUsize::new(0), Instant::now() + limit, AtomicBool::new(false));
-    let reads = Arc::new(NodeReads { keys, next, end, patience, has_insisted });
+    let recorder = Arc::clone(&context.recorder);
+    let reads = Arc::new(NodeReads { recorder, keys, next, end, patience, has_insisted });
     let mut tasks = JoinSet::new();
     tasks.spawn(read_all(first, Arc::clone(&reads)));
     if let Ok(Some(ended)) = tokio::time::timeout(JOIN_AFTER, tasks.join_next()).await {
@@ -201,7 +203,10 @@ async fn read_all(mut session: Session, reads: Arc<NodeReads>) -> Result<(), Rec
             } else if let Some(patience) = reads.patience
                 && !reads.has_insisted.swap(true, Ordering::Relaxed)
             {
-                let is_served = insist(&mut session, read, Instant::now() + patience).await?;
+                let (start, mut is_served) = (Instant::now(), false);
+                while !is_served && !reads.recorder.has_expired(start.elapsed(), patience) {
+                    is_served = insist(&mut session, read, Instant::now() + PAUSE * 4).await?;
+                }
                 reads.has_insisted.store(!is_served, Ordering::Relaxed);
             }
         }

@@ -1,11 +1,11 @@
 //! The two kinds of run: the harness's clients work and leave a history, or only the user's programs work.
 //!
 //! The phases are the same for both, and ask a [`Load`] wherever they differ. `settle` and `final_reads` are the last
-//! operations of the clients, and `stuck` cuts them short.
+//! operations of the clients, and `extension` decides when their work ends.
 
+pub(super) mod extension;
 pub(super) mod final_reads;
 pub(super) mod settle;
-pub(super) mod stuck;
 
 use super::context::RunContext;
 use super::opening;
@@ -78,7 +78,8 @@ impl Load for ProgramLoad {
     }
 
     fn progress(&self, run: &RunContext<'_>, elapsed: Duration) -> Event {
-        let with = format!("{} s of {} s", elapsed.as_secs(), run.plan.time.as_secs());
+        let with =
+            format!("{} s of {} s", elapsed.as_secs(), run.plan.time_limit_at(elapsed).as_secs());
         Event::Busy { word: "Working", with, elapsed }
     }
 
@@ -130,7 +131,7 @@ impl Load for ClientLoad {
         let (seen, leader) = (run.worker_context.recorder.take_throughput(), run.view.leader());
         Event::Progress(WorkProgress {
             elapsed,
-            total: run.plan.time,
+            total: run.plan.time_limit_at(elapsed),
             operations: seen.operations,
             rate_per_second: seen.rate_per_second,
             p99: seen.p99,

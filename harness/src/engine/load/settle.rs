@@ -75,13 +75,13 @@ async fn recover_node(
     limit: Duration,
     served_steps: &AtomicUsize,
 ) -> Result<NodeRecovery, RecordError> {
-    let mut session = Session::open(context, Some(node));
+    let mut session = Session::open(context.clone(), Some(node));
     // The limit is the node's, so it does not count the start of the client.
     session.ready().await;
-    let end = Instant::now() + limit;
+    let mut asked = Instant::now();
     let mut served = NodeRecovery { first_ok: None, complete: false };
     let (mut done, mut attempt) = (0, 0);
-    while !served.complete && Instant::now() < end {
+    while !served.complete {
         attempt += 1;
         let steps = workload.recovery(node, attempt);
         let Some(step) = steps.get(done) else { break };
@@ -92,10 +92,13 @@ async fn recover_node(
         } else if !session.was_redirected(&completion)
             || served_steps.load(Ordering::Relaxed) <= done
         {
+            if context.recorder.has_expired(asked.elapsed(), limit) {
+                break;
+            }
             tokio::time::sleep(PAUSE).await;
             continue;
         }
-        done += 1;
+        (done, asked) = (done + 1, Instant::now());
         served.complete = done == steps.len();
     }
     Ok(served)

@@ -1,5 +1,5 @@
 //! Connects the nemesis with the run's clock, leader, history and receipts. The deployment provides the processes and
-//! proxies that the nemesis acts on. `signs` recognizes a failover and a recovery in any system.
+//! proxies that the nemesis acts on. `signs` recognizes a failover in any system.
 
 mod signs;
 
@@ -9,38 +9,48 @@ use crate::engine::observer::{ClusterView, KindView};
 use crate::engine::worker::{ClientRole, Pace, WorkerContext, suspects};
 use crate::records::event::{Event, Sink};
 use crate::records::recorder::{JsonLines, Recorder};
-use crate::systems::NodeStatus;
+use crate::records::recovery::{Access, Baseline, Input, RecoveryState, time_between};
 use crate::verdicts::judging::failover::FAILOVER_EVIDENCE;
 use crate::verdicts::{detail, is_handover};
 use faults::{BoxFuture, NodeKind, Receipt, Shards};
 use history::{Nanos, NodeId};
 use parking_lot::Mutex;
 use serde_json::Value;
-use signs::{HealthyCluster, Takeover, TakeoverWatch};
-use std::collections::{BTreeMap, BTreeSet};
+use signs::{Takeover, TakeoverWatch};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// How often to check whether the cluster has recovered.
-const RECOVERY_POLL: Duration = Duration::from_millis(5);
+/// How often to look for a failover while one is measured.
+const TAKEOVER_POLL: Duration = Duration::from_millis(10);
+/// How often to look for what takes seconds: a lasting transaction, or a missed limit.
+pub(super) const SLOW_POLL: Duration = Duration::from_millis(100);
 /// The cluster is watched twice for this long before the first round, to learn how it looks when it is healthy.
 const FIRST_LOOK: Duration = Duration::from_millis(500);
 /// In a short run, each look takes only one of so many parts of the work phase.
 const LOOK_PARTS: u32 = 20;
 /// The least time between two rounds if nothing shows that the cluster has recovered.
 const LEAST_REST: Duration = Duration::from_secs(1);
-/// A cluster with shards mostly serves again within this time.
-const USUAL_RECOVERY: Duration = Duration::from_secs(3);
 /// A key that has failed for this long is tried before the next round.
 const SUSPICIOUS_SPAN: Duration = Duration::from_secs(4);
-/// How long a round waits for the usual roles once clients are served. The number of leaders may change for good.
-const ROLES_LIMIT: Duration = Duration::from_secs(10);
 /// The minimum time between two heal notifications in a run with rounds. Each notification starts an audit, which
 /// reads all sockets of the machine. Rounds heal several faults a second, so auditing every heal would take more
 /// processor time than the nodes use.
 const ANNOUNCEMENT_PAUSE: Duration = Duration::from_secs(10);
+
+/// What the nemesis is doing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Activity {
+    #[default]
+    Playing,
+    /// The planned rounds are over, and the cluster has recovered.
+    Idle,
+    /// It is asked for a further round with this class, which must end within this time.
+    Asked(String, Duration),
+    Ended,
+}
 
 /// Gives the nemesis the clock and the leader of a run, and records what the nemesis does.
 #[derive(Clone)]
@@ -52,6 +62,7 @@ pub(super) struct NemesisHooks {
     pub(super) groups: Arc<dyn Groups>,
     pub(super) receipts: Arc<JsonLines>,
     pub(super) sink: Arc<dyn Sink>,
+    pub(super) activity: watch::Sender<Activity>,
     first_look: Duration,
     healed: Arc<Notify>,
     state: Arc<Mutex<HookState>>,
@@ -66,19 +77,13 @@ struct HookState {
     /// In a run with rounds, the earliest time of the next heal notification.
     next_announcement: Option<Instant>,
     /// Since when the next round has been waiting for the cluster to recover.
-    waiting_since: Option<Instant>,
-    /// The commit index that the nodes must reach before the next round.
-    awaited_commit: Option<u64>,
-    /// The ids of the active faults that are handovers. These disable nothing.
-    handovers: BTreeSet<u64>,
-    /// When a fault last began, or one that is no handover ended.
-    last_change: Option<Instant>,
+    waiting_since: Option<Nanos>,
     clients: Vec<ClientRole>,
     pace: Option<Arc<Pace>>,
     /// The means to try keys that may be stuck, if the system claims that none stays so.
     prober: Option<WorkerContext>,
-    /// How each kind of node looked before the first round, if the nodes report no log indexes.
-    healthy: Vec<HealthyCluster>,
+    /// Whether several nodes of the main kind claimed to lead before the first round.
+    has_several_leaders: bool,
     /// How long the cluster is left alone between rounds, if no client can show that it has recovered.
     rest: Option<Duration>,
     /// How many rounds have begun.
@@ -99,7 +104,8 @@ impl NemesisHooks {
         let (receipts, healed, state) = (Arc::new(receipts), Arc::default(), Arc::default());
         let first_look = FIRST_LOOK.min(work / LOOK_PARTS);
         let view = Arc::clone(&kinds[0].view);
-        Self { recorder, view, kinds, groups, receipts, sink, first_look, healed, state }
+        let activity = watch::Sender::default();
+        Self { recorder, view, kinds, groups, receipts, sink, activity, first_look, healed, state }
     }
 
     /// Returns the status of the nodes that are of the same kind as `node`.
@@ -138,27 +144,22 @@ impl NemesisHooks {
         failure.or_else(|| self.state.lock().failure.clone())
     }
 
-    /// Returns how long the next round has been waiting for the cluster to recover or for a handover to end; zero if no
-    /// round waits.
-    pub(super) fn waiting_time(&self) -> Duration {
-        let calm = self.calm_time();
-        let state = self.state.lock();
-        let for_handover = if state.handovers.is_empty() { Duration::ZERO } else { calm };
-        state.waiting_since.map_or(for_handover, |since| since.elapsed())
+    /// Returns since when the next round has been waiting for the cluster to recover.
+    pub(super) fn waiting_since(&self) -> Option<Nanos> {
+        self.state.lock().waiting_since
     }
 
-    /// Returns how long no fault but a handover has been in effect; zero before the first fault.
-    pub(super) fn calm_time(&self) -> Duration {
-        let state = self.state.lock();
-        let since = state.last_change.filter(|_| state.active.len() == state.handovers.len());
-        since.map_or(Duration::ZERO, |since| since.elapsed())
+    /// Returns whether the system has missed `limit`, or has kept the next round waiting for that long.
+    pub(super) fn is_late(&self, limit: Duration) -> bool {
+        let waited = self.waiting_since().map(|since| time_between(since, self.recorder.now()));
+        waited.is_some_and(|waited| self.recorder.has_expired(waited, limit))
+            || self.recorder.recovery().has_missed_limit()
     }
 
-    /// Returns how long one of `nodes` has lacked entries for which the next round waits.
-    pub(super) fn time_behind(&self, nodes: &[NodeId]) -> Duration {
-        let awaited = self.state.lock().awaited_commit.unwrap_or(0);
-        let mut statuses = nodes.iter().filter_map(|node| self.view.status(*node));
-        if statuses.any(|one| one.applied < awaited) { self.waiting_time() } else { Duration::ZERO }
+    /// Completes once the check `recovery` is invalid, and the system is still stuck.
+    pub(super) fn overdue(&self) -> impl Future<Output = ()> + use<> {
+        let recorder = Arc::clone(&self.recorder);
+        until(move || recorder.recovery().state() == RecoveryState::Overdue)
     }
 
     /// Names the clients and their pace. Only nodes with clients of their own are sure to be asked after a fault.
@@ -183,7 +184,7 @@ impl NemesisHooks {
         let view = self.view_of(node);
         let watch = TakeoverWatch::new(node, self.recorder.now(), view.leaders());
         loop {
-            tokio::time::sleep(RECOVERY_POLL).await;
+            tokio::time::sleep(TAKEOVER_POLL).await;
             let service = self.recorder.service();
             match watch.outcome(self.recorder.now(), &view.leaders(), &service) {
                 Some(Takeover::After(time)) => {
@@ -195,26 +196,25 @@ impl NemesisHooks {
         }
     }
 
-    /// Waits until clients are served and all of `nodes` have caught up.
-    async fn await_recovery(&self, nodes: &[NodeId]) {
-        let rest = self.state.lock().rest;
+    /// Waits until the state machine calls the cluster healthy.
+    async fn await_recovery(&self) {
+        let (rest, is_first) = {
+            let state = self.state.lock();
+            (state.rest, state.rounds == 0)
+        };
         if let Some(rest) = rest {
-            let is_first = self.state.lock().last_change.is_none();
             return tokio::time::sleep(if is_first { self.first_look * 2 } else { rest }).await;
         }
-        let statuses = || nodes.iter().map(|node| self.view.status(*node));
-        let (before, since) = (self.successes(), self.recorder.now());
-        until(|| self.groups.has_served(before, self.successes())).await;
-        // After all nodes have restarted, their last status may be older than the first commit.
-        let highest = |index: fn(NodeStatus) -> u64| statuses().flatten().map(index).max();
-        until(|| highest(|one| one.commit) != Some(0) || highest(|one| one.last) <= Some(0)).await;
-        let commit = highest(|status| status.commit).unwrap_or(0);
-        if commit == 0 {
-            return self.await_usual_signs(since).await;
+        self.state.lock().waiting_since = Some(self.recorder.now());
+        // A round may have ended at once, without any fault.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        while tokio::time::timeout(SLOW_POLL, self.recorder.recovery().healthy()).await.is_err() {
+            self.await_transactions().await;
         }
-        self.state.lock().awaited_commit = Some(commit);
-        until(|| statuses().all(|one| one.is_some_and(|one| one.applied >= commit))).await;
-        self.state.lock().awaited_commit = None;
+        let has_index = |node: &NodeId| self.view.status(*node).is_some_and(|one| one.commit > 0);
+        if is_first && !self.kinds[0].nodes.iter().any(has_index) {
+            self.learn_baseline().await;
+        }
     }
 
     /// Holds the clients back until transactions that have lasted long have ended. Under load, a busy shard cannot be
@@ -238,26 +238,10 @@ impl NemesisHooks {
         }
     }
 
-    /// Waits until the nodes serve and report their roles as they did before the first round.
-    async fn await_usual_signs(&self, since: Nanos) {
-        let healthy = self.state.lock().healthy.clone();
-        if healthy.is_empty() {
-            return self.learn_usual_signs(since).await;
-        }
-        until(|| healthy.iter().all(|one| one.serves_again(&self.recorder.service(), since))).await;
-        let served = Instant::now();
-        let have_roles = || {
-            healthy
-                .iter()
-                .zip(&self.kinds)
-                .all(|(one, kind)| one.has_its_roles(&kind.nodes, &kind.view))
-        };
-        until(|| have_roles() || served.elapsed() >= ROLES_LIMIT).await;
-    }
-
     /// Learns how the healthy cluster looks. A node must serve in two periods, so that two leaders in a row are not
     /// taken for two nodes that always serve.
-    async fn learn_usual_signs(&self, since: Nanos) {
+    async fn learn_baseline(&self) {
+        let since = self.waiting_since().unwrap_or_default();
         tokio::time::sleep(self.first_look).await;
         let (first, middle) = (self.recorder.service(), self.recorder.now());
         tokio::time::sleep(self.first_look).await;
@@ -265,19 +249,17 @@ impl NemesisHooks {
         let serves = |node| first.has_served(node, since) && second.has_served(node, middle);
         let reads = |node| first.has_read(node, since) && second.has_read(node, middle);
         let mut state = self.state.lock();
-        let learn = |kind: &KindView| {
-            HealthyCluster::new(&kind.nodes, &state.clients, serves, reads, &kind.view)
-        };
-        state.healthy = self.kinds.iter().map(learn).collect();
-    }
-
-    /// Returns how many reads and how many other operations have succeeded.
-    fn successes(&self) -> [u64; 2] {
-        let mut sums = [0, 0];
-        for (f, count) in self.recorder.counts() {
-            sums[usize::from(f != "read")] += count.ok;
+        let mut baseline = Baseline::default();
+        for (place, KindView { nodes, view, .. }) in self.kinds.iter().enumerate() {
+            baseline.serving.extend(signs::must_serve(nodes, &state.clients, serves, reads));
+            if nodes.iter().all(|node| view.status(*node).is_some()) {
+                state.has_several_leaders |= place == 0 && view.leaders().len() > 1;
+                baseline.leaders.push((nodes.clone(), view.leaders().len()));
+            }
         }
-        sums
+        let asks = |client: &ClientRole| Some((client.node()?, Access::new(client.reads_only())));
+        baseline.pinned = state.clients.iter().filter_map(asks).collect();
+        self.recorder.recovery().step(self.recorder.now(), Input::Learned(baseline));
     }
 
     fn begin(&self, id: u64, fault: &str, value: &Value) {
@@ -285,11 +267,9 @@ impl NemesisHooks {
         let nodes: Vec<NodeId> = serde_json::from_value(list("nodes")).unwrap_or_default();
         let cut: Vec<(NodeId, NodeId)> = serde_json::from_value(list("cut")).unwrap_or_default();
         let detail = detail(&nodes, &cut, value["shape"].as_str().unwrap_or_default());
-        let mut state = self.state.lock();
-        state.last_change = Some(Instant::now());
-        state.active.insert(id, (fault.to_owned(), detail.clone()));
-        state.handovers.extend(is_handover(fault).then_some(id));
-        drop(state);
+        self.state.lock().active.insert(id, (fault.to_owned(), detail.clone()));
+        let injected = Input::Injected { id, is_handover: is_handover(fault) };
+        self.recorder.recovery().step(self.recorder.now(), injected);
         self.emit(id, Event::Injected { fault: fault.to_owned(), detail });
         self.groups.note_fault(id);
     }
@@ -297,8 +277,8 @@ impl NemesisHooks {
     fn end(&self, receipt: &Receipt) {
         let mut state = self.state.lock();
         let Some((fault, detail)) = state.active.remove(&receipt.id) else { return };
-        if !state.handovers.remove(&receipt.id) {
-            state.last_change = Some(Instant::now());
+        if let Some(time) = receipt.healed {
+            self.recorder.recovery().step(time, Input::Healed { id: receipt.id });
         }
         // In a run with rounds, the focus changes only between rounds.
         let can_refocus = state.next_announcement.is_none() && state.active.is_empty();
@@ -321,7 +301,7 @@ impl NemesisHooks {
 
 async fn until(is_reached: impl Fn() -> bool) {
     while !is_reached() {
-        tokio::time::sleep(RECOVERY_POLL).await;
+        tokio::time::sleep(SLOW_POLL).await;
     }
 }
 
@@ -335,7 +315,7 @@ impl RunObserver for NemesisHooks {
             return Some(leader);
         }
         let state = self.state.lock();
-        if state.healthy.first().is_some_and(|healthy| healthy.leaders > Some(1)) {
+        if state.has_several_leaders {
             // The leaders of a sharded system take turns, round by round.
             let leaders = self.view.leaders();
             return leaders.get(state.rounds.checked_rem(leaders.len())?).copied();
@@ -362,23 +342,26 @@ impl RunObserver for NemesisHooks {
         self.groups.shards()
     }
 
-    fn recovered(&self, nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
+    fn recovered(&self, _nodes: Vec<NodeId>) -> BoxFuture<'_, ()> {
         self.state.lock().next_announcement.get_or_insert_with(Instant::now);
         Box::pin(async move {
-            self.state.lock().waiting_since = Some(Instant::now());
             tracing::debug!("waiting for the cluster to recover before the next round");
-            let mut recovery = std::pin::pin!(self.await_recovery(&nodes));
-            // Lasting locks may keep every client from being served.
-            if tokio::time::timeout(USUAL_RECOVERY, &mut recovery).await.is_err() {
-                self.await_transactions().await;
-                recovery.await;
-            }
-            self.groups.await_leaders().await;
-            self.await_transactions().await;
+            self.await_recovery().await;
             self.await_keys().await;
             self.groups.refocus();
             let mut state = self.state.lock();
             (state.waiting_since, state.rounds) = (None, state.rounds + 1);
+        })
+    }
+
+    fn further_round(&self) -> BoxFuture<'_, Option<(String, Duration)>> {
+        Box::pin(async move {
+            self.activity.send_replace(Activity::Idle);
+            drop(self.activity.subscribe().wait_for(|one| *one != Activity::Idle).await.ok()?);
+            match self.activity.send_replace(Activity::Playing) {
+                Activity::Asked(class, left) => Some((class, left)),
+                _ => None,
+            }
         })
     }
 

@@ -1,9 +1,7 @@
-//! Recognizes a failover and a recovery from what clients and probes see, for systems that report no log indexes.
+//! Recognizes a failover, and which nodes usually serve, for systems that report no log indexes.
 
-use crate::engine::observer::ClusterView;
 use crate::engine::worker::ClientRole;
 use crate::records::recorder::Service;
-use crate::systems::Role;
 use history::{Nanos, NodeId};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,54 +11,23 @@ const INJECTION_TIME: Duration = Duration::from_millis(100);
 /// A shorter gap between writes may only mean that clients were waiting for the node that was hit.
 const SHORTEST_OUTAGE: Duration = Duration::from_secs(1);
 
-/// How the cluster looked before the first fault. It has recovered when it looks like that again.
-#[derive(Clone, Debug, Default)]
-pub(super) struct HealthyCluster {
-    /// The nodes that must serve their own clients. Empty if some nodes only refuse, as followers may.
-    serving: Vec<NodeId>,
-    /// How many nodes claimed to lead, if every node reported its role.
-    pub(super) leaders: Option<usize>,
-}
-
-impl HealthyCluster {
-    /// Describes a cluster of `nodes` with these `clients`. `serves` says which nodes served clients, and `reads` which
-    /// served reads.
-    pub(super) fn new(
-        nodes: &[NodeId],
-        clients: &[ClientRole],
-        serves: impl Fn(NodeId) -> bool,
-        reads: impl Fn(NodeId) -> bool,
-        view: &ClusterView,
-    ) -> Self {
-        let pinned = clients.iter().filter_map(|client| client.node());
-        let pinned = BTreeSet::from_iter(pinned.filter(|node| nodes.contains(node)));
-        // A few nodes that serve may all be leaders, and need not serve once they have been replaced.
-        let all_serve = pinned.len() > nodes.len() / 2 && pinned.iter().all(|node| serves(*node));
-        // Likewise for reads: if only a leader serves them, a node that is only asked to read need not serve again.
-        let all_read = pinned.iter().all(|node| reads(*node));
-        let must_serve =
-            |node: &NodeId| all_serve && (all_read || clients.contains(&ClientRole::Pinned(*node)));
-        let has_roles = nodes.iter().all(|node| view.status(*node).is_some());
-        Self {
-            serving: pinned.into_iter().filter(must_serve).collect(),
-            leaders: has_roles.then(|| view.leaders().len()),
-        }
-    }
-
-    /// Returns whether every node that served clients has done so again after `since`, or has redirected them.
-    pub(super) fn serves_again(&self, service: &Service, since: Nanos) -> bool {
-        self.serving
-            .iter()
-            .all(|node| service.has_served(*node, since) || service.has_redirected(*node, since))
-    }
-
-    /// Returns whether every node has a settled role, and every deposed leader has stepped down.
-    pub(super) fn has_its_roles(&self, nodes: &[NodeId], view: &ClusterView) -> bool {
-        let Some(most) = self.leaders else { return true };
-        let is_settled =
-            |node: &NodeId| view.status(*node).is_some_and(|status| status.role != Role::Candidate);
-        nodes.iter().all(is_settled) && (most.min(1)..=most.max(1)).contains(&view.leaders().len())
-    }
+/// Returns those of `nodes` that must serve their own `clients` after a fault. `serves` says which nodes served clients
+/// before the first fault, and `reads` which served reads.
+pub(super) fn must_serve(
+    nodes: &[NodeId],
+    clients: &[ClientRole],
+    serves: impl Fn(NodeId) -> bool,
+    reads: impl Fn(NodeId) -> bool,
+) -> Vec<NodeId> {
+    let pinned = clients.iter().filter_map(|client| client.node());
+    let pinned = BTreeSet::from_iter(pinned.filter(|node| nodes.contains(node)));
+    // A few nodes that serve may all be leaders, and need not serve once they have been replaced.
+    let all_serve = pinned.len() > nodes.len() / 2 && pinned.iter().all(|node| serves(*node));
+    // Likewise for reads: if only a leader serves them, a node that is only asked to read need not serve again.
+    let all_read = pinned.iter().all(|node| reads(*node));
+    let must_serve =
+        |node: &NodeId| all_serve && (all_read || clients.contains(&ClientRole::Pinned(*node)));
+    pinned.into_iter().filter(must_serve).collect()
 }
 
 /// What became of the work of a node that was cut off or stopped.
@@ -142,33 +109,18 @@ mod tests {
 
     #[test]
     fn every_node_must_serve_again_unless_some_only_refuse() {
-        let (view, mut service) = (ClusterView::new(), Service::default());
-        service.add(Some(NODES[0]), true, Kind::Ok, ms(10));
-        service.add(Some(NODES[1]), false, Kind::Ok, ms(10));
-        service.add(Some(NODES[2]), false, Kind::Ok, ms(1));
-        let healthy = |pinned: &[NodeId], serving: usize| {
+        let awaited = |pinned: &[NodeId], serving: usize| {
             let clients = Vec::from_iter(pinned.iter().copied().map(ClientRole::Reader));
             let serves = |node| NODES[..serving].contains(&node);
-            HealthyCluster::new(&NODES, &clients, serves, serves, &view)
+            must_serve(&NODES, &clients, serves, serves).len()
         };
-        assert!(!healthy(&NODES, 3).serves_again(&service, ms(5)));
-        assert!(healthy(&NODES, 3).serves_again(&service, ms(0)));
-        assert!(healthy(&NODES, 1).serves_again(&service, ms(20)));
-        assert!(healthy(&NODES[..1], 1).serves_again(&service, ms(20)));
-        service.add_redirect(NODES[2], ms(10));
-        assert!(healthy(&NODES, 3).serves_again(&service, ms(5)));
+        assert_eq!([awaited(&NODES, 3), awaited(&NODES, 1), awaited(&NODES[..1], 1)], [3, 0, 0]);
     }
 
     #[test]
     fn a_deposed_leader_need_not_read_if_only_leaders_do() {
         use ClientRole::{Pinned, Reader};
-        let (view, mut service) = (ClusterView::new(), Service::default());
         let clients = [Reader(NODES[0]), Pinned(NODES[1]), Pinned(NODES[2])];
-        let healthy =
-            HealthyCluster::new(&NODES, &clients, |_| true, |node| node == NODES[0], &view);
-        service.add(Some(NODES[1]), true, Kind::Ok, ms(10));
-        assert!(!healthy.serves_again(&service, ms(5)), "n3 took writes before");
-        service.add(Some(NODES[2]), true, Kind::Ok, ms(10));
-        assert!(healthy.serves_again(&service, ms(5)));
+        assert_eq!(must_serve(&NODES, &clients, |_| true, |node| node == NODES[0]), NODES[1..]);
     }
 }

@@ -6,9 +6,6 @@ use std::time::Duration;
 
 /// What a run knows of the groups, beyond the leader of the whole cluster. The defaults know nothing more.
 pub(in crate::engine) trait Groups: Send + Sync {
-    /// Returns whether clients were served between two counts of successful reads and other operations.
-    fn has_served(&self, before: [u64; 2], now: [u64; 2]) -> bool;
-
     /// Waits until every group has a leader that its replicas follow.
     fn await_leaders(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {})
@@ -57,9 +54,4 @@ pub(in crate::engine) trait Groups: Send + Sync {
 /// A cluster without shards.
 pub(in crate::engine) struct OneGroup;
 
-impl Groups for OneGroup {
-    /// A workload may have no reads, or only reads.
-    fn has_served(&self, before: [u64; 2], now: [u64; 2]) -> bool {
-        now != before && now.iter().zip(before).all(|(now, before)| *now > before || before == 0)
-    }
-}
+impl Groups for OneGroup {}

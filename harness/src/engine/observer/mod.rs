@@ -16,6 +16,7 @@ pub(super) mod shards;
 use crate::deployment::Deployment;
 use crate::records::Observed;
 use crate::records::recorder::Journal;
+use crate::records::recovery::Progress;
 use crate::systems::{NodeStatus, Probe, Role};
 use history::NodeId;
 use parking_lot::Mutex;
@@ -304,6 +305,10 @@ impl NodePoller {
             let asked = Instant::now();
             let status = self.ask().await;
             self.view.update(self.node, status.as_ref());
+            let progress = |&NodeStatus { role, commit, applied, last, .. }: &NodeStatus| {
+                Progress { role, commit, applied, last }
+            };
+            self.journal.note_progress(self.node, status.as_ref().map(progress));
             self.write(status);
             // Sleep in short steps, because the period may become shorter meanwhile.
             loop {

@@ -23,6 +23,7 @@ pub use role::{ClientRole, makes_single_attempts, roles};
 pub use session::{Clients, Session, WorkerContext};
 
 use crate::records::recorder::RecordError;
+use crate::records::recovery::is_refusal;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -89,7 +90,7 @@ impl Worker {
             let invocation = self.generator().next(&caller);
             let completion = session.perform(&invocation).await?;
             self.generator().complete(&caller, &invocation, &completion);
-            if matches!(&completion, Completion::Fail { error } if session::is_refusal(error)) {
+            if matches!(&completion, Completion::Fail { error } if is_refusal(error)) {
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(LONGEST_PAUSE_AFTER_FAIL);
             } else {

@@ -6,12 +6,12 @@
 use super::reuse::HeldClient;
 use super::role::ClientRole;
 use crate::records::recorder::{RecordError, Recorder};
-use crate::verdicts::is_redirect;
+use crate::records::recovery::{is_redirect, is_refusal};
 use history::{NodeId, Process};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use workloads::{CONFLICT, Completion, Invocation, KvClient, MISMATCH, Workload};
+use workloads::{Completion, Invocation, KvClient, Workload};
 
 /// How long the harness waits for a client past its deadline.
 const GRACE: Duration = Duration::from_millis(500);
@@ -158,12 +158,6 @@ impl Session {
             Err(_) => Completion::Info { error: "timeout".to_owned() },
         };
         let node = self.client.node().or(asked);
-        if let Some(own) = self.node.filter(|_| self.context.clients.may_redirect()) {
-            let has_followed = matches!(completion, Completion::Ok(_)) && node != Some(own);
-            if has_followed || self.was_redirected(&completion) {
-                self.context.recorder.note_redirect(own, &operation);
-            }
-        }
         let is_retired = self.context.recorder.complete(operation, &completion, node)?.retired;
         let is_refused = matches!(&completion, Completion::Fail { error } if is_refusal(error));
         self.refusals = if is_refused { self.refusals.saturating_add(1) } else { 0 };
@@ -219,10 +213,4 @@ fn first_node(nodes: &[NodeId], process: Process) -> Option<NodeId> {
     let Process::Client(number) = process else { return None };
     let place = number.checked_rem(nodes.len() as u64)?;
     nodes.get(usize::try_from(place).ok()?).copied()
-}
-
-/// Returns whether a failed operation was refused, as opposed to executed with a negative result.
-pub(super) fn is_refusal(error: &str) -> bool {
-    // `txn-conflict` is what Maelstrom calls a conflict.
-    ![MISMATCH, CONFLICT, "txn-conflict"].contains(&error)
 }

@@ -41,7 +41,7 @@ pub(crate) async fn try_keys(
                     break;
                 } else if session.was_redirected(&completion) {
                     continue 'keys;
-                } else if start.elapsed() >= patience {
+                } else if context.recorder.has_expired(start.elapsed(), patience) {
                     return Ok(());
                 }
                 tokio::time::sleep(PAUSE).await;

@@ -39,7 +39,9 @@ pub(super) fn facts(inputs: &Inputs, workload: &str) -> Vec<Fact> {
         }));
         facts.push(fact("clients", plan.clients.total()));
         facts.push(fact("rate", format!("{} operations/s", plan.rate_per_second)));
-        facts.push(fact("work", format!("{} s", plan.time.as_secs_f64())));
+        let (least, time) =
+            plan.pacing.min_time.map_or(("", plan.time), |time| ("at least ", time));
+        facts.push(fact("work", format!("{least}{} s", time.as_secs_f64())));
         let faults =
             if plan.faults.is_empty() { "none".to_owned() } else { plan.faults.join(", ") };
         facts.push(fact("faults", faults));

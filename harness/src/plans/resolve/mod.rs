@@ -56,7 +56,8 @@ impl Plan {
         mut subject: Subject,
     ) -> Result<Self, Failure> {
         let system = subject.load(request.selection(), Programs::workload_name(request))?;
-        let request = &scaling::complete(request, &*system)?;
+        let (time, min_time) = (request.least_time(), request.min_time());
+        let request = &Request { time, min_time, ..scaling::complete(request, &*system)? };
         let system = scaling::with_layers(system, request.layers())?;
         subject.under_test = Some(system.clone());
         system.own_classes().sync_scope(|| Self::resolve_on(&*system, request, seed, subject))
@@ -133,7 +134,7 @@ impl Plan {
             schedule: Schedule::default(),
             rounds: Vec::new(),
             strikes: Vec::new(),
-            pacing: super::Pacing::of(system),
+            pacing: super::Pacing::of(system, request),
             base_directory: None,
             subject,
         };
@@ -208,12 +209,15 @@ impl Plan {
             kinds::check_each(&schedule, &self.system().kinds(self.nodes), check)
                 .map_err(refuse)?;
             self.repeat_in_rounds(&schedule);
-            if self.rounds[0].length() + Duration::from_secs(1) > self.time {
+            let least = self.rounds[0].length() + Duration::from_secs(1);
+            self.make_room(least);
+            if least > self.time {
                 return Err(refuse(
                     "`--time` must be at least 1s longer than one round".to_owned(),
                 ));
             }
         } else {
+            schedule.entries.iter().for_each(|entry| self.make_room(entry.latest_end()));
             self.schedule = schedule;
         }
         self.check_schedule()

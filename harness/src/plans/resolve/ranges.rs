@@ -31,7 +31,11 @@ pub(super) fn check_ranges(
     if let Some(ppm) = request.lease_drift {
         check_range("--lease-drift", ppm.into(), &LEASE_DRIFT)?;
     }
-    if !TIME.contains(&request.time) {
+    if let Some(time) = request.min_time.filter(|time| time.is_zero() || time > TIME.end()) {
+        let given = crate::values::duration::text(time);
+        return Err(Failure::usage(format!("`--min-time {given}` is out of range: 1ms to 24h")));
+    }
+    if request.min_time.is_none() && !TIME.contains(&request.time) {
         let given = crate::values::duration::text(request.time);
         return Err(Failure::usage(format!("`--time {given}` is out of range: 1s to 24h")));
     }

@@ -2,9 +2,10 @@
 //! harness, which are not part of the history.
 
 use super::{JsonLines, Recorder};
+use crate::records::recovery::{Input, Progress, WaitRecord};
 use crate::records::{Observation, ObservationHeader, Observed};
 use crate::values::secrets::Secrets;
-use history::Nanos;
+use history::{Nanos, NodeId};
 use std::fs::File;
 use std::io;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 pub struct Journal {
     recorder: Arc<Recorder>,
     lines: JsonLines,
+    waits: Option<JsonLines>,
 }
 
 impl Journal {
@@ -24,7 +26,31 @@ impl Journal {
     pub fn start(recorder: Arc<Recorder>, file: File) -> io::Result<Self> {
         let lines =
             JsonLines::start(file, &ObservationHeader::CURRENT)?.masking(recorder.secrets());
-        Ok(Self { recorder, lines })
+        Ok(Self { recorder, lines, waits: None })
+    }
+
+    /// Also writes `waits.jsonl`, to `file`.
+    pub(crate) fn with_waits(self, file: File) -> io::Result<Self> {
+        Ok(Self { waits: Some(JsonLines::start(file, &serde_json::json!({"waits": 1}))?), ..self })
+    }
+
+    pub(crate) fn now(&self) -> Nanos {
+        self.recorder.now()
+    }
+
+    pub(crate) fn note_wait(&self, wait: WaitRecord) {
+        self.waits.iter().for_each(|lines| lines.append(&wait));
+        if let WaitRecord::Machine(loss) = wait {
+            self.recorder.recovery().step(loss.to, Input::Lost(loss));
+        }
+    }
+
+    /// Takes every answer to a status request, and records it if the node has stayed behind for too long.
+    pub(crate) fn note_progress(&self, node: NodeId, progress: Option<Progress>) {
+        let now = self.now();
+        if let Some(behind) = self.recorder.recovery().note_status(now, node, progress) {
+            self.observe_at(now, behind);
+        }
     }
 
     pub(crate) fn secrets(&self) -> &Secrets {
@@ -38,12 +64,14 @@ impl Journal {
 
     /// Appends an observation made at `time`.
     pub fn observe_at(&self, time: Nanos, what: Observed) {
-        self.lines.append(&Observation { time, what });
+        let observation = Observation { time, what };
+        self.lines.append(&observation);
+        self.recorder.recovery().step(time, Input::Observed(&observation.what));
     }
 
     /// Returns the first write error, if any. Observations after it are missing.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
-        self.lines.failure()
+        self.lines.failure().or_else(|| self.waits.as_ref()?.failure())
     }
 }

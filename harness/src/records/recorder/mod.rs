@@ -37,6 +37,7 @@ pub use live_counts::{Count, Counts, LiveCounts, Throughput};
 pub use revisions::RevisionLog;
 pub(crate) use service::Service;
 
+use super::recovery::{Attempt, Input, LiveRecovery, Wait};
 use crate::values::secrets::Secrets;
 use failing_keys::FailingKeys;
 use history::{Event, Header, Kind, Nanos, NodeId, Process, Writer};
@@ -73,6 +74,7 @@ impl From<RecordError> for crate::values::exit::Failure {
 pub struct Recorder {
     clock: RunClock,
     secrets: Secrets,
+    recovery: LiveRecovery,
     /// Not `parking_lot`'s lock, with which eight threads record 1.7 times as slowly.
     state: Mutex<RecorderState>,
 }
@@ -110,7 +112,26 @@ pub struct OpenOperation {
     f: &'static str,
     key: Option<String>,
     value: Value,
+    asked: Option<NodeId>,
     invoked: Nanos,
+}
+
+impl OpenOperation {
+    fn attempt<'a>(
+        &'a self,
+        completion: &'a Completion,
+        node: Option<NodeId>,
+        ended: Nanos,
+    ) -> Attempt<'a> {
+        let (kind, error, found_nothing) = match completion {
+            Completion::Ok(answer) => (Kind::Ok, "", answer.is_null()),
+            Completion::Fail { error } => (Kind::Fail, error.as_str(), false),
+            Completion::Info { error } => (Kind::Info, error.as_str(), false),
+        };
+        let (f, key, input, invoked) = (self.f, self.key.as_deref(), &self.value, self.invoked);
+        let asked = self.asked.or(node);
+        Attempt { f, key, input, asked, node, invoked, ended, kind, error, found_nothing }
+    }
 }
 
 /// The result of [`Recorder::complete`].
@@ -151,6 +172,7 @@ impl Recorder {
         Ok(Self {
             clock,
             secrets: Secrets::default(),
+            recovery: LiveRecovery::default(),
             state: Mutex::new(RecorderState {
                 writer,
                 last: None,
@@ -248,7 +270,9 @@ impl Recorder {
                 error: None,
             },
         )?;
-        Ok(OpenOperation { process, f: invocation.f, key: invocation.key.clone(), value, invoked })
+        self.recovery.step(invoked, Input::Invoked);
+        let (f, key) = (invocation.f, invocation.key.clone());
+        Ok(OpenOperation { process, f, key, value, asked: node, invoked })
     }
 
     /// Records the outcome of `operation`, after the answer was read or the client gave up waiting. `node` is the node
@@ -262,6 +286,8 @@ impl Recorder {
         completion: &Completion,
         node: Option<NodeId>,
     ) -> Result<Completed, RecordError> {
+        let ended = self.now();
+        self.recovery.step(ended, Input::Completed(operation.attempt(completion, node, ended)));
         let (kind, mut value, mut error) = match completion {
             Completion::Ok(value) => (Kind::Ok, value.clone(), None),
             Completion::Fail { error } => (Kind::Fail, operation.value, Some(error.clone())),
@@ -307,9 +333,15 @@ impl Recorder {
         Ok(Completed { latency, retired })
     }
 
-    /// Notes that `node` has sent `operation` to the node in charge. That shows in [`Self::service`] only.
-    pub(crate) fn note_redirect(&self, node: NodeId, operation: &OpenOperation) {
-        self.lock().service.add_redirect(node, operation.invoked);
+    /// Returns the state machine that follows the recovery of the system.
+    pub(crate) fn recovery(&self) -> &LiveRecovery {
+        &self.recovery
+    }
+
+    /// Returns whether a wait for the system that has lasted for `waited` has had its `limit`, not counting lost time.
+    pub(crate) fn has_expired(&self, waited: Duration, limit: Duration) -> bool {
+        let Wait { from, to, .. } = Wait::until(self.now(), waited);
+        self.recovery.has_expired(from, to, limit)
     }
 
     /// Records one step of a fault, as an info event of the nemesis, and returns its timestamp.

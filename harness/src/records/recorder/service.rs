@@ -1,4 +1,4 @@
-//! Tracks when each node last served clients. This shows a failover or a recovery even if the system has no probe.
+//! Tracks when each node last served clients. This shows a failover even if the system has no probe.
 
 use history::{Kind, Nanos, NodeId};
 use serde_json::Value;
@@ -21,7 +21,6 @@ struct LatestOperations {
     ok_read: Option<Nanos>,
     ok_write: Option<Nanos>,
     failed_write: Option<Nanos>,
-    redirect: Option<Nanos>,
 }
 
 impl Service {
@@ -48,12 +47,6 @@ impl Service {
         }
     }
 
-    /// Records that `node` has sent an operation to the node in charge.
-    pub(crate) fn add_redirect(&mut self, node: NodeId, invoked: Nanos) {
-        let latest = self.nodes.entry(Some(node)).or_default();
-        latest.redirect = latest.redirect.max(Some(invoked));
-    }
-
     /// Returns whether `node` has served an operation that was invoked after `since`.
     pub(crate) fn has_served(&self, node: NodeId, since: Nanos) -> bool {
         self.nodes
@@ -64,11 +57,6 @@ impl Service {
     /// Returns whether `node` has served a read that was invoked after `since`.
     pub(crate) fn has_read(&self, node: NodeId, since: Nanos) -> bool {
         self.nodes.get(&Some(node)).is_some_and(|latest| latest.ok_read > Some(since))
-    }
-
-    /// Returns whether `node` has redirected an operation that was invoked after `since`.
-    pub(crate) fn has_redirected(&self, node: NodeId, since: Nanos) -> bool {
-        self.nodes.get(&Some(node)).is_some_and(|latest| latest.redirect > Some(since))
     }
 
     /// Returns whether a write that was invoked after `since` has succeeded without being answered by `node`.

@@ -44,7 +44,7 @@ use workloads::KvClient;
 
 /// The system's name on the command line.
 pub const NAME: &str = "maelstrom";
-/// How long after the last fault every node must serve requests again. Maelstrom itself waits only
+/// How long after a fault every node must serve requests again. Maelstrom itself waits only
 /// ten seconds before its final reads. Here, request rates are far higher, and a slow node must
 /// first work through its queue.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(60);

@@ -3,9 +3,9 @@
 use crate::records::event::Phase;
 use crate::records::{NO_PEER_TRAFFIC, Observation, Observed};
 use crate::verdicts::facts::{Facts, Injection};
-use crate::verdicts::power::TIME_HINT;
-use crate::verdicts::{Check, CheckName, Coverage, FaultCoverage};
-use faults::Receipt;
+use crate::verdicts::power::TOO_SHORT;
+use crate::verdicts::{Check, CheckName, Coverage};
+use faults::Cause;
 
 /// After this many faults of a class without a result, more of them are unlikely to give one.
 const ENOUGH_FAULTS: u64 = 4;
@@ -20,12 +20,14 @@ pub(in crate::verdicts) fn for_coverage(facts: &Facts<'_>, coverage: &Coverage) 
     if !facts.observations.is_empty() && facts.phase(Phase::Settle).is_none() {
         return Vec::new();
     }
-    let never = FaultCoverage::default();
-    let classes = facts.requested.iter().map(|class| coverage.faults.get(class).unwrap_or(&never));
-    let (idle, others): (Vec<_>, Vec<_>) =
-        classes.filter(|class| class.effective == 0).partition(|class| had_no_traffic(class));
+    let faults =
+        |class: &String| Vec::from_iter(facts.injections.iter().filter(|one| one.fault == *class));
+    let untested = facts.requested.iter().map(faults);
+    let (idle, others): (Vec<_>, Vec<_>) = untested
+        .filter(|class| class.iter().all(|one| one.ineffective.is_some()))
+        .partition(|class| !class.is_empty() && class.iter().copied().all(had_no_traffic));
     let effective: u64 = coverage.faults.values().map(|class| class.effective).sum();
-    let is_short = others.iter().any(|class| class.injected < ENOUGH_FAULTS)
+    let is_short = others.iter().any(|class| (class.len() as u64) < ENOUGH_FAULTS)
         || coverage.ok_during_faults == 0
             && coverage.ok_after_heal > 0
             && (1..ENOUGH_FAULTS).contains(&effective);
@@ -46,14 +48,14 @@ pub(in crate::verdicts) fn drop_useless_time(
     }
     for check in checks {
         check.drop_time_warnings();
-        let is_about_faults = check.is(CheckName::Coverage);
-        check.hints.retain(|hint| !is_about_faults && hint != TIME_HINT);
+        if check.is(CheckName::Coverage) || check.facts.remove(TOO_SHORT).is_some() {
+            check.hints.clear();
+        }
     }
 }
 
-fn had_no_traffic(class: &FaultCoverage) -> bool {
-    !class.ineffective.is_empty()
-        && class.ineffective.iter().all(|reason| Receipt::is_lack_of_traffic(reason))
+fn had_no_traffic(fault: &Injection) -> bool {
+    fault.cause == Some(Cause::NoTraffic)
 }
 
 /// Returns whether faults of `class` were in place, and found no traffic because the nodes never talk to each other. No
@@ -63,9 +65,7 @@ pub(in crate::verdicts) fn cannot_matter(
     injections: &[Injection],
     observations: &[Observation],
 ) -> bool {
-    let found_no_traffic = |one: &Injection| {
-        one.fault == class && one.ineffective.as_deref().is_some_and(Receipt::is_lack_of_traffic)
-    };
+    let found_no_traffic = |one: &Injection| one.fault == class && had_no_traffic(one);
     let is_proof =
         |one: &Observation| matches!(&one.what, Observed::Note { text } if text == NO_PEER_TRAFFIC);
     injections.iter().any(found_no_traffic) && observations.iter().any(is_proof)

@@ -40,6 +40,14 @@ impl<'a> ErrorCounts<'a> {
         Self { executed, errors }
     }
 
+    /// Takes the number of each error of operations that all failed.
+    pub(in crate::verdicts) fn of_failures(errors: &'a BTreeMap<String, u64>) -> Self {
+        let mut errors =
+            Vec::from_iter(errors.iter().map(|(error, count)| (error.as_str(), *count)));
+        errors.sort_by_key(|(_, count)| Reverse(*count));
+        Self { executed: 0, errors }
+    }
+
     /// Returns how many operations ended with an error.
     pub(in crate::verdicts) fn failed(&self) -> u64 {
         self.errors.iter().map(|(_, count)| count).sum()

@@ -69,6 +69,7 @@ impl Run {
             history: &self.history,
             injections: &self.injections,
             observations: &self.observations,
+            waits: None,
         }
     }
 
@@ -171,28 +172,29 @@ fn only_successes_of_the_work_count_and_its_errors_are_shown() {
 
 #[test]
 fn more_time_is_advised_only_where_it_helps() {
-    let hints = |count: usize, reason: &str| {
+    let hints = |count: usize, cause| {
         let mut run = Run::with_n1(&[]);
-        run.injections[0].ineffective = Some(reason.to_owned());
+        run.injections[0].ineffective = Some(String::new());
+        run.injections[0].cause = cause;
         run.injections = vec![run.injections[0].clone(); count];
         advice::for_coverage(&run.facts(), &coverage(&run.facts()).1).concat()
     };
-    assert!(hints(0, "").contains("`--time`") && hints(1, "it was late").contains("`--time`"));
-    assert_eq!(hints(9, "it was late"), "");
-    let idle = hints(1, "nothing tried to cross a held link");
+    assert!(hints(0, None).contains("`--time`") && hints(1, None).contains("`--time`"));
+    assert_eq!(hints(9, None), "");
+    let idle = hints(1, Some(faults::Cause::NoTraffic));
     assert!(idle.contains("`--faults pause`") && !idle.contains("`--time`"), "{idle}");
 }
 
 #[test]
 fn an_idle_link_is_excused_only_if_the_nodes_never_talked() {
     let mut run = Run::with_n1(&[]);
-    run.injections[0].ineffective = Some("nothing tried to cross a held link".to_owned());
+    run.injections[0].cause = Some(faults::Cause::NoTraffic);
     let is_moot =
         |run: &Run, class| advice::cannot_matter(class, &run.injections, &run.observations);
     assert!(!is_moot(&run, "partition"));
     let text = crate::records::NO_PEER_TRAFFIC.to_owned();
     run.observations.push(seen(70, Observed::Note { text }));
     assert!(is_moot(&run, "partition") && !is_moot(&run, "flap"));
-    run.injections[0].ineffective = Some("it never took effect".to_owned());
+    run.injections[0].cause = None;
     assert!(!is_moot(&run, "partition"));
 }

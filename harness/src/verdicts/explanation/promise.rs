@@ -31,11 +31,11 @@ pub(crate) fn promise(check: &Check, workload: Option<&dyn Workload>) -> String 
         Some(Programs) => "Your check passes once all faults have ended.",
         Some(Crashes) => "A node keeps running unless a fault stops it.",
         Some(Recovery) => match check.reason() {
-            Some(Reason::StuckKey) => "Every key is served again after the last fault has ended.",
+            Some(Reason::StuckKey) => "Every key is served again whenever all faults have ended.",
             Some(Reason::StuckTransaction | Reason::StuckHandover | Reason::StuckShard) => {
-                "Shards finish their transactions and handovers after the last fault has ended."
+                "Shards finish their transactions and handovers whenever all faults have ended."
             }
-            _ => "Every node serves clients again after the last fault has ended.",
+            _ => "Every node serves clients again whenever all faults have ended.",
         },
         Some(Replicas) => "Nodes agree on their log and on the state that it leads to.",
         Some(Shards) => "Each group has one leader per term, and its replicas agree on its state.",

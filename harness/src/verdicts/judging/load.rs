@@ -6,6 +6,7 @@ use super::limited::{LimitedReader, ReadLimits};
 use crate::deployment::DeploymentRecord;
 use crate::plans::Plan;
 use crate::records::event::Phase;
+use crate::records::recovery::WaitRecord;
 use crate::records::{
     Observation, ObservationHeader, Observed, Revision, RevisionHeader, RunFolder, Stated,
     Statement, read_lines,
@@ -38,6 +39,8 @@ pub struct CheckInput {
     pub revisions: Option<Vec<Revision>>,
     /// What nodes and the user's programs have stated.
     pub(crate) statements: Vec<Statement>,
+    /// The lines of `waits.jsonl`, if it exists and can be read.
+    pub(crate) waits: Option<Vec<WaitRecord>>,
     /// Warnings about the files.
     pub notes: Vec<String>,
 }
@@ -71,6 +74,7 @@ impl CheckInput {
             observations: Vec::new(),
             revisions: None,
             statements: Vec::new(),
+            waits: None,
         }
     }
 
@@ -92,6 +96,7 @@ impl CheckInput {
             history: &self.history,
             injections,
             observations: &self.observations,
+            waits: self.waits.as_deref(),
         }
     }
 
@@ -134,10 +139,17 @@ impl CheckInput {
             receipts: lines::<IgnoredAny, _>(&folder.faults(), &mut notes),
             observations: until_check(lines::<ObservationHeader, _>(&folder.cluster(), &mut notes)),
             statements: statements(folder),
+            waits: waits(folder, &mut notes),
             plan: Some(plan),
             notes,
         })
     }
+}
+
+fn waits(folder: &RunFolder, notes: &mut Vec<String>) -> Option<Vec<WaitRecord>> {
+    let problems = notes.len();
+    let waits = lines::<IgnoredAny, _>(&folder.waits(), notes);
+    (folder.waits().exists() && notes.len() == problems).then_some(waits)
 }
 
 /// Reads what was stated. A file that cannot be read may hide a violation, so it counts as a gap.

@@ -19,6 +19,7 @@ mod memory;
 mod moments;
 mod open;
 pub(super) mod outages;
+pub(crate) mod shortfall;
 mod streamed;
 pub(crate) mod upgrades;
 
@@ -199,18 +200,6 @@ pub(crate) fn judge_folder_of(
         plan.subject = subject;
     }
     judge_run(folder, recorded, options, Instant::now())
-}
-
-/// Returns whether the files of a run in progress already prove that the system has missed its recovery limit.
-pub(crate) fn is_stuck(folder: &RunFolder, subject: Subject) -> bool {
-    let Ok(mut recorded) = CheckInput::from_folder(folder) else { return false };
-    recorded.plan.iter_mut().for_each(|plan| plan.subject = subject.clone());
-    let workload = find_workload(&recorded, &CheckOptions::default());
-    let (Some(plan), Ok(workload)) = (&recorded.plan, workload) else { return false };
-    let injections = verdicts::injection::injections(&recorded.receipts, &recorded.history.nemesis);
-    let (functions, shards) = (plan.functions(workload), records::shards::read(folder));
-    let facts = recorded.facts(&[], &functions, &injections);
-    recovery::is_stuck(&facts, &workload.properties(), &shards.unwrap_or_default())
 }
 
 /// Judges a run whose files have been read. The time limit counts from `since`.

@@ -165,6 +165,7 @@ mod tests {
             functions: &[],
             history: &History::from_events(Header::new("kv"), Vec::new(), Order::Time).unwrap(),
             injections: &[],
+            waits: None,
             observations: &[crate::records::Observation {
                 time,
                 what: Observed::Phase { phase: Phase::Heal },

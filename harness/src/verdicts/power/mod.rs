@@ -4,6 +4,7 @@ mod unanswered;
 
 use super::causes::errors::ErrorCounts;
 use super::facts::Facts;
+use super::judging::shortfall::{Remedy, Shortfall};
 use super::{Check, CheckName, OutcomeCounts, Reason, Verdict};
 use crate::records::event::Phase;
 use history::{History, Operation, Outcome};
@@ -13,10 +14,15 @@ use workloads::NeededAnswer;
 /// After this many errors and no success, more attempts are unlikely to succeed.
 const ENOUGH_ERRORS: u64 = 20;
 
+/// A function that is not among this many operations of the work may belong only to the final reads.
+const ENOUGH_OPERATIONS: usize = 100;
+
 /// What messages call the operations that were invoked while clients worked.
 const WORK: &str = "operations of the work";
 
-pub(super) const TIME_HINT: &str = "a longer `--time` gives every function more chances";
+/// The fact of a check whose only hint is to run for longer.
+pub(super) const TOO_SHORT: &str = "too_short";
+const TIME_HINT: &str = "a longer `--time` gives every function more chances";
 const ERRORS_HINT: &str = "the clients' errors and the nodes' logs may say why; `--faults none` shows whether the \
     system and its client work without faults";
 
@@ -85,8 +91,10 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         check = check.fact("errors", errors.to_json());
     }
     if let Some(weakness) = weakness.filter(|_| senseless == 0) {
-        let usual = if errors.failed() < ENOUGH_ERRORS { TIME_HINT } else { ERRORS_HINT };
+        let is_short = weakness.hint.is_none() && errors.failed() < ENOUGH_ERRORS;
+        let usual = if is_short { TIME_HINT } else { ERRORS_HINT };
         check.hints.push(weakness.hint.unwrap_or(usual).to_owned());
+        check.facts.extend(is_short.then(|| (TOO_SHORT.to_owned(), true.into())));
     }
     // Some functions are only invoked in the final reads, which a run that ends early does not reach.
     let has_ended_early =
@@ -95,6 +103,20 @@ pub(crate) fn power(facts: &Facts<'_>, reads_across_leader_change: u64) -> Check
         check.warn_of_time(format!("no {f} was issued; try a longer `--time`"));
     }
     check
+}
+
+/// Returns what the clients of a run in progress have yet to see.
+pub(super) fn shortfall(facts: &Facts<'_>) -> Option<Shortfall> {
+    let (power, work) =
+        (workloads::workload_coverage(facts.history, facts.functions), operations_of_work(facts));
+    let unissued = power.never_issued.first().filter(|_| work.len() < ENOUGH_OPERATIONS);
+    let weakness = weakness(facts, &work, &power.never_ok).map(|weakness| weakness.message);
+    let text = weakness.or_else(|| Some(format!("no {} was issued", unissued?)))?;
+    let needs_fault = work.iter().copied().any(is_ok) && is_idle_until_last_heal(facts, &work);
+    Some(Shortfall {
+        remedy: if needs_fault { Remedy::Round(None) } else { Remedy::Operations },
+        text,
+    })
 }
 
 /// Returns the operations that were invoked while clients worked. Those before the work, and those of the recovery and

@@ -9,8 +9,8 @@
 
 use crate::records::UNKNOWN_ERROR;
 use crate::records::event::Phase;
+use crate::records::recovery::is_redirect;
 use crate::verdicts::facts::Facts;
-use crate::verdicts::is_redirect;
 use crate::verdicts::recovery::asked;
 use history::{NodeId, Outcome};
 use std::collections::{BTreeMap, BTreeSet};

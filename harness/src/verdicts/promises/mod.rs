@@ -25,6 +25,11 @@ pub(super) fn checks(statements: &[Statement], facts: &Facts<'_>) -> Vec<Check> 
         .collect()
 }
 
+/// Returns whether the check awaits an assertion that must hold sometimes.
+pub(super) fn has_unseen_case(check: &Check) -> bool {
+    check.facts.get("never_held").is_some_and(|unseen| !unseen[0].is_null())
+}
+
 /// Judges how much a run tested in which only programs worked.
 pub(super) fn coverage(statements: &[Statement], facts: &Facts<'_>) -> (Check, Coverage) {
     let drivers = || programs::runs(statements).filter(|(_, run)| run.role.works());

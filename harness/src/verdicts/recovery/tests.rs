@@ -1,6 +1,8 @@
-//! Tests systems that are stuck only in part. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
+//! Tests the state machine through the check. Each run has one node, a limit of 10 s, and a fault that ends at 9 s.
 
-use super::{is_stuck, recovery_of};
+use super::{claim, recovery_of, replay::replay};
+use crate::records::event::Phase;
+use crate::records::recovery::{Loss, RecoveryState, WaitRecord};
 use crate::records::shards::tests::split;
 use crate::records::shards::{ReplicaReport, ShardEvent, ShardRecord};
 use crate::records::{ExitCause, Observation, Observed};
@@ -36,6 +38,7 @@ struct Run {
     observations: Vec<Observation>,
     shards: Vec<ShardRecord>,
     is_claimed: bool,
+    waits: Option<Vec<WaitRecord>>,
 }
 
 impl Run {
@@ -47,6 +50,7 @@ impl Run {
             observations: Vec::new(),
             shards: Vec::new(),
             is_claimed: true,
+            waits: None,
         }
     }
 
@@ -94,11 +98,16 @@ impl Run {
             history: &History::from_events(Header::new("kv"), events, Order::Time).unwrap(),
             injections: &self.injections,
             observations: &self.observations,
+            waits: self.waits.as_deref(),
         })
     }
 
     fn check(&self) -> Check {
         self.judge(|facts| recovery_of(facts, &Properties::DEFAULT, &self.shards, &[]))
+    }
+
+    fn state(&self) -> RecoveryState {
+        self.judge(|facts| replay(facts, claim(facts, &Properties::DEFAULT, &[]), &[]).state())
     }
 
     /// Returns the verdict and the reason.
@@ -120,6 +129,12 @@ fn a_key_that_fails_for_the_whole_limit_is_stuck() {
     assert_eq!(longer, "no read of key a succeeded for 17.0 s");
     assert_eq!(Run { is_claimed: false, ..stuck() }.result(), "unknown stuck-key");
     assert_eq!(Run { injections: Vec::new(), ..stuck() }.result(), "invalid stuck-key");
+    assert_eq!(stuck().state(), RecoveryState::Overdue);
+    assert_eq!(
+        Run { injections: Vec::new(), ..stuck() }.state(),
+        RecoveryState::Healthy,
+        "the final reads may succeed"
+    );
     let (stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal) = (900.0, 900.0, None, None);
     let starved =
         Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
@@ -138,7 +153,7 @@ fn other_failures_of_a_key_accuse_nobody() {
     assert_eq!(conflicting().with(15..16, "txn a ok").result(), "invalid stuck-key");
     for (run, why) in [
         (failing(6..18), "the limit counts from the heal"),
-        (failing(10..30).with(25..26, "read a ok"), "it was served in the end"),
+        (failing(10..30).with(9..10, "read a ok").with(25..26, "read a ok"), "the relapse ended"),
         (failing(10..12).with(20..22, "read a info timeout"), "nobody asked in between"),
         (Run::new().with(10..30, "read c fail absent"), "it was never served"),
         (deleted.with(10..30, "read a fail no-key-a"), "it was deleted"),
@@ -185,12 +200,90 @@ fn shards_that_never_rest_are_stuck_only_if_all_nodes_answered() {
 
 #[test]
 fn a_run_ends_only_when_a_node_has_had_its_whole_limit() {
-    let is_over = |seconds| {
+    let state = |seconds| {
         let run = Run { operations: Vec::new(), ..Run::new() }.with(seconds, "write a fail busy");
-        assert_eq!(run.result(), "invalid not-served");
-        run.judge(|facts| is_stuck(facts, &Properties::DEFAULT, &[]))
+        (run.result(), run.state())
     };
-    assert_eq!([is_over(10..21), is_over(19..21)], [true, false]);
+    assert_eq!(state(10..21), ("invalid not-served".to_owned(), RecoveryState::Overdue));
+    assert_eq!(state(19..21), ("unknown -".to_owned(), RecoveryState::Recovering));
+    assert_eq!(Run::new().state(), RecoveryState::Healthy);
+    assert_eq!(
+        Run { injections: vec![fault("kill", 5, None)], ..Run::new() }.state(),
+        RecoveryState::Disturbed
+    );
+}
+
+/// Returns a run that is calm from 9 s to 50 s, and serves at once after its second fault.
+fn two_faults() -> Run {
+    let operations = vec![(1, "write a ok"), (52, "write a ok"), (52, "read a ok")];
+    let injections = vec![fault("kill", 5, Some(9)), fault("pause", 50, Some(51))];
+    let [work, settle] = [Phase::Work, Phase::Settle].map(|phase| Observed::Phase { phase });
+    Run { operations, injections, ..Run::new() }.seen(0, work).seen(52, settle)
+}
+
+#[test]
+fn a_later_fault_does_not_undo_a_missed_limit() {
+    let late = two_faults().with(10..25, "write b fail loading").with(25..26, "write b ok").check();
+    assert_eq!(
+        late.message,
+        "no write through n1 (the first took 15.0 s) within 10.0 s of the heal at 9.0 s"
+    );
+    let proof = late.violations[0].sentences.join(" ");
+    for part in ["from 9.0 s, after kill n1, to 50.0 s", "15 of 15 attempts", "`loading` (15)"] {
+        assert!(proof.contains(part), "{proof}");
+    }
+    assert_eq!(two_faults().with(10..50, "read b info timeout").result(), "invalid not-served");
+    assert_eq!(two_faults().with(10..50, "write b fail not-leader").result(), "invalid not-served");
+    let key = || two_faults().with(9..10, "read b ok").with(10..25, "read a fail locked");
+    assert_eq!(
+        [key().result(), key().with(25..26, "read a ok").result()],
+        ["invalid stuck-key"; 2]
+    );
+}
+
+#[test]
+fn the_work_proves_a_delay_only_by_steady_attempts_that_had_to_succeed() {
+    let empty = || two_faults().with(10..40, "dequeue b fail empty");
+    assert_eq!(empty().result(), "unknown not-served");
+    let failing = |seconds| two_faults().with(seconds, "write b info timeout");
+    for (run, why) in [
+        (failing(10..19).with(19..20, "write b ok"), "it was in time"),
+        (failing(10..19).with(21..22, "write b ok"), "it may have been in time"),
+        (failing(10..12).with(30..32, "write b info timeout"), "no client asked in between"),
+        (failing(42..51), "the next fault came first"),
+        (empty().with(12..13, "enqueue b ok"), "a queue may be empty"),
+        (two_faults().with(10..40, "txn b fail conflict"), "a conflict is an answer"),
+    ] {
+        assert_eq!(run.result(), "valid -", "{why}");
+    }
+}
+
+#[test]
+fn only_the_time_that_the_nodes_lost_is_forgiven() {
+    let (stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal) = (900.0, 900.0, None, None);
+    let late_timers =
+        Observed::Harness { stall_p99_ms, stall_max_ms, cpu_idle, cpu_steal, starved: true };
+    for (lost_ms, until, verdict, state) in [
+        (0, 21, "invalid", RecoveryState::Overdue),
+        (500, 21, "unknown", RecoveryState::Recovering),
+        (500, 32, "invalid", RecoveryState::Overdue),
+        (1000, 59, "unknown", RecoveryState::Recovering),
+    ] {
+        let lost = Nanos(lost_ms * 1_000_000);
+        let loss =
+            |second| WaitRecord::Machine(Loss { from: at(second), to: at(second + 1), lost });
+        let run = Run {
+            operations: Vec::new(),
+            waits: Some((0..until).map(loss).collect()),
+            ..Run::new()
+        };
+        let run = run.with(10..until, "write a info timeout").seen(20, late_timers.clone());
+        assert_eq!(
+            (run.result(), run.state()),
+            (format!("{verdict} not-served"), state),
+            "{lost_ms} {until}"
+        );
+    }
 }
 
 #[test]
@@ -205,4 +298,14 @@ fn more_time_is_not_advised_for_a_system_that_does_not_recover() {
     let stuck = Run { is_claimed: false, ..Run::new().with(10..21, "read a info timeout") };
     let unhealed = Run { injections: vec![fault("kill", 5, None)], ..Run::new() };
     assert_eq!([hints(Run::new()), hints(stuck), hints(unhealed)], [1, 0, 0]);
+}
+
+#[test]
+fn failures_with_pauses_between_them_are_no_pass() {
+    let failing = || two_faults().with(10..14, "write b fail loading");
+    let paused = || failing().with(19..23, "write b fail loading");
+    assert_eq!(paused().result(), "unknown not-served");
+    assert_eq!(paused().with(14..19, "cas b fail loading").result(), "invalid not-served");
+    let close = failing().with(14..19, "write b fail loading").check().message;
+    assert!(close.ends_with("8.0 s after an earlier one"), "{close}");
 }

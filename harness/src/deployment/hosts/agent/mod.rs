@@ -19,7 +19,7 @@ use super::protocol::{
 use crate::deployment::launcher::LaunchError;
 use crate::records::RunFolder;
 use crate::records::recorder::ring::machine_time;
-use crate::records::stall::StallMonitor;
+use crate::records::stall::{StallMonitor, WaitMeter};
 use crate::systems::SharedSystem;
 use crate::values::exit::{Exit, Failure};
 use cache::Cache;
@@ -82,7 +82,12 @@ fn serve(folder: &Path) -> io::Result<()> {
     let outbox = Arc::new(Outbox::new(output));
     let (heart, mut monitor) = (Arc::clone(&outbox), StallMonitor::start()?);
     std::thread::Builder::new().name("heartbeat".to_owned()).spawn(move || {
-        while heart.send(&FromAgent::Heartbeat(monitor.sample()), &[]).is_ok() {
+        let mut meter = WaitMeter::start();
+        let mut heartbeat = || {
+            let stalls = monitor.sample();
+            FromAgent::Heartbeat(stalls, meter.sample(&[], &stalls).lost)
+        };
+        while heart.send(&heartbeat(), &[]).is_ok() {
             std::thread::sleep(HEARTBEAT_INTERVAL);
         }
     })?;

@@ -11,6 +11,7 @@ use super::ClusterView;
 use super::groups::Groups;
 use crate::deployment::Deployment;
 use crate::records::recorder::{JsonLines, Recorder};
+use crate::records::recovery::Input;
 use crate::records::shards::{ShardEvent, ShardRecord, ShardsHeader};
 use crate::records::{RunFolder, start_file};
 use crate::systems::{ShardCalls, ShardReader};
@@ -114,6 +115,9 @@ impl ShardObserver {
             events.extend(view.lasting(node, self.recorder.now()));
         }
         events.into_iter().for_each(|event| self.write(event));
+        let now = self.recorder.now();
+        let are_settled = view.has_leaders() && !view.has_lasting_transactions(now);
+        self.recorder.recovery().step(now, Input::ShardsSettled(are_settled));
         has_answered
     }
 
@@ -121,16 +125,13 @@ impl ShardObserver {
         if self.comparison.lock().add(&what).is_some() {
             self.cluster.record_violation();
         }
-        self.lines.append(&ShardRecord { time: self.recorder.now(), what });
+        let record = ShardRecord { time: self.recorder.now(), what };
+        self.lines.append(&record);
+        self.recorder.recovery().step(record.time, Input::Shards(&record.what));
     }
 }
 
 impl Groups for ShardObserver {
-    /// Writes may queue behind the locks of reads for long, so the leaders of the shards stand in for them.
-    fn has_served(&self, before: [u64; 2], now: [u64; 2]) -> bool {
-        now != before
-    }
-
     fn await_leaders(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             while !self.view.lock().has_leaders() {
@@ -168,7 +169,7 @@ impl Groups for ShardObserver {
     fn conclude(&self, limit: Duration) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.stop();
-            let end = Instant::now() + limit;
+            let start = Instant::now();
             let (mut first, mut is_stuck) = (None, true);
             let unfinished = loop {
                 let live = self.deployment.live();
@@ -178,7 +179,7 @@ impl Groups for ShardObserver {
                 let unfinished = self.view.lock().unfinished(&live);
                 is_stuck &= unfinished.is_some()
                     && *first.get_or_insert_with(|| unfinished.clone()) == unfinished;
-                if unfinished.is_none() || Instant::now() >= end {
+                if unfinished.is_none() || self.recorder.has_expired(start.elapsed(), limit) {
                     break unfinished;
                 }
                 sleep(DIGEST_PERIOD / 5).await;

@@ -163,6 +163,7 @@ fn verdict(history: History) -> Verdict {
         receipts: Vec::new(),
         observations: Vec::new(),
         revisions: None,
+        waits: None,
         statements: Vec::new(),
         notes: Vec::new(),
     };

@@ -44,7 +44,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use toml::Spanned;
 
-/// The default of the key `recovery_limit`: how long after the last fault every node must serve
+/// The default of the key `recovery_limit`: how long after a fault every node must serve
 /// requests again.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 /// The maximum value of the keys `recovery_limit` and `start_limit`.

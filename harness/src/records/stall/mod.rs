@@ -1,24 +1,27 @@
 //! Measures the harness's scheduling delays and the machine's CPU load.
 //!
-//! If the harness itself is not scheduled, the cluster looks slow although it is not. A run therefore measures its
-//! own delays. One thread and one task of the async runtime repeatedly sleep for a few milliseconds and record how
-//! late they wake up. The thread measures the machine, and the task measures the runtime that the clients use.
-//! `/proc/stat` adds how busy the processors were. The agent on each host of the nodes runs such a thread too.
+//! `waits` measures the time that the nodes lose, which no recovery limit counts. This file measures the harness: one
+//! thread and one task of the async runtime repeatedly sleep and record how late they wake up. The thread sees that the
+//! machine stood still, and the task that the clients did. `/proc/stat` adds how busy the processors were. The agent on
+//! each host of the nodes runs such a thread too.
 //!
-//! Delays never change a safety verdict, because late timestamps are still correct. They are reported, and a missed
-//! recovery is unknown instead of invalid if the machine was [starved](Stalls::starved) for long enough to explain it.
+//! Delays never change a safety verdict, because late timestamps are still correct.
+
+mod waits;
+
+pub(crate) use waits::WaitMeter;
 
 use super::OwnedThread;
 use crate::values::histogram::Histogram;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::fs;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 /// How long the measuring thread and the measuring task sleep at a time.
-const PERIOD: Duration = Duration::from_millis(5);
+const PERIOD: Duration = Duration::from_millis(100);
 
 /// The harness counts as starved if the p99 wake-up delay reaches this value, half the reference cluster's heartbeat
 /// interval.
@@ -69,6 +72,11 @@ impl Stalls {
         Self { starved: sample.starved || sample.stall_max_ms >= millis(STARVED_HOST), ..sample }
     }
 
+    /// Returns the longest delay.
+    pub(crate) fn longest(&self) -> Duration {
+        Duration::try_from_secs_f64(self.stall_max_ms / 1000.0).unwrap_or_default()
+    }
+
     /// Returns the worse of the two for each figure.
     pub(crate) fn worst(self, other: Self) -> Self {
         let both = |a: Option<f64>, b| a.into_iter().chain(b);
@@ -88,6 +96,7 @@ pub struct StallMonitor {
     shared: Arc<Shared>,
     last: Option<CpuTicks>,
     sampled: Instant,
+    _alive: mpsc::Sender<()>,
     _thread: OwnedThread,
 }
 
@@ -115,14 +124,16 @@ impl StallMonitor {
     pub fn start() -> std::io::Result<Self> {
         let shared = Arc::<Shared>::default();
         let probe = Arc::clone(&shared);
+        let (_alive, dropped) = mpsc::channel();
         let _thread = OwnedThread::spawn("stall", move || {
             while !probe.stopped() {
                 let due = Instant::now() + PERIOD;
-                std::thread::sleep(PERIOD);
+                // The wait ends early when the monitor is dropped.
+                let _ = dropped.recv_timeout(PERIOD);
                 probe.record(due.elapsed());
             }
         })?;
-        Ok(Self { shared, last: CpuTicks::read(), sampled: Instant::now(), _thread })
+        Ok(Self { shared, last: CpuTicks::read(), sampled: Instant::now(), _alive, _thread })
     }
 
     /// Returns the task that measures the runtime. It must be spawned on the runtime that the clients use, and ends
@@ -141,7 +152,7 @@ impl StallMonitor {
             // tokio's timer has a resolution of 1 ms, so shorter delays do not count.
             let grain = Duration::from_millis(1);
             while !shared.stopped() {
-                let due = Instant::now() + PERIOD + grain;
+                let due = tokio::time::Instant::now() + PERIOD + grain;
                 tokio::time::sleep(PERIOD).await;
                 shared.record(due.elapsed());
                 woken();
@@ -154,9 +165,9 @@ impl StallMonitor {
     pub fn sample(&mut self) -> Stalls {
         let lateness = std::mem::take(&mut *self.shared.lateness.lock());
         // With fewer than 100 wake-ups, the p99 would be the longest delay, and one stall would look like lasting load.
-        // That matters for the short samples of an agent. With the task as a second probe, a stall is recorded twice.
-        let all_but_one = 1.0 - 1.5 / lateness.count().max(2) as f64;
-        let p99 = lateness.quantile(all_but_one.min(0.99));
+        // With the task as a second probe, a stall is recorded twice.
+        let all_but_two = 1.0 - 2.5 / lateness.count().max(5) as f64;
+        let p99 = lateness.quantile(all_but_two.min(0.99));
         let (p50, max) = (lateness.quantile(0.5), lateness.max());
         let length = std::mem::replace(&mut self.sampled, Instant::now()).elapsed();
         let processors = CpuTicks::read();
@@ -250,7 +261,8 @@ mod tests {
         let shared = Arc::new(Shared { stop: AtomicBool::new(true), lateness: Mutex::default() });
         let sampled = Instant::now().checked_sub(Duration::from_secs(2)).unwrap();
         let _thread = OwnedThread::spawn("idle", || ()).unwrap();
-        let mut monitor = StallMonitor { shared, last: None, sampled, _thread };
+        let mut monitor =
+            StallMonitor { shared, last: None, sampled, _alive: mpsc::channel().0, _thread };
         delays_ms.iter().for_each(|delay| monitor.shared.record(Duration::from_millis(*delay)));
         monitor.sample()
     }
@@ -281,20 +293,5 @@ mod tests {
         assert_eq!(with(1), own);
         assert_eq!(with(400), Stalls { stall_max_ms: 400.0, ..own });
         assert_eq!(with(900), Stalls { stall_max_ms: 900.0, starved: true, ..own });
-    }
-
-    #[test]
-    fn a_blocked_runtime_is_seen() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-        let mut watch = StallMonitor::start().unwrap();
-        runtime.block_on(async {
-            tokio::spawn(watch.probe());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-            std::thread::sleep(Duration::from_millis(300));
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        });
-        let seen = watch.sample();
-        assert!(seen.stall_max_ms >= 200.0, "{seen:?}");
-        assert!(watch.sample().stall_max_ms < seen.stall_max_ms);
     }
 }

@@ -1,4 +1,6 @@
-//! Recognizes the refusals by which a healthy node sends its clients to another node.
+//! Recognizes refusals, and those by which a healthy node sends its clients to another node.
+
+use workloads::{CONFLICT, MISMATCH};
 
 /// Parts of such errors, in lower case and without punctuation.
 const WORDS: [&str; 14] = [
@@ -28,6 +30,12 @@ pub(crate) fn is_redirect(error: &str) -> bool {
     let letters = letters.collect::<String>().to_ascii_lowercase();
     let has = |word: &&str| letters.contains(word);
     (letters.starts_with("moved") || WORDS.iter().any(has)) && !OUTAGE_WORDS.iter().any(has)
+}
+
+/// Returns whether a failed operation was refused, as opposed to executed with a negative result.
+pub(crate) fn is_refusal(error: &str) -> bool {
+    // `txn-conflict` is what Maelstrom calls a conflict.
+    ![MISMATCH, CONFLICT, "txn-conflict"].contains(&error)
 }
 
 #[cfg(test)]

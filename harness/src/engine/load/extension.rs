@@ -1,0 +1,80 @@
+//! Decides when the work ends. Without `--time`, a run that has tested too little goes on.
+//!
+//! After the planned time, the checks say what the files of the run still lack. Each lack gets a few turns: a further
+//! round of faults, or more time for the clients. What these turns do not bring, more of them are unlikely to bring.
+
+use crate::engine::context::RunContext;
+use crate::engine::nemesis_hooks::{Activity, SLOW_POLL};
+use crate::engine::stop::are_links_unused;
+use crate::plans::Plan;
+use crate::records::event::Event;
+use crate::values::duration::text;
+use crate::verdicts::judging::shortfall::{self, Remedy, Shortfall};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+
+/// How often one remedy is tried. The time for the clients doubles with each turn.
+const TURNS: u32 = 8;
+/// How long the last round may take to end before the files are read anyway.
+const ROUND_WAIT: Duration = Duration::from_secs(1);
+/// A history with more events is not read early, because that would take the memory of the final check.
+const MAX_EVENTS: u64 = 1_000_000;
+
+/// Completes when the work that began at `start` should end.
+pub(in crate::engine) async fn await_end(run: &RunContext<'_>, start: Instant) {
+    let planned = start + run.plan.time;
+    let Some(least) = run.plan.pacing.min_time else { return sleep_until(planned).await };
+    sleep_until(planned.min(start + least)).await;
+    // The plan allows for the longest waits of a written schedule.
+    let mut activity = run.nemesis_hooks.activity.subscribe();
+    drop(timeout_at(planned, activity.wait_for(|one| *one == Activity::Ended)).await);
+    // At the bound, the verdict says what is missing.
+    let _ = timeout(Plan::LONGEST_EXTENSION, go_on(run)).await;
+}
+
+async fn go_on(run: &RunContext<'_>) {
+    let (hooks, start) = (&run.nemesis_hooks, Instant::now());
+    let (mut turns, mut is_announced) = (BTreeMap::<Remedy, u32>::new(), false);
+    let mut activity = hooks.activity.subscribe();
+    while !hooks.is_late(run.plan.recovery_limit) && hooks.recorder.len() <= MAX_EVENTS {
+        let rests = activity.wait_for(|one| matches!(one, Activity::Idle | Activity::Ended));
+        let is_resting = timeout(ROUND_WAIT, rests).await.is_ok();
+        let has_ended = *activity.borrow() == Activity::Ended;
+        let lacks = shortfalls(run, is_resting).await.into_iter();
+        let mut curable = lacks.filter(|lack| match &lack.remedy {
+            Remedy::Patience => !is_resting,
+            Remedy::Round(_) if has_ended => false,
+            remedy => !is_resting || turns.get(remedy) < Some(&TURNS),
+        });
+        let Some(Shortfall { remedy, text: why }) = curable.next() else { return };
+        if !std::mem::replace(&mut is_announced, true) {
+            let why =
+                if hooks.active().is_empty() { why.as_str() } else { "a fault has not ended" };
+            let most = text(Plan::LONGEST_EXTENSION);
+            run.emit(Event::Warning(format!(
+                "{why} so far, so the run goes on for at most {most}"
+            )));
+        }
+        if !is_resting {
+            continue;
+        }
+        let turn = *turns.entry(remedy.clone()).and_modify(|turn| *turn += 1).or_insert(1);
+        let Remedy::Round(class) = remedy else {
+            sleep(SLOW_POLL * (1 << (turn - 1))).await;
+            continue;
+        };
+        let drawn = run.plan.rounds.iter().flat_map(|round| round.schedule.classes());
+        let any = || drawn.cycle().nth(turn as usize - 1).map(str::to_owned);
+        let left = Plan::LONGEST_EXTENSION.saturating_sub(start.elapsed());
+        hooks.activity.send_replace(Activity::Asked(class.or_else(any).unwrap_or_default(), left));
+    }
+}
+
+async fn shortfalls(run: &RunContext<'_>, is_resting: bool) -> Vec<Shortfall> {
+    let (folder, subject) = (run.folder.clone(), run.plan.subject.clone());
+    let waiting_since = run.nemesis_hooks.waiting_since();
+    let are_links_unused = is_resting && are_links_unused(run).await;
+    let find = move || shortfall::find(&folder, subject, waiting_since, are_links_unused);
+    run.worker_context.recorder.clock().spawn_blocking(find).await.unwrap_or_default()
+}

@@ -1,0 +1,111 @@
+//! Finds a key that is stuck while the rest of the system serves, as under a lock that is never released.
+//!
+//! A key is stuck if it was served earlier, and then all its reads or all its writes failed for the whole limit, through
+//! whichever node. A *relapse* is a streak that no fault precedes, or that begins after the key had recovered. The load
+//! alone can cause one, so it counts only if it lasts to the end of the run.
+
+use super::{Access, Attempt, CalmPeriod, Claim, Delay, Duty, Streak};
+use history::Nanos;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// At each multiple of this many streaks, those that clients have left are dropped.
+const PRUNE_EVERY: usize = 1024;
+
+#[derive(Debug, Default)]
+pub(super) struct KeyDuties {
+    /// When the last successful write and the last successful read of each key began.
+    successes: BTreeMap<String, [Option<Nanos>; 2]>,
+    can_write: bool,
+    /// A client that never reads null may report a deleted key as an error.
+    reads_null: bool,
+    deleted: BTreeSet<String>,
+    /// The failures that no success has followed, and whether they are a relapse.
+    streaks: BTreeMap<(Vec<String>, Access), (Streak, bool)>,
+    /// The longest delay of this period that has ended.
+    served_late: Option<Delay>,
+}
+
+impl KeyDuties {
+    /// `period` is the calm period in which the whole attempt lies.
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, period: Option<CalmPeriod>, claim: &Claim) {
+        let is_read = attempt.only_reads(claim);
+        let subject = (keys_of(attempt), Access::new(is_read));
+        if attempt.f == "delete" && !self.reads_null {
+            self.deleted.extend(subject.0.iter().cloned());
+        }
+        if attempt.is_ok() {
+            return self.succeed(attempt, subject, claim.limit);
+        }
+        let may_be_gone = |key| is_read && !self.reads_null && self.deleted.contains(key);
+        let exists =
+            subject.0.iter().any(|key| self.successes.contains_key(key) && !may_be_gone(key));
+        // Other functions, such as a compare-and-set or an acquire, may rightly fail for ever.
+        let must_succeed = exists && (is_read || attempt.f == "write" && self.can_write);
+        let Some(period) = period.filter(|_| must_succeed && !attempt.was_redirected()) else {
+            return;
+        };
+        let has_lapsed = |streak: &Streak| streak.has_lapsed(attempt.invoked, claim.limit);
+        if self.streaks.get(&subject).is_none_or(|(streak, _)| has_lapsed(streak)) {
+            if self.streaks.len().is_multiple_of(PRUNE_EVERY) {
+                self.streaks.retain(|_, (streak, _)| !has_lapsed(streak));
+            }
+            let is_relapse = period.after.is_none() || self.is_served(&subject, period.from);
+            self.streaks.insert(subject.clone(), (Streak::new(attempt.invoked), is_relapse));
+        }
+        self.streaks.entry(subject).and_modify(|(streak, _)| streak.add(attempt, false));
+    }
+
+    fn succeed(&mut self, attempt: &Attempt<'_>, subject: (Vec<String>, Access), limit: Duration) {
+        self.can_write |= attempt.f == "write";
+        self.reads_null |= attempt.f == "read" && attempt.found_nothing;
+        let longest = self.served_late.as_ref().map_or(limit, |delay| delay.wait.length());
+        if let Some((mut streak, false)) = self.streaks.remove(&subject)
+            && streak.wait().length() >= longest
+            && !self.is_served(&subject, streak.from)
+        {
+            streak.add(attempt, true);
+            self.served_late = Some(streak.delay(Duty::Key(subject.0.clone(), subject.1)));
+        }
+        for key in subject.0 {
+            let last = &mut self.successes.entry(key).or_default()[subject.1 as usize];
+            *last = (*last).max(Some(attempt.invoked));
+        }
+    }
+
+    /// Transactions on several keys may keep conflicting, while others read each of these keys.
+    fn is_served(&self, (keys, access): &(Vec<String>, Access), since: Nanos) -> bool {
+        let last = |key| self.successes.get(key).and_then(|last| last[*access as usize]);
+        keys.iter().all(|key: &String| last(key) >= Some(since))
+    }
+
+    pub(super) fn longest_delay(&self, limit: Duration, with_relapses: bool) -> Option<Delay> {
+        let stuck = self.streaks.iter().filter(|(subject, (streak, is_relapse))| {
+            (with_relapses || !is_relapse)
+                && streak.wait().length() >= limit
+                && !self.is_served(subject, streak.from)
+        });
+        let delays = stuck
+            .map(|((keys, access), (streak, _))| streak.delay(Duty::Key(keys.clone(), *access)));
+        // A single attempt may hang on its connection.
+        let is_repeated = |streak: &Streak| streak.errors.values().sum::<u64>() > 1;
+        delays
+            .chain(self.served_late.clone())
+            .filter(|delay| delay.attempts.as_ref().is_some_and(is_repeated))
+            .max_by_key(|delay| delay.wait.length())
+    }
+
+    pub(super) fn begin_period(&mut self) {
+        (self.streaks, self.served_late) = Default::default();
+    }
+}
+
+/// Returns the keys of an operation or a transaction. The empty key stands for the data of a workload without keys.
+fn keys_of(attempt: &Attempt<'_>) -> Vec<String> {
+    let Some(steps) = attempt.steps() else {
+        return vec![attempt.key.unwrap_or_default().to_owned()];
+    };
+    let text = |key: &Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);
+    BTreeSet::from_iter(steps.iter().map(|step| text(&step[1]))).into_iter().collect()
+}

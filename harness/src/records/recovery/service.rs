@@ -1,0 +1,111 @@
+//! The duty to serve a write and a read through every node.
+//!
+//! The nodes of a system from a file may divide the work, so that only a leader or the owner of a key serves. Such a
+//! node has recovered when it sends its clients to the right place: its client follows the redirect and names the node
+//! that answered, or reports the redirect as its error.
+//!
+//! After the work, the harness keeps asking each node for operations that must succeed. During the work, the workload
+//! chooses. A failure then counts only if a healthy system would not have answered so, and if clients kept asking.
+
+use super::streak::is_long_pause;
+use super::{Access, Attempt, Claim, Service, Streak, is_refusal};
+use history::{Kind, Nanos, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The changes that no state of the data makes fail. Others, such as a dequeue, may rightly be refused for ever.
+const UNCONDITIONAL: [&str; 10] =
+    ["write", "put", "append", "txn", "add", "enqueue", "send", "broadcast", "generate", "echo"];
+
+/// What clients have asked in one calm period.
+#[derive(Debug, Default)]
+pub(super) struct ServiceDuties {
+    streaks: BTreeMap<Service, Streak>,
+    /// When each node last failed or redirected an operation.
+    last_failures: BTreeMap<(NodeId, Access), Nanos>,
+}
+
+impl ServiceDuties {
+    pub(super) fn add(&mut self, attempt: &Attempt<'_>, is_working: bool, claim: &Claim) {
+        let access = Access::new(claim.reads.contains(&attempt.f));
+        let (only_reads, is_redirect) = (attempt.only_reads(claim), attempt.was_redirected());
+        // An error that plain writes get too is no answer to the condition of a change.
+        let streak =
+            attempt.node.and_then(|node| self.streaks.get(&Service::Through(node, access)));
+        let is_known = streak.is_some_and(|streak| streak.errors.contains_key(attempt.error));
+        let must_succeed = only_reads || is_known || UNCONDITIONAL.contains(&attempt.f);
+        let is_outage =
+            attempt.kind == Kind::Info || must_succeed && is_refusal(attempt.error) && !is_redirect;
+        let limit = is_working.then_some(claim.limit);
+        let asked = attempt.asked.filter(|_| claim.may_redirect && attempt.asked != attempt.node);
+        for node in attempt.node.into_iter().chain(asked) {
+            let redirects = is_redirect || attempt.kind == Kind::Fail && attempt.node != Some(node);
+            let serves = attempt.is_ok() || claim.may_redirect && redirects;
+            if serves || is_outage || !is_working {
+                self.count(Service::Through(node, access), attempt, serves, limit);
+            }
+            if !attempt.is_ok() && (is_outage || is_redirect) {
+                self.last_failures.insert((node, access), attempt.ended);
+            }
+        }
+        // Clients that only ask followers do not show that there is no leader.
+        let fails_too = |node: &NodeId| {
+            let last = self.last_failures.get(&(*node, access));
+            last.is_some_and(|last| !is_long_pause(*last, attempt.invoked, claim.limit))
+        };
+        let is_outage = is_outage || is_redirect && claim.serving.iter().all(fails_too);
+        let is_change = !only_reads && !claim.subscriptions.contains(&attempt.f);
+        if is_change && !is_redirect && attempt.error != workloads::MISMATCH {
+            self.count(Service::ConditionalChange, attempt, attempt.is_ok(), limit);
+        }
+        if attempt.is_ok() || is_outage || !is_working {
+            self.count(Service::Anywhere(access), attempt, attempt.is_ok(), limit);
+            if is_change {
+                self.count(Service::Change, attempt, attempt.is_ok(), limit);
+            }
+        }
+    }
+
+    /// Adds an attempt to a streak. With a `limit`, a long pause begins the streak anew.
+    fn count(
+        &mut self,
+        service: Service,
+        attempt: &Attempt<'_>,
+        serves: bool,
+        limit: Option<Duration>,
+    ) {
+        let has_lapsed =
+            |streak: &Streak| limit.is_some_and(|limit| streak.has_lapsed(attempt.invoked, limit));
+        let streak = self.streaks.entry(service).or_insert_with(|| Streak::new(attempt.invoked));
+        if has_lapsed(streak) {
+            streak.restart(attempt.invoked);
+        }
+        streak.add(attempt, serves);
+        // A client that hangs in a read cannot write meanwhile, so that is no pause.
+        let other = |access| Access::new(access == Access::Write);
+        let sibling = match service {
+            _ if streak.took().is_some() => return,
+            Service::Through(node, access) => Service::Through(node, other(access)),
+            Service::Anywhere(access) => Service::Anywhere(other(access)),
+            Service::Change | Service::ConditionalChange => return,
+        };
+        if let Some(sibling) = self.streaks.get_mut(&sibling).filter(|one| !has_lapsed(one)) {
+            sibling.asked_until = sibling.asked_until.max(attempt.ended);
+        }
+    }
+
+    pub(super) fn forget_lapsed(&mut self, now: Nanos, limit: Duration) {
+        self.streaks.retain(|_, streak| {
+            !streak.has_lapsed(now, limit) || streak.long_wait(limit).is_some()
+        });
+    }
+
+    pub(super) fn streaks(&self) -> impl Iterator<Item = (Service, &Streak)> {
+        self.streaks.iter().map(|(service, streak)| (*service, streak))
+    }
+
+    /// Returns whether the node has served, or `None` if it was not asked.
+    pub(super) fn has_served(&self, node: NodeId, access: Access) -> Option<bool> {
+        self.streaks.get(&Service::Through(node, access)).map(|streak| streak.took().is_some())
+    }
+}

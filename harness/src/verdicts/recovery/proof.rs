@@ -1,0 +1,194 @@
+//! Puts the delays of a calm period into words.
+
+use crate::records::recovery::{Access, CalmPeriod, Delay, Duty, Service, ShardDuty, Wait};
+use crate::values::duration::short;
+use crate::values::text::{capitalized, label, printable};
+use crate::verdicts::causes::errors::ErrorCounts;
+use crate::verdicts::facts::Facts;
+use crate::verdicts::{Check, CheckName, Reason, Verdict, Violation};
+
+/// The maximum length of the keys in a sentence, in characters.
+const KEYS_LIMIT: usize = 60;
+
+/// Returns the check for a period with delays. It has a proof if a delay is a violation.
+pub(super) fn judge(
+    facts: &Facts<'_>,
+    period: CalmPeriod,
+    delays: &[Delay],
+    required: &[Service],
+) -> Option<Check> {
+    let (limit, lost) = (facts.recovery_limit, facts.lost_time());
+    let is_doubtful = |delay: &&Delay| delay.is_doubtful();
+    let unexcused =
+        delays.iter().filter(|delay| !lost.explains(delay.wait, limit)).min_by_key(is_doubtful);
+    let delay = unexcused.or(delays.first())?;
+    let (verdict, excuse) = match (unexcused, facts.recovery_claimed) {
+        (None, _) => (Verdict::Unknown, "; but a machine of the run was starved"),
+        (_, false) => (Verdict::Unknown, "; but the system claims no limit"),
+        _ if is_doubtful(&delay) => {
+            (Verdict::Unknown, "; but too few attempts had to succeed; try a higher `--rate`")
+        }
+        _ => (Verdict::Invalid, ""),
+    };
+    let (from, limit) = (period.from.as_seconds(), short(limit));
+    let heal = period.to.map_or("the last heal".to_owned(), |_| format!("the heal at {from:.1} s"));
+    let (reason, message, evidence) =
+        describe(delay, delays, required, &format!("within {limit} of {heal}"));
+    let span = vec![from, period.to.unwrap_or_else(|| facts.end()).as_seconds()];
+    let mut check =
+        Check::of(CheckName::Recovery, verdict, message + excuse).fact("period_seconds", span);
+    check.set_reason(Some(reason));
+    if verdict != Verdict::Invalid {
+        check.warnings = evidence;
+        return Some(check);
+    }
+    let claim = format!(
+        "the system claims to recover within {limit}, and nothing disturbed it {}",
+        when(facts, period)
+    );
+    let machine = "no load on the machine explains the delay".to_owned();
+    let sentences = [claim].into_iter().chain(evidence).chain([machine]);
+    let sentences = sentences.map(|text| capitalized(&text) + ".").collect();
+    let violation = Violation { exact: true, sentences, ..Violation::default() };
+    check.add_violation_at(delay.wait.from, violation);
+    let node = |delay: &Delay| match delay.duty {
+        Duty::Serve(Service::Through(node, _))
+        | Duty::CatchUp { node, .. }
+        | Duty::Replace(node) => Some(node),
+        _ => None,
+    };
+    let mut nodes = Vec::from_iter(delays.iter().filter_map(node));
+    nodes.dedup();
+    Some(check.at_nodes(&nodes))
+}
+
+fn when(facts: &Facts<'_>, period: CalmPeriod) -> String {
+    let from = period.from.as_seconds();
+    let Some(to) = period.to else { return format!("after {from:.1} s") };
+    let fault = facts.injections.iter().find(|one| Some(one.id) == period.after);
+    let fault = fault.map_or(String::new(), |one| format!(", after {} {},", one.fault, one.detail));
+    format!("from {from:.1} s{fault} to {:.1} s", to.as_seconds())
+}
+
+/// Returns the reason, the message, and what was seen as sentences without capitals and full stops.
+fn describe(
+    delay: &Delay,
+    all: &[Delay],
+    required: &[Service],
+    within: &str,
+) -> (Reason, String, Vec<String>) {
+    let errors = |what: &str| {
+        Vec::from_iter(delay.attempts.as_ref().and_then(|streak| {
+            let (from, to) = (streak.from.as_seconds(), streak.failed_until.as_seconds());
+            let attempts = format!("attempts at a {what} from {from:.1} s to {to:.1} s");
+            ErrorCounts::of_failures(&streak.errors).describe(&attempts)
+        }))
+    };
+    match &delay.duty {
+        Duty::Serve(service) => (
+            Reason::NotServed,
+            format!("{} {within}", unserved(all, required)),
+            errors(&name(*service)),
+        ),
+        Duty::Key(keys, access) => {
+            let what = match keys.join(", ") {
+                keys if keys.is_empty() => noun(*access).to_owned(),
+                keys => format!("{} of key {}", noun(*access), label(&keys, KEYS_LIMIT)),
+            };
+            let message = format!("no {what} succeeded for {}", short(delay.wait.length()));
+            (Reason::StuckKey, message, errors(&what))
+        }
+        Duty::CatchUp { node, index, target } => {
+            let place = format!("it reached only index {index}, and others had reached {target}");
+            (Reason::NodeBehind, format!("{node} did not catch up {within}: {place}"), Vec::new())
+        }
+        Duty::Replace(node) => {
+            (Reason::StuckChange, format!("{node} could not be replaced {within}"), Vec::new())
+        }
+        Duty::Shard(duty) => describe_shards(duty, delay.wait, within),
+    }
+}
+
+fn describe_shards(duty: &ShardDuty, wait: Wait, within: &str) -> (Reason, String, Vec<String>) {
+    let (from, to) = (wait.from.as_seconds(), wait.to.as_seconds());
+    match duty {
+        ShardDuty::Transaction { node, replica, idle } => {
+            let (group, idle) = (replica.group, short(*idle));
+            let open = format!(
+                "from {from:.1} s to {to:.1} s, the leader of group {group} reported open transactions in every \
+                 answer, also while no client worked for {idle}"
+            );
+            let last = format!(
+                "at the end, {node} had {} prepared, whose keys are locked, and {} decided but not delivered",
+                replica.prepared, replica.undelivered
+            );
+            let message = format!("a transaction in group {group} did not end {within}");
+            (Reason::StuckTransaction, message, vec![open, last])
+        }
+        ShardDuty::Handover { node, span, target } => {
+            let kind = if span.is_split { "split" } else { "move" };
+            let (start, keys) = (span.start.as_seconds(), printable(&target.keys()));
+            let seen = format!(
+                "the {kind} began at {start:.1} s, and at {to:.1} s {node} reported that {keys} were still in \
+                 transit to {target}"
+            );
+            let message = format!("the {kind} of group {} did not end {within}", span.source);
+            (Reason::StuckHandover, message, vec![seen])
+        }
+        ShardDuty::Rest(what) => {
+            let seen = "after the clients had stopped, all nodes answered every poll for the whole limit, and that did not change";
+            (Reason::StuckShard, format!("{what} {within}"), vec![seen.to_owned()])
+        }
+    }
+}
+
+/// Says which operations were late or never succeeded.
+fn unserved(delays: &[Delay], required: &[Service]) -> String {
+    let late = delays.iter().filter_map(|delay| match delay.duty {
+        Duty::Serve(service) => {
+            Some((service, delay.attempts.as_ref()?.took().filter(|_| delay.wait.has_ended)))
+        }
+        _ => None,
+    });
+    let late = Vec::from_iter(late);
+    if !required.is_empty() && required.iter().all(|one| late.contains(&(*one, None))) {
+        return "nothing was answered".to_owned();
+    }
+    let services = Vec::from_iter(late.iter().map(|(service, _)| *service));
+    let texts = late.iter().filter(|(one, _)| !is_implied(*one, &services)).map(|(one, took)| {
+        let took = took.map_or(String::new(), |took| format!(" (the first took {})", short(took)));
+        format!("no {}{took}", name(*one))
+    });
+    Vec::from_iter(texts).join(", ")
+}
+
+/// Names the services, each after `article`.
+pub(super) fn list(article: &str, services: &[Service]) -> String {
+    let named = services.iter().filter(|one| !is_implied(**one, services));
+    Vec::from_iter(named.map(|one| format!("{article} {}", name(*one)))).join(", ")
+}
+
+/// Returns whether one of `others` says the same more precisely.
+fn is_implied(service: Service, others: &[Service]) -> bool {
+    others.iter().any(|other| match (service, *other) {
+        (Service::Anywhere(access), Service::Through(_, same)) => access == same,
+        (Service::ConditionalChange, Service::Change) => true,
+        (
+            Service::Change | Service::ConditionalChange,
+            Service::Anywhere(access) | Service::Through(_, access),
+        ) => access == Access::Write,
+        _ => false,
+    })
+}
+
+fn name(service: Service) -> String {
+    match service {
+        Service::Through(node, access) => format!("{} through {node}", noun(access)),
+        Service::Anywhere(access) => format!("{} through any node", noun(access)),
+        Service::Change | Service::ConditionalChange => "change".to_owned(),
+    }
+}
+
+fn noun(access: Access) -> &'static str {
+    if access == Access::Read { "read" } else { "write" }
+}

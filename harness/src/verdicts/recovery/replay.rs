@@ -1,0 +1,74 @@
+//! Feeds the recorded events of a run to the state machine, in the order of their times.
+
+use crate::records::recovery::{Attempt, Claim, Input, Recovery};
+use crate::records::shards::ShardRecord;
+use crate::verdicts::facts::{Facts, completed, is_handover};
+use faults::Cause;
+use history::{Kind, Nanos, NodeId, Operation, Outcome};
+use std::collections::BTreeMap;
+
+pub(super) fn replay(facts: &Facts<'_>, claim: Claim, shards: &[ShardRecord]) -> Recovery {
+    let mut others = faults(facts);
+    others.extend(facts.observations.iter().map(|one| (one.time, Input::Observed(&one.what))));
+    others.extend(shards.iter().map(|one| (one.time, Input::Shards(&one.what))));
+    others.sort_by_key(|(time, _)| *time);
+    let operations = facts.history.operations.iter();
+    let mut events = Vec::from_iter(operations.clone().map(|one| (one.invoked, None)));
+    events.extend(operations.filter_map(|one| Some((completed(one)?, Some(one)))));
+    events.sort_by_key(|(time, _)| *time);
+
+    let (mut machine, mut others) =
+        (Recovery::new(claim, facts.lost_time()), others.into_iter().peekable());
+    for (time, ended) in events {
+        while let Some((time, input)) = others.next_if(|(other, _)| *other <= time) {
+            machine.step(time, input);
+        }
+        machine
+            .step(time, ended.map_or(Input::Invoked, |one| Input::Completed(attempt(one, time))));
+    }
+    others.for_each(|(time, input)| machine.step(time, input));
+    machine
+}
+
+/// A fault disturbs from its first event in the history, which may be long before it is in effect.
+fn faults(facts: &Facts<'_>) -> Vec<(Nanos, Input<'static>)> {
+    let events = facts.history.nemesis.iter().rev();
+    let starts = BTreeMap::from_iter(events.map(|event| (event.value["id"].as_u64(), event.time)));
+    let mut inputs = Vec::new();
+    for fault in facts.injections {
+        let (id, is_handover) = (fault.id, is_handover(&fault.fault));
+        let start = starts.get(&Some(id)).map_or(fault.start, |start| fault.start.min(*start));
+        inputs.push((start, Input::Injected { id, is_handover }));
+        inputs.extend(fault.end.map(|end| (end.max(start), Input::Healed { id })));
+        if fault.end.is_none() && fault.cause == Some(Cause::MembersUnchanged) {
+            let given_up = facts.history.nemesis.last().zip(fault.nodes.first());
+            inputs.extend(given_up.map(|(last, node)| (last.time, Input::ChangeGivenUp(*node))));
+        }
+    }
+    inputs
+}
+
+fn attempt(operation: &Operation, ended: Nanos) -> Attempt<'_> {
+    let (kind, error, found_nothing) = match &operation.outcome {
+        Outcome::Ok { value, .. } => (Kind::Ok, None, value.is_null()),
+        Outcome::Fail { error, .. } => (Kind::Fail, error.as_deref(), false),
+        Outcome::Info { error, .. } => (Kind::Info, error.as_deref(), false),
+    };
+    Attempt {
+        f: operation.f.as_str(),
+        key: operation.key.as_deref(),
+        input: &operation.input,
+        asked: asked(operation),
+        node: operation.node,
+        invoked: operation.invoked,
+        ended,
+        kind,
+        error: error.unwrap_or_default(),
+        found_nothing,
+    }
+}
+
+/// Returns the node that the invocation names, or else the node that answered.
+pub(in crate::verdicts) fn asked(operation: &Operation) -> Option<NodeId> {
+    operation.unusual.as_ref().and_then(|unusual| unusual.asked).or(operation.node)
+}
