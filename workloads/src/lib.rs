@@ -52,7 +52,7 @@ pub use analysis::observations::{
 };
 pub use analysis::planting::{PlantedCounts, plant_violations};
 pub use analysis::prefix_judge::online_judge;
-pub use builtin::transactions::{StreamedTransactions, anomaly_phrase};
+pub use builtin::transactions::{StreamedTransactions, anomaly_in_words, anomaly_phrase};
 pub use builtin::{all, by_name, why_model_does_not_fit};
 pub use checker::{SequentialSpec, Spec};
 pub use client::error::{BoxFuture, ClientError, ErrorClass, WRONG_ANSWER};

@@ -52,6 +52,8 @@ pub(crate) struct Bar {
     pub(crate) index: u64,
     /// The client and its node: `c5 → n2`.
     pub(crate) caller: String,
+    process: String,
+    node: Option<history::NodeId>,
     /// The role of the node. Empty if unknown.
     pub(crate) role: String,
     pub(crate) is_deposed: bool,
@@ -145,6 +147,8 @@ fn bar(row: &OperationRow, origin: u64, explanation: &Explanation) -> Bar {
     Bar {
         index: row.operation,
         caller: format!("{}{node}", row.process),
+        process: row.process.clone(),
+        node: row.node,
         role: role.map(|role| role.text.clone()).unwrap_or_default(),
         is_deposed: role.is_some_and(|role| role.is_deposed),
         text: label(&row.text, TEXT_LIMIT),

@@ -43,6 +43,8 @@ pub(crate) use thread::OwnedThread;
 
 /// The variable that tells the Antithesis SDKs where to write assertions.
 pub(crate) const ASSERTIONS_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+// `Observed` is released and cannot get fields, so the next two texts and `NO_PEER_TRAFFIC` are codes of `cluster.jsonl`.
+// They never change.
 /// The status of an exit that is only a panic in the log, while the process goes on.
 pub(crate) const SURVIVED_PANIC: &str = "a panic that its process survived";
 /// Separates what a client did wrong from the request that it was given.

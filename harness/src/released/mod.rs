@@ -1,5 +1,5 @@
 //! The paths and types of earlier releases, as aliases and thin conversions. Nothing else in the crate uses them,
-//! except for the methods in `verdicts` that read old files.
+//! except for the methods in `verdicts` that read old files. `checks` is exported by `crate::verdicts`.
 //!
 //! A released struct with public fields cannot get another field without breaking its callers. Where a type has to
 //! grow, the crate uses a successor, and the released type is declared here with `predecessor!`. When a successor gets

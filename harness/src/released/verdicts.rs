@@ -1,5 +1,6 @@
 //! Reads what earlier releases said only in sentences. The phrases here are theirs, and never change.
 
+use crate::values::text::without_more;
 use crate::verdicts::facts::Injection;
 use crate::verdicts::{
     Check, CheckName, OperationRow, Overlap, Reason, Verdict, VerdictDocument, Violation,
@@ -22,7 +23,24 @@ impl Check {
         self.reason().or_else(|| reason(self))
     }
 
+    /// Returns the nodes of a failure whose record has only a sentence.
+    pub(crate) fn released_nodes(&self) -> Vec<NodeId> {
+        named_nodes(&self.message)
+    }
+
+    /// Returns the part of the message by which earlier releases told failures apart.
+    pub(crate) fn released_symptom(&self) -> &str {
+        use CheckName::{Assertions, Crashes, Programs};
+        match self.known_name() {
+            Some(Assertions | Programs | Crashes) => without_more(&self.message),
+            _ => self.message.split([':', ';']).next().unwrap_or_default(),
+        }
+    }
+
     fn upgrade(&mut self) {
+        if self.is(CheckName::Isolation) {
+            self.message = with_plain_names(&self.message);
+        }
         if self.verdict == Verdict::Valid || self.code().is_some() {
             return;
         }
@@ -99,4 +117,13 @@ impl Overlap {
 
 fn named_nodes(text: &str) -> Vec<NodeId> {
     text.split(|c: char| !c.is_alphanumeric()).flat_map(str::parse::<NodeId>).collect()
+}
+
+/// Puts plain words before each bare name of an anomaly that ends a clause, as in `not serializable: G1a`.
+fn with_plain_names(text: &str) -> String {
+    let clause = |clause: &str| {
+        let (before, name) = clause.split_at(clause.rfind(": ").map_or(0, |colon| colon + 2));
+        format!("{before}{}", workloads::anomaly_in_words(name))
+    };
+    text.split("; ").map(clause).collect::<Vec<_>>().join("; ")
 }

@@ -37,20 +37,22 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
                         if is_excused(facts, observation.time) {
                             starved.push(late);
                         } else {
-                            unexplained.push(late);
+                            unexplained.push((*node, late));
                         }
                     }
                     ExitCause::Unexplained => {
                         let error = fatal_error::find(log).map(|error| error.message);
                         let reason = error.or_else(|| log.last().cloned());
                         let reason = reason.map_or(String::new(), |reason| format!(": {reason}"));
-                        unexplained.push(format!("{exit}{reason}"));
+                        unexplained.push((*node, format!("{exit}{reason}")));
                     }
                 }
             }
             _ => {}
         }
     }
+    let (mut nodes, unexplained): (Vec<_>, Vec<_>) = unexplained.into_iter().unzip();
+    nodes.truncate(1);
     let (ruling, message) = if let Some(message) = first_of(&unexplained) {
         (Verdict::Invalid, message)
     } else if let Some(first) = starved.first() {
@@ -68,6 +70,8 @@ pub(crate) fn crashes(facts: &Facts<'_>) -> Check {
         (Verdict::Valid, format!("every exit was injected ({by_fault})"))
     };
     Check::of(CheckName::Crashes, ruling, message)
+        .at_nodes(&nodes)
+        .with_symptom(unexplained.first().cloned())
         .fact("by_fault", by_fault)
         .fact("permitted", permitted)
         .fact("unexplained", unexplained)

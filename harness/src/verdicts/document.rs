@@ -13,6 +13,10 @@ const MOMENTS: &str = "moments";
 const REASON: &str = "reason";
 /// The fact of a check that has the positions of the warnings that only say that the run was short.
 const TIME_WARNINGS: &str = "time_warnings";
+/// The fact of a check that has the nodes of its first failure, if that has no operations.
+const NODES: &str = "nodes";
+/// The fact of a check that tells its first failure from others, if no [`Reason`] does.
+const SYMPTOM: &str = "symptom";
 
 /// The checks that the harness makes or treats specially. A workload may give its check another name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -227,6 +231,25 @@ impl Check {
     pub(crate) fn reason(&self) -> Option<Reason> {
         let rule = Rule::from_code(self.code()?).map(Reason::Broken);
         rule.or_else(|| Reason::deserialize(&self.facts[REASON]).ok())
+    }
+
+    /// Records the nodes at which the first failure showed, if the check is invalid.
+    pub(crate) fn at_nodes(self, nodes: &[NodeId]) -> Self {
+        if self.verdict == Verdict::Invalid { self.fact(NODES, json!(nodes)) } else { self }
+    }
+
+    pub(crate) fn failed_nodes(&self) -> Vec<NodeId> {
+        let nodes = self.facts.get(NODES).and_then(|nodes| Vec::deserialize(nodes).ok());
+        nodes.unwrap_or_else(|| self.released_nodes())
+    }
+
+    /// Records what the first failure was, if there is one.
+    pub(crate) fn with_symptom(self, symptom: Option<String>) -> Self {
+        symptom.into_iter().fold(self, |check, symptom| check.fact(SYMPTOM, symptom))
+    }
+
+    pub(crate) fn symptom(&self) -> &str {
+        self.facts.get(SYMPTOM).and_then(Value::as_str).unwrap_or_else(|| self.released_symptom())
     }
 
     /// Adds a warning that only says that the run was short.

@@ -7,6 +7,7 @@ use super::command::RunCommand;
 use crate::engine::Signals;
 use crate::values::duration;
 use crate::values::exit::Failure;
+use crate::values::text::label;
 use crate::verdicts::VerdictDocument;
 use crate::verdicts::judging::error_document;
 use nix::sys::{prctl, signal::Signal};
@@ -94,7 +95,7 @@ async fn execute(run: &RunCommand, limit: Duration) -> Result<VerdictDocument, S
     let document = serde_json::from_slice::<VerdictDocument>(&output.stdout).ok();
     document.filter(|document| !document.provisional).ok_or_else(|| {
         let errors = String::from_utf8_lossy(&output.stderr);
-        let error = errors.lines().find_map(|line| line.strip_prefix("error: "));
-        error.map_or(format!("the run ended without a verdict ({})", output.status), str::to_owned)
+        let said: String = errors.lines().flat_map(|line| ["; ", line.trim()]).collect();
+        format!("the run ended without a verdict ({}){}", output.status, label(&said, 600))
     })
 }

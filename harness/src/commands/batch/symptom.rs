@@ -20,14 +20,18 @@ pub(crate) struct Symptom {
     /// The code of the check's reason, if the check is invalid and has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reason: Option<String>,
+    /// The `kind` that the journals and verdicts of earlier releases have for this failure, if it differs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    released_kind: Option<String>,
 }
 
 impl Symptom {
     /// Returns whether both are the same failure. With equal reasons they are, however their messages are worded.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let has_same_reason = self.reason.is_some() && self.reason == other.reason;
+        let was = |new: &Self, old: &Self| new.released_kind.as_ref() == Some(&old.kind);
         (&self.check, &self.promise) == (&other.check, &other.promise)
-            && (has_same_reason || self.kind == other.kind)
+            && (has_same_reason || self.kind == other.kind || was(self, other) || was(other, self))
     }
 }
 
@@ -36,21 +40,37 @@ pub(crate) fn symptoms(document: &VerdictDocument, workload: &str) -> Vec<Sympto
     let decides =
         |check: &&Check| check.verdict == document.verdict && check.verdict != Verdict::Valid;
     let symptom = |check: &Check| {
-        let (promise, kind) = match check.verdict {
-            Verdict::Invalid => (promise(check, workloads::by_name(workload)), kind(check)),
-            _ => (String::new(), without_details(&check.message)),
+        let (promise, (kind, released_kind)) = match check.verdict {
+            Verdict::Invalid => (promise(check, workloads::by_name(workload)), kinds(check)),
+            _ => (String::new(), (without_details(&check.message), None)),
         };
         let reason = check.code().filter(|_| check.verdict == Verdict::Invalid).map(str::to_owned);
-        Symptom { check: check.name.clone(), promise, kind, reason }
+        Symptom { check: check.name.clone(), promise, kind, reason, released_kind }
     };
     document.checks.iter().filter(decides).map(symptom).collect()
 }
 
+/// Returns the `kind` and the `released_kind` of an invalid check.
+fn kinds(check: &Check) -> (String, Option<String>) {
+    if let Some(kind) = lasting_kind(check) {
+        return (kind.to_owned(), None);
+    }
+    let kind = match (check.known_name(), check.reason()) {
+        (_, Some(Reason::Broken(rule))) => rule.summary(),
+        (_, Some(Reason::WrongAnswer)) => "an answer does not fit its request",
+        (_, Some(Reason::IllegalOrder)) => "no order of the operations is legal",
+        (Some(CheckName::Protocol), _) => "a node broke its protocol",
+        (Some(CheckName::Revisions), _) => "the revisions of two answers contradict each other",
+        _ => &without_details(check.symptom()),
+    };
+    let released = without_details(check.released_symptom());
+    (kind.to_owned(), (released != kind).then_some(released))
+}
+
 /// Old journals have no reasons and are compared by these texts, so the texts must stay.
-fn kind(check: &Check) -> String {
-    use CheckName::{Assertions, Crashes, Isolation, Linearizable, Programs, Recovery};
-    let message = check.message.as_str();
-    let text = match (check.known_name(), check.reason()) {
+fn lasting_kind(check: &Check) -> Option<&str> {
+    use CheckName::{Assertions, Isolation, Linearizable, Programs, Recovery};
+    Some(match (check.known_name(), check.reason()) {
         (_, Some(Reason::Broken(Rule::DependencyCycle))) => Rule::DependencyCycle.summary(),
         (Some(Isolation), _) => Rule::ForbiddenRead.summary(),
         // A lock expires with its lease, and either expiry may be noticed first.
@@ -73,13 +93,10 @@ fn kind(check: &Check) -> String {
         (_, Some(Reason::StuckShard)) => "a shard did not come to rest",
         (Some(Recovery), _) => "clients were not served after the last fault",
         (_, Some(Reason::DifferentStates)) => "nodes hold different states after the same entries",
-        // The message quotes the assertion or the program, whose name may hold digits and colons.
-        (Some(Assertions | Programs), _) => without_more(message),
-        // The node's own error follows the colon.
-        (Some(Crashes), _) => &without_details(message),
-        _ => &without_details(message.split([':', ';']).next().unwrap_or_default()),
-    };
-    text.to_owned()
+        // Digits are a part of the name of an assertion or a program.
+        (Some(Assertions | Programs), _) => check.symptom(),
+        _ => return None,
+    })
 }
 
 /// Normalizes a message: removes bracketed text, and replaces numbers, names with digits, and lists of either with `…`.

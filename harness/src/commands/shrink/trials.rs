@@ -127,11 +127,11 @@ impl Trials for RealTrials<'_> {
         write_text(&self.schedule(), &schedule_text(&candidate.faults))?;
         // A variant may be invalid. For example, its faults may exceed the budget of a smaller cluster.
         if let Err(failure) = candidate.command(&self.schedule()).resolve(&mut self.known) {
-            let why = failure
-                .message
-                .split_once(".toml: ")
-                .map_or(failure.message.as_str(), |(_, why)| why);
-            announce(self.args.output.quiet, "Skipping", &format!("{}: {why}", candidate.size()));
+            announce(
+                self.args.output.quiet,
+                "Skipping",
+                &format!("{}: {failure}", candidate.size()),
+            );
             return Ok(0);
         }
         let quiet = self.args.output.quiet;

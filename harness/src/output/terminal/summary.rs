@@ -6,13 +6,12 @@ use super::status::{count, thousands};
 use super::style::Style;
 use super::{counterexample, levels, wrap};
 use crate::output::drawing::LONGEST_RUN_NANOS;
-use crate::systems::PROGRAMS;
 use crate::values::duration::short;
 use crate::values::exit::Failure;
 use crate::values::text::shell_path;
 use crate::values::text::{label, printable};
 use crate::verdicts::explanation::ShownChecks;
-use crate::verdicts::{Check, UnknownKey, Verdict, VerdictDocument, explanation};
+use crate::verdicts::{Check, CheckName, UnknownKey, Verdict, VerdictDocument, explanation};
 use std::time::Duration;
 
 /// The maximum number of undecided keys to list. The rest are only counted.
@@ -119,7 +118,7 @@ pub fn one_line(
     let operations = count(document.totals().total(), "operation");
     let reason = match document.checks.iter().find(|check| check.verdict == document.verdict) {
         Some(check) if document.verdict != Verdict::Valid => {
-            format!(" · {}: {}", check.title(), printable(&explanation::message(check)))
+            format!(" · {}: {}", check.title(), printable(&check.message))
         }
         _ => String::new(),
     };
@@ -178,7 +177,9 @@ fn verdict_line(document: &VerdictDocument, context: &Context, style: &Style) ->
     if (0.0005..LONGEST_RUN_NANOS as f64 / 1e9).contains(&document.seconds.run) {
         parts.push(short(Duration::from_secs_f64(document.seconds.run)));
     }
-    if context.workload.split(' ').next() == Some(PROGRAMS) {
+    // The workload's check comes first, unless only the user's programs worked.
+    let first = document.checks.first().and_then(Check::known_name);
+    if matches!(first, Some(CheckName::Assertions | CheckName::Programs | CheckName::Crashes)) {
         return style.labelled(&style.verdict(document.verdict), &parts.join(" · "));
     }
     parts.push(count(total.total(), "operation"));
@@ -207,10 +208,8 @@ fn row(check: &Check, width: usize, style: &Style) -> String {
 /// Returns how many keys each algorithm decided, such as `blocks 412, search 3`. For a single key,
 /// returns only the name of the algorithm.
 fn algorithms(check: &Check) -> Option<&str> {
-    let algorithms =
-        check.facts.get("algorithms")?.as_str().filter(|algorithms| !algorithms.is_empty())?;
-    let one = check.facts.get("keys").and_then(serde_json::Value::as_u64) == Some(1);
-    Some(algorithms.strip_suffix(" 1").filter(|_| one).unwrap_or(algorithms))
+    let algorithms = check.facts.get("algorithm").or(check.facts.get("algorithms"))?;
+    algorithms.as_str().filter(|algorithms| !algorithms.is_empty())
 }
 
 /// Returns the lines about undecided keys: the reason, how far the search got, and why no faster

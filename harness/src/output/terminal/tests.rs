@@ -253,7 +253,7 @@ fn summaries(plain: Style) -> String {
     let failed = document(Verdict::Invalid, invalid.clone());
     let mut foreign = Check::new("linearizable", Verdict::Invalid, "no order is legal")
         .fact("algorithms", "search 1")
-        .fact("keys", 1);
+        .fact("algorithm", "search");
     foreign.violations.push(violation_by_place());
     let mut text = String::new();
     for check in [valid, weak, unknown, invalid, foreign] {

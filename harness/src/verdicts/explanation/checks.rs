@@ -1,6 +1,5 @@
 //! Prepares the checks of a verdict for a reader. `verdict.json` keeps them as they are.
 
-use super::transactions::with_plain_names;
 use crate::verdicts::{Check, CheckName, Reason, Verdict};
 use serde_json::Value;
 
@@ -64,14 +63,8 @@ fn row(check: &Check) -> Check {
         hints: check.hints.clone(),
         unknown: check.unknown.clone(),
         facts: check.facts.clone(),
-        ..Check::new(check.title(), check.verdict, message(check) + &staleness)
+        ..Check::new(check.title(), check.verdict, check.message.clone() + &staleness)
     }
-}
-
-/// Returns the message of a check, in which no anomaly is only named.
-pub(crate) fn message(check: &Check) -> String {
-    let text = &check.message;
-    if check.is(CheckName::Isolation) { with_plain_names(text) } else { text.clone() }
 }
 
 #[cfg(test)]
@@ -83,12 +76,13 @@ mod tests {
         coverage.set_reason(reason);
         coverage.warn_of_time("a longer run would help".to_owned());
         coverage.warnings.push("n1 was killed".to_owned());
-        ShownChecks::new(&[
+        let checks = vec![
             Check::new("isolation", first, "not serializable: G1a; 2 appends seem lost"),
             Check::new("recovery", Verdict::Unknown, "no write was tried"),
             coverage,
             Check::new("power", Verdict::Valid, "up to 3 open"),
-        ])
+        ];
+        ShownChecks::new(&crate::verdicts::VerdictDocument::of("old", checks).upgraded().checks)
     }
 
     #[test]

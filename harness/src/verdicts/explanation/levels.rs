@@ -1,6 +1,5 @@
 //! The table of isolation levels or consistency models, as the terminal and the report show it.
 
-use super::transactions::with_plain_names;
 use crate::values::text::duration;
 use crate::verdicts::{Check, CheckName, Verdict};
 use serde::Deserialize;
@@ -45,7 +44,7 @@ impl LevelTable {
         let levels = check.facts.get("levels").filter(|_| check.verdict != Verdict::Valid)?;
         let mut rows: Vec<LevelRow> = Vec::new();
         for row in Vec::<LevelRow>::deserialize(levels).ok()? {
-            let reason = with_plain_names(&row.reason);
+            let reason = workloads::anomaly_in_words(&row.reason);
             match rows.iter_mut().find(|one| one.verdict == row.verdict && one.reason == reason) {
                 Some(same) => same.names += &format!(", {}", row.names),
                 None => rows.push(LevelRow { reason, ..row }),

@@ -22,7 +22,7 @@ mod transactions;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use checks::{ShownChecks, message};
+pub(crate) use checks::ShownChecks;
 pub(super) use circumstances::circumstances_at;
 pub(crate) use levels::LevelTable;
 pub(crate) use origin::Origin;
@@ -119,7 +119,7 @@ pub(crate) fn headline(document: &VerdictDocument) -> String {
     }
     match document.checks.iter().find(|check| check.verdict == document.verdict) {
         Some(check) if check.verdict == Verdict::Valid => "No violation was found".to_owned(),
-        Some(check) => capitalized(&label(&message(check), HEADLINE_LIMIT)),
+        Some(check) => capitalized(&label(&check.message, HEADLINE_LIMIT)),
         None => "The run has not been judged".to_owned(),
     }
 }
@@ -174,19 +174,21 @@ fn explanation(check: &Check, number: usize, recording: &Recording<'_>) -> Expla
 fn culprit(violation: &Violation, rule: Culprit, recording: &Recording<'_>) -> Option<u64> {
     let mut answered = violation.operations.iter().filter(|row| row.outcome != OutcomeKind::Info);
     let blocked = &violation.blocked;
+    let all = recording.operations;
+    let recorded = |index: u64| all.get(all.binary_search_by_key(&index, |one| one.index).ok()?);
     let row = match rule {
         _ if !violation.cycle.is_empty() => None,
         _ if !blocked.is_empty() => {
             answered.find(|row| blocked.iter().any(|one| one.operation == row.operation))
         }
         Culprit::Contradicting => answered.rfind(|row| violation.contradicts(row)),
-        Culprit::LastOf(f) => answered.rfind(|row| row.text.starts_with(f)),
+        Culprit::LastOf(f) => {
+            answered.rfind(|row| recorded(row.operation).is_some_and(|one| one.f.as_str() == f))
+        }
         Culprit::Last => answered.next_back(),
         _ => {
-            let (all, rows) = (recording.operations, violation.operations.iter());
-            let places =
-                rows.flat_map(|row| all.binary_search_by_key(&row.operation, |one| one.index));
-            return recording.workload?.culprit(&Vec::from_iter(places.map(|place| &all[place])));
+            let shown = violation.operations.iter().filter_map(|row| recorded(row.operation));
+            return recording.workload?.culprit(&Vec::from_iter(shown));
         }
     };
     row.map(|row| row.operation)

@@ -62,7 +62,7 @@ fn of_operations(check: &Check) -> Option<Scene> {
     })
 }
 
-/// Returns the moment of a failure that has no operations, with the nodes that its message names.
+/// Returns the moment of a failure that has no operations, with its nodes.
 fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
     let shows_failure = |one: &&Observation| match &one.what {
         Observed::Exit { cause: ExitCause::Unexplained | ExitCause::NotReady, .. } => {
@@ -74,10 +74,5 @@ fn of_moment(check: &Check, observations: &[Observation]) -> Option<Scene> {
     };
     let observed = observations.iter().find(shows_failure);
     let time = check.moment(0).or(observed.map(|one| one.time))?;
-    Some(Scene { from: time, to: time, nodes: named_nodes(&check.message).collect(), key: None })
-}
-
-fn named_nodes(text: &str) -> impl Iterator<Item = NodeId> {
-    let words = text.split(|c: char| !c.is_alphanumeric());
-    words.filter_map(|word| Some(NodeId(word.strip_prefix('n')?.parse().ok()?)))
+    Some(Scene { from: time, to: time, nodes: check.failed_nodes(), key: None })
 }

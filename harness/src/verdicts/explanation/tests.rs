@@ -164,7 +164,8 @@ fn the_scene_of_a_crash_ends_with_the_exit() {
         let exit = json!({"time": ms * 1_000_000, "type": "exit", "node": "n3", "status": "", "cause": cause});
         serde_json::from_value(exit).unwrap()
     };
-    let checks = vec![Check::new("crashes", Verdict::Invalid, "n3 ended by itself")];
+    let checks =
+        vec![Check::new("crashes", Verdict::Invalid, "n7 is innocent").at_nodes(&[NodeId(3)])];
     let document = VerdictDocument { checks, ..VerdictDocument::provisional("run") };
     let exits = [exit(1, "fault"), exit(9, "unexplained"), exit(20, "stop")];
     let found = scene(&document, &[partition(4)], &exits).unwrap();

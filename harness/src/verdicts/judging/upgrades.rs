@@ -121,6 +121,8 @@ pub(super) fn name_in_crashes(
             true => format!("downgrade from {new} to {old}"),
             false => format!("upgrade from {old} to {new}"),
         };
+        let symptom = format!("after its {step}, {}", check.symptom());
+        check = check.with_symptom(Some(symptom));
         check.message = format!("after its {step}, {}", check.message);
     }
     check

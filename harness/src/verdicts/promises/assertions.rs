@@ -36,6 +36,7 @@ pub(super) fn check(statements: &[Statement], facts: &Facts<'_>) -> Option<Check
     let texts: Vec<String> = broken.iter().map(|(_, one)| what_broke(one)).collect();
     let check = if let Some(message) = first_of(&texts) {
         invalid(CheckName::Assertions, message, broken.into_iter().map(breach).collect(), facts)
+            .with_symptom(texts.first().cloned())
     } else if let Some(message) = first_of(&gaps) {
         Check::of(CheckName::Assertions, Verdict::Unknown, message)
     } else if let Some(message) = first_of(&unseen) {

@@ -96,7 +96,8 @@ fn invalid(
     breaches: Vec<Breach<'_>>,
     facts: &Facts<'_>,
 ) -> Check {
-    let mut check = Check::of(name, Verdict::Invalid, message);
+    let node = breaches.first().and_then(|first| first.statement.node);
+    let mut check = Check::of(name, Verdict::Invalid, message).at_nodes(node.as_slice());
     for Breach { statement, headline, reasons } in breaches.into_iter().take(EXPLAINED) {
         let time = statement.time;
         let explanation = Explanation {

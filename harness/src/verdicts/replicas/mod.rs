@@ -57,8 +57,8 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
         replicas.iter().map(move |one| format!("{} was at index {index}", one.node))
     });
     apart.extend(alone);
-    let differences: Vec<String> =
-        compared.iter().flat_map(|(index, replicas)| differences(**index, replicas)).collect();
+    let (nodes, differences): (Vec<Vec<NodeId>>, Vec<String>) =
+        compared.iter().flat_map(|(index, replicas)| differences(**index, replicas)).unzip();
     let (ruling, message) = match (first_of(&differences), compared.last()) {
         (Some(message), _) => (Verdict::Invalid, message),
         (None, Some((index, replicas))) => (
@@ -76,8 +76,9 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
             (Verdict::Unknown, format!("no two nodes could be compared at the same index: {apart}"))
         }
     };
-    let mut check =
-        Check::of(CheckName::Replicas, ruling, message).fact("differences", differences);
+    let mut check = Check::of(CheckName::Replicas, ruling, message)
+        .at_nodes(&nodes.into_iter().next().unwrap_or_default())
+        .fact("differences", differences);
     check.set_reason((ruling == Verdict::Invalid).then_some(Reason::DifferentStates));
     if ruling != Verdict::Unknown && !apart.is_empty() {
         let apart = apart.join(", ");
@@ -86,8 +87,9 @@ pub(crate) fn replicas(facts: &Facts<'_>) -> Option<Check> {
     Some(check)
 }
 
-/// Compares each node with the largest group of nodes that agree, and describes those that differ.
-fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<String> {
+/// Compares each node with the largest group of nodes that agree, and describes those that differ. Each description
+/// comes with the node that differs, followed by that group.
+fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<(Vec<NodeId>, String)> {
     let equal_to = |one: &Replica<'_>| -> Vec<&Replica<'_>> {
         replicas.iter().filter(|other| other.digests == one.digests).collect()
     };
@@ -96,7 +98,8 @@ fn differences(index: u64, replicas: &[Replica<'_>]) -> Vec<String> {
     let groups = replicas.iter().rev().map(equal_to);
     let Some(most) = groups.max_by_key(Vec::len) else { return Vec::new() };
     let others = replicas.iter().filter(|one| one.digests != most[0].digests);
-    others.map(|one| difference(index, one, &most)).collect()
+    let nodes = |first| Vec::from_iter([first].into_iter().chain(most.iter().map(|one| one.node)));
+    others.map(|one| (nodes(one.node), difference(index, one, &most))).collect()
 }
 
 /// Returns a sentence such as "n3 has applied the same entries as n1 and n2 (up to index 9), but

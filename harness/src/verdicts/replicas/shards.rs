@@ -88,7 +88,9 @@ pub(in crate::verdicts) fn shards(records: &Result<Vec<ShardRecord>, String>, no
     for ShardRecord { time, what } in records {
         if let Some(text) = comparison.add(what) {
             let message = format!("{text} (seen at {:.1} s)", time.as_seconds());
-            return check(Verdict::Invalid, message).fact("differences", vec![text]);
+            return check(Verdict::Invalid, message)
+                .with_symptom(Some(text.clone()))
+                .fact("differences", vec![text]);
         }
         match what {
             ShardEvent::End { unfinished, .. } => end = Some(unfinished),

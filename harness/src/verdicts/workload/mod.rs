@@ -215,6 +215,11 @@ fn render(
         .fact("algorithms", algorithms(&judgement.algorithms))
         .fact("keys", judgement.partitions as u64)
         .fact("keys_valid", judgement.valid as u64);
+    if let [(name, 1)] = Vec::from_iter(judgement.algorithms)[..]
+        && judgement.partitions == 1
+    {
+        check = check.fact("algorithm", name);
+    }
     check.hints = hints;
     let broken = judgement.violations.first().and_then(Rule::of).map(Reason::Broken);
     check.violations = judgement

@@ -115,7 +115,8 @@ fn conclude(
             let explainer = Explainer::new(&found);
             let (violation, proof, summary) = explainer.explain();
             let mut invalid = verdict(promise, WorkloadVerdict::Invalid(Vec::new()));
-            invalid.isolation.judgement.message = format!("not {name}: {}", explainer.name());
+            invalid.isolation.judgement.message =
+                format!("not {name}: {}", crate::anomaly_in_words(&explainer.name()));
             invalid.isolation.judgement.violations.push(violation);
             invalid.isolation.proofs.push(proof);
             invalid.summaries.push(summary);

@@ -1,6 +1,6 @@
 //! Combines the checker's per-level results into a verdict on the promised level.
 
-use super::explain::Explainer;
+use super::explain::{Explainer, anomaly_in_words};
 use super::names::Names;
 use super::promise::{Criterion, LevelsToCheck, Promise, STRONGEST_FIRST};
 use crate::decode::IMPOSSIBLE;
@@ -173,7 +173,9 @@ impl<'a> Findings<'a> {
         let anomaly = self.report.anomalies.iter().find(|one| promise.forbids(one));
         match (ruling, anomaly) {
             (Verdict::Valid, _) => (Verdict::Valid, format!("the transactions are {name}")),
-            (_, Some(anomaly)) => (Verdict::Invalid, format!("not {name}: {}", anomaly.name())),
+            (_, Some(anomaly)) => {
+                (Verdict::Invalid, format!("not {name}: {}", anomaly_in_words(&anomaly.name())))
+            }
             (Verdict::Unknown, _) => (Verdict::Unknown, reason.unwrap_or_default()),
             _ if promise.criterion == Criterion::Undefined => {
                 (Verdict::Unknown, format!("{name} is not defined for transactions"))

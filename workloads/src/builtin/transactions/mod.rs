@@ -42,7 +42,7 @@ mod perform;
 pub(super) mod promise;
 mod stream;
 
-pub use explain::anomaly_phrase;
+pub use explain::{anomaly_in_words, anomaly_phrase};
 pub(crate) use initial::unwritten_values;
 pub use stream::StreamedTransactions;
 

@@ -200,7 +200,11 @@ fn replicas_need_only_be_read_atomic_and_the_primary_keeps_its_level() {
         (&long_fork, 2, "the transactions are serializable, and reads on replicas are read-atomic"),
         (&long_fork, 1, "not serializable"),
         (&torn, 2, "not read-atomic"),
-        (&[&write_skew[..], &[(1, both, only_x)]].concat(), 2, "not serializable: G2-item"),
+        (
+            &[&write_skew[..], &[(1, both, only_x)]].concat(),
+            2,
+            "not serializable: transactions missed each other's writes (G2-item)",
+        ),
     ] {
         let mut history = timed("append", "serializable", steps);
         history.operations.iter_mut().for_each(|operation| operation.node = Some(NodeId(node)));

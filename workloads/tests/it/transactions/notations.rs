@@ -89,7 +89,10 @@ fn an_unstated_start_does_not_bury_a_write_skew() {
         let transactions = [(0, 0, 5, asked[0], answers[0]), (1, 1, 6, asked[1], answers[1])];
         let open = history(workload, "", &transactions);
         let found = verdict(&open);
-        assert_eq!(found.isolation.judgement.message, "not strict-serializable: G2-item");
+        assert_eq!(
+            found.isolation.judgement.message,
+            "not strict-serializable: transactions missed each other's writes (G2-item)"
+        );
         assert_eq!(ruling(&found.isolation, "snapshot-isolation"), Verdict::Valid);
         assert!(found.warnings[0].contains("the verdict assumes"), "{:?}", found.warnings);
         let part = by_name(workload).unwrap().excerpt(&open, &[0, 1].into()).unwrap();

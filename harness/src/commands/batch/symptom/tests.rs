@@ -108,9 +108,15 @@ fn a_symptom_follows_from_the_reason_and_not_from_the_message() {
 fn equal_reasons_are_one_symptom_in_any_words() {
     let mut document = judged("g-set", r#"add 1 1; read "final" []"#);
     let lost = symptom(&document);
-    let from_old_journal = Symptom { reason: None, ..lost.clone() };
+    let from_old_journal = Symptom {
+        kind: lost.released_kind.clone().unwrap(),
+        reason: None,
+        released_kind: None,
+        ..lost.clone()
+    };
     document.checks[0].message = "other words".to_owned();
     assert!(lost.is_same(&symptom(&document)) && lost.is_same(&from_old_journal));
+    assert_eq!(lost.kind, symptom(&document).kind);
     assert!(!lost.is_same(&symptom(&judged("g-set", r#"add 1 1; read "final" [1,2]"#))));
 }
 

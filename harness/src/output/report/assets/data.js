@@ -32,7 +32,7 @@
  * @property {number} end
  *
  * @typedef {{ text: string, start: number, end: number }} Band
- * @typedef {{ index: number, caller: string, role: string, is_deposed: boolean, text: string, outcome: string,
+ * @typedef {{ index: number, process: string, node: string | null, role: string, is_deposed: boolean, text: string, outcome: string,
  *   start: number, end: number | null }} Bar
  */
 

@@ -167,7 +167,7 @@ class MessageDiagram {
     const fates = new Map();
     for (const one of messages) {
       const fate = type === "arrived" ? `arrives, sent at ${timeText(one.sent, 1e3)}` : MessageDiagram.fate(one);
-      fates.set(fate, [...fates.get(fate) ?? [], senders.includes(" ") ? one.from : one.to]);
+      fates.set(fate, [...fates.get(fate) ?? [], messages.some(({ from }) => from !== first.from) ? one.from : one.to]);
     }
     const fate = [...fates].map(([said, nodes]) => fates.size > 1 ? `${names(nodes)}: ${said}` : said).join("; ");
     return cells(`${type}${values.length ? " followed" : ""}`,

@@ -94,7 +94,7 @@ class ProofDrawing {
     const isMinor = !isWrong && cycle.length > 0 && !cycle.some((arrow) => arrow.from === row);
     const ink = colour(isWrong ? "invalid" : isMinor ? "follower" : bar.outcome), x = this.x(bar.start);
     const text = bar.text + (bar.outcome === "ok" ? "" : ` (${OUTCOME_WORDS[bar.outcome]})`);
-    const caller = "client " + bar.caller.replace("→", "→ node");
+    const caller = `client ${bar.process}` + (bar.node ? ` → node ${bar.node}` : "");
     const names = (/** @type {object} */ column) => this.text(caller, 0, { ...column, size: 13 }) +
       this.text(bar.role, 0, { ...column, size: 12, ...(bar.is_deposed ? { ink: "invalid", weight: 600 } : { ink: "dim" }) });
     const content = () => {

@@ -29,6 +29,12 @@ pub fn anomaly_phrase(name: &str) -> Option<&'static str> {
     PHRASES.iter().find(|(kind, _)| kind.name() == name).map(|(_, phrase)| *phrase)
 }
 
+/// Puts plain words before the name of an anomaly: `a failed write was read (G1a)`. Any other text stays as it is.
+#[must_use]
+pub fn anomaly_in_words(name: &str) -> String {
+    anomaly_phrase(name).map_or(name.to_owned(), |phrase| format!("{phrase} ({name})"))
+}
+
 /// Says what an anomaly means, and which step of the system was at fault if that is not the marked read.
 pub(super) fn conclusion(anomaly: &Anomaly) -> String {
     let blame = match anomaly.kind {
