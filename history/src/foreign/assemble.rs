@@ -33,9 +33,6 @@ pub(super) const FINAL: &str = "final";
 /// The functions that take no argument. If one is invoked with `[x nil]`, then x is a key.
 const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "delete", "acquire", "release"];
 
-/// The warning for a process number that is reused after an info.
-const REUSED: &str = "operations were invoked by a process whose last one ended as info";
-
 /// Converts the events that a reader found into a history.
 pub(super) fn assemble(
     recorded: RecordedEvents,
@@ -55,7 +52,7 @@ pub(super) fn assemble(
     let order = sort(&mut raw, options.format, &mut warnings);
     let lines: Vec<u64> = raw.iter().map(|event| event.line).collect();
     let final_reads: Vec<usize> = (0..raw.len()).filter(|at| raw[*at].is_final).collect();
-    let mut events = convert_events(raw, options, &mut warnings)?;
+    let (mut events, has_reused_process) = convert_events(raw, options, &mut warnings)?;
     if left_out {
         warnings
             .push("the last line has no newline: it may have been cut, and is left out".to_owned());
@@ -70,7 +67,7 @@ pub(super) fn assemble(
             }
         })?,
     };
-    if name == "lock" && warnings.iter().any(|warning| warning.contains(REUSED)) {
+    if name == "lock" && has_reused_process {
         return Err(HistoryError::Workload {
             line: 1,
             problem:
@@ -192,12 +189,12 @@ fn doubt_null_reads(history: &mut History, options: &ForeignOptions) {
     }
 }
 
-/// Converts each recorded event into an [`Event`].
+/// Converts each recorded event into an [`Event`]. Also returns whether a process went on after an unknown outcome.
 fn convert_events(
     raw: Vec<RawEvent>,
     options: &ForeignOptions,
     warnings: &mut Vec<String>,
-) -> Result<Vec<Event>, HistoryError> {
+) -> Result<(Vec<Event>, bool), HistoryError> {
     let indexed = can_keep_indexes(&raw, warnings);
     let mut clients = ClientProcesses::new(&raw, options);
     let mut events = Vec::with_capacity(raw.len());
@@ -209,12 +206,12 @@ fn convert_events(
     }
     if clients.reused > 0 {
         warnings.push(format!(
-            "{} {REUSED}: that operation stays \
+            "{} operations were invoked by a process whose last one ended as info: that operation stays \
              open forever, and the process continues under a new number",
             clients.reused
         ));
     }
-    Ok(events)
+    Ok((events, clients.reused > 0))
 }
 
 /// Returns the initial value of the keys.
