@@ -1,9 +1,9 @@
 //! Tests `harness client backup` and `harness backup` against a single-node cluster.
 
 use crate::command::{Background, Place};
+use crate::wait::comes_true;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
 
 /// Starts a node. Returns it with the argument prefix for client commands against it.
 fn node(place: &Place, data: &str) -> (Background, String) {
@@ -23,11 +23,7 @@ fn an_archive_is_ended_by_a_signal_verified_and_restored() {
     };
     place.harness(&format!("{client} put a 1"));
     let archive = Background::start(&place, &format!("{client} backup archive --follow --json"));
-    let limit = Instant::now() + Duration::from_secs(60);
-    while !place.directory.path().join("archive").exists() {
-        assert!(Instant::now() < limit, "the archive has not begun");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    assert!(comes_true(|| place.directory.path().join("archive").exists()));
     let wanted = revision(&format!("{client} put a 2 --json"));
     let seen = revision(&format!("{client} put a 3 --json"));
     archive.signal(Signal::SIGINT);

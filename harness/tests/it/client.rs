@@ -124,10 +124,8 @@ fn a_change_without_an_answer_is_unknown_and_can_be_repeated() {
     let work = relay_until(listener, node, learner.clone());
     std::thread::spawn(move || runtime.block_on(work));
     let add = format!("members add 2 {learner}");
-    // On a busy machine, an attempt may end before it has found the leader.
-    let mut attempts =
-        (0..60).map(|_| place.harness(&format!("client --timeout 1s --nodes {relay} {add}")));
-    let left = attempts.find(|left| left.code != 255).unwrap();
+    assert_eq!(place.harness(&format!("{client} put a 1")).code, 0, "it waits for the leader");
+    let left = place.harness(&format!("client --timeout 2s --nodes {relay} {add}"));
     assert!(left.code == 2 && left.stderr.contains("may or may not happen"), "{left:?}");
     assert_eq!(place.harness(&format!("{client} {add}")).code, 0);
 }

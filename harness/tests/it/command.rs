@@ -1,6 +1,8 @@
 //! Runs the binary in a new temporary directory.
 
+use crate::folder::Folder;
 use crate::valid::expect_valid;
+use crate::wait::{PATIENCE, comes_true};
 use nix::fcntl::{OFlag, open};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{Signal, kill};
@@ -9,14 +11,29 @@ use nix::unistd::Pid;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
-use std::time::Duration;
-use tempfile::TempDir;
+
+/// The `PATH` of all commands. It prefers the system's Python if that can run the examples: the tests start hundreds of
+/// interpreters, and each takes several times as long through a version manager such as pyenv.
+pub(crate) static PATH: LazyLock<String> = LazyLock::new(|| {
+    let (python, usual) = ("/usr/bin/python3", std::env::var("PATH").unwrap());
+    let check = ["-c", "import sys; sys.exit(sys.version_info < (3, 11))"];
+    if !Command::new(python).args(check).status().is_ok_and(|status| status.success()) {
+        return usual;
+    }
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("system-python");
+    std::fs::create_dir_all(&folder).unwrap();
+    // An earlier run of the tests may have made the link.
+    let _ = std::os::unix::fs::symlink(python, folder.join("python3"));
+    format!("{}:{usual}", folder.display())
+});
 
 /// A temporary directory for running commands.
 pub(crate) struct Place {
-    pub(crate) directory: TempDir,
+    pub(crate) directory: Folder,
 }
 
 /// The output and exit code of a command.
@@ -29,7 +46,7 @@ pub(crate) struct Left {
 
 impl Place {
     pub(crate) fn new() -> Self {
-        Self { directory: tempfile::tempdir().unwrap() }
+        Self { directory: Folder::new() }
     }
 
     /// Writes a file to the directory.
@@ -37,6 +54,23 @@ impl Place {
         let path = self.directory.path().join(name);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, content).unwrap();
+    }
+
+    /// Writes an executable file to the directory, and returns its path.
+    pub(crate) fn script(&self, name: &str, text: &str) -> PathBuf {
+        // Another process writes, because a thread that forks meanwhile would keep the file open for writing.
+        let write = r#"printf %s "$1" >"$0" && chmod 755 "$0""#;
+        let path = self.directory.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        assert!(
+            Command::new("sh").args(["-c", write]).arg(&path).arg(text).status().unwrap().success()
+        );
+        path
+    }
+
+    /// Reads a file that a command in the background may not have created yet.
+    pub(crate) fn read_so_far(&self, name: &str) -> String {
+        std::fs::read_to_string(self.directory.path().join(name)).unwrap_or_default()
     }
 
     pub(crate) fn read(&self, name: &str) -> String {
@@ -48,6 +82,20 @@ impl Place {
         Left::of(self.command(words).output().unwrap())
     }
 
+    /// Runs `harness` with `words` as its arguments, and interrupts it when `condition` is true.
+    #[track_caller]
+    pub(crate) fn harness_until(&self, words: &str, condition: impl Fn() -> bool) {
+        let mut command = self.command(words);
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let is_met =
+            comes_true(|| condition() || child.try_wait().unwrap().is_some()) && condition();
+        if child.try_wait().unwrap().is_none() {
+            kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGINT).unwrap();
+        }
+        let output = child.wait_with_output().unwrap();
+        assert!(is_met, "{output:?}");
+    }
+
     /// Runs `harness` with `words` as its arguments on a correct system. See [`expect_valid`].
     #[track_caller]
     pub(crate) fn valid(&self, words: &str) -> Left {
@@ -56,7 +104,7 @@ impl Place {
 
     /// Like [`Self::valid`], for a function that starts the run. `results` is the name of the results folder.
     #[track_caller]
-    pub(crate) fn valid_by(&self, results: &str, mut run: impl FnMut() -> Left) -> Left {
+    pub(crate) fn valid_by(&self, results: &str, run: impl FnOnce() -> Left) -> Left {
         expect_valid(&self.directory.path().join(results), || {
             let left = run();
             (left.code, left)
@@ -95,6 +143,7 @@ impl Place {
             .stdin(Stdio::null())
             // Disable line wrapping, because tests search the output for whole sentences.
             .env("COLUMNS", "10000")
+            .env("PATH", &*PATH)
             .env_remove("RUST_BACKTRACE");
         command
     }
@@ -130,7 +179,7 @@ impl Background {
 
     /// Returns the next line of standard output.
     pub(crate) fn line(&self) -> String {
-        self.lines.recv_timeout(Duration::from_secs(60)).unwrap()
+        self.lines.recv_timeout(PATIENCE).unwrap()
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
@@ -139,7 +188,7 @@ impl Background {
 
     /// Waits for the command to end. Returns its exit code, or `None` if a signal ended it.
     pub(crate) fn wait(mut self) -> Option<i32> {
-        let end = self.lines.recv_timeout(Duration::from_secs(60));
+        let end = self.lines.recv_timeout(PATIENCE);
         assert_eq!(end, Err(RecvTimeoutError::Disconnected), "its output goes on");
         self.child.wait().unwrap().code()
     }
@@ -150,6 +199,16 @@ impl Drop for Background {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Tests all `cases` at the same time. This is for runs that mostly wait.
+pub(crate) fn side_by_side<T: Send>(cases: impl IntoIterator<Item = T>, test: impl Fn(T) + Sync) {
+    std::thread::scope(|scope| {
+        for case in cases {
+            let test = &test;
+            scope.spawn(move || test(case));
+        }
+    });
 }
 
 /// Returns the code blocks of a page that are in a language.

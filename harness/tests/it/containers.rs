@@ -2,9 +2,9 @@
 
 use crate::command::Place;
 use crate::skip::{has_root, say, skip_without};
+use crate::wait::comes_true;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 /// `first` keeps the data. It needs the file from the image in its volume, and the file that `init` writes.
 /// `init` needs a default route, a name with that of its network, a config, and the user's folder to be read-only.
@@ -74,8 +74,7 @@ impl Fixture {
             return None;
         }
         let place = Place::new();
-        let unique = place.directory.path().file_name().unwrap().to_string_lossy().to_lowercase();
-        let name = format!("harness-test-{}", unique.trim_start_matches('.'));
+        let name = place.directory.path().file_name().unwrap().to_string_lossy().to_lowercase();
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/systems");
         for file in ["tiny_node.py", "tiny_client.py"] {
             place.file(&format!("app/{file}"), std::fs::read(examples.join(file)).unwrap());
@@ -127,18 +126,6 @@ impl Drop for Fixture {
     }
 }
 
-/// Returns whether `condition` becomes true within two minutes.
-fn eventually(mut condition: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while Instant::now() < deadline {
-        if condition() {
-            return true;
-        }
-        std::thread::sleep(Duration::from_millis(200));
-    }
-    false
-}
-
 #[test]
 fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
     let Some(fixture) = Fixture::new(REPLICAS, "[first, other]") else { return };
@@ -184,13 +171,13 @@ fn nothing_is_left_after_sigkill_with_a_paused_container_on_a_simulated_disk() {
     let mut run = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let paused = || docker(&format!("ps --quiet --filter status=paused {}", fixture.filter()?));
     let is_paused = || paused().is_some_and(|ids| !ids.is_empty());
-    eventually(|| is_paused() || run.try_wait().unwrap().is_some());
-    let before = is_paused().then(|| fixture.left_behind());
+    let has_changed = comes_true(|| is_paused() || run.try_wait().unwrap().is_some());
+    let before = (has_changed && is_paused()).then(|| fixture.left_behind());
     run.kill().unwrap();
     let said = String::from_utf8(run.wait_with_output().unwrap().stderr).unwrap();
     if said.contains("does not see the mounts") {
         return skip_without("docker", "the engine is in another mount namespace");
     }
     assert_eq!(before.expect(&said).contains("fuse"), has_disks);
-    assert!(eventually(|| fixture.left_behind().is_empty()), "{}", fixture.left_behind());
+    assert!(comes_true(|| fixture.left_behind().is_empty()), "{}", fixture.left_behind());
 }

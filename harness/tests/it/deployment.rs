@@ -2,6 +2,8 @@
 
 #![allow(deprecated, reason = "these tests also hold the released interface")]
 
+use crate::folder::Folder;
+use crate::wait::{PATIENCE, comes_true};
 use faults::message::MessageRule;
 use faults::{Link, Messages, ProcessState};
 use harness::deploy::{DeployError, Deployment, NodeEvent, NodePaths, Settings};
@@ -15,17 +17,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
 use workloads::{ClientError, ErrorClass, KvAnswer, KvClient, KvOperation};
 
 const DEADLINE: Duration = Duration::from_secs(2);
 const ATTEMPT: Duration = Duration::from_millis(500);
-/// How long a cluster of debug builds on a busy machine may take to agree.
-const PATIENCE: Duration = Duration::from_secs(20);
 
 pub(crate) struct Cluster {
     pub(crate) deployment: Deployment,
-    pub(crate) _folder: TempDir,
+    pub(crate) _folder: Folder,
 }
 
 pub(crate) fn paths(folder: &Path, nodes: u16) -> BTreeMap<NodeId, NodePaths> {
@@ -69,7 +68,7 @@ pub(crate) fn start(settings: Settings) -> Result<Deployment, DeployError> {
 }
 
 fn cluster(nodes: u16) -> Cluster {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let deployment = deploy(paths(folder.path(), nodes), None).unwrap();
     Cluster { deployment, _folder: folder }
 }
@@ -89,7 +88,7 @@ impl Cluster {
 
     pub(crate) async fn status(&self, node: NodeId) -> Result<NodeStatus, String> {
         let address = self.deployment.address(node).ok_or("it is down")?;
-        self.deployment.probe(address).status(Duration::from_secs(1)).await
+        self.deployment.probe(address).status(PATIENCE).await
     }
 
     /// Waits until all nodes report the same leader, and returns it.
@@ -132,7 +131,8 @@ fn cas(key: &str, from: i64, to: i64) -> KvOperation {
 pub(crate) async fn eventually(client: &mut dyn KvClient, operation: KvOperation) -> KvAnswer {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        match client.call(&operation, DEADLINE).await {
+        // An operation that reached its deadline could take effect twice.
+        match client.call(&operation, PATIENCE).await {
             Ok(answer) => return answer,
             Err(error) => assert!(Instant::now() < deadline, "{operation:?}: {error}"),
         }
@@ -226,11 +226,7 @@ async fn an_exit_that_nobody_asked_for_is_unexplained() {
     let node = NodeId(2);
     let pid = nix::unistd::Pid::from_raw(cluster.process(node));
     nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGABRT).unwrap();
-    let deadline = Instant::now() + PATIENCE;
-    while cluster.deployment.exits().is_empty() {
-        assert!(Instant::now() < deadline);
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    assert!(comes_true(|| !cluster.deployment.exits().is_empty()));
     let exit = cluster.deployment.exits().remove(0);
     assert_eq!((exit.node, &exit.cause), (node, &ExitCause::Unexplained));
     assert_eq!(exit.status, ExitStatus::Signal(6));
@@ -242,26 +238,32 @@ async fn an_exit_that_nobody_asked_for_is_unexplained() {
 async fn without_nodes_calls_end_at_their_deadline_without_hurry() {
     let cluster = cluster(3);
     let deployment = &cluster.deployment;
-    let mut known = cluster.client(Route::Leader);
-    assert_eq!(eventually(&mut *known, write("k", 1)).await, KvAnswer::Done);
+    let [mut writer, mut reader] = [(); 2].map(|()| cluster.client(Route::Leader));
+    for client in [&mut writer, &mut reader] {
+        assert_eq!(eventually(&mut **client, write("k", 1)).await, KvAnswer::Done);
+    }
     for node in deployment.nodes() {
         deployment.kill(node).unwrap();
     }
     let dialled = |node| deployment.hub().client_counters(node).unwrap().inward.dialled;
     let before: u64 = deployment.nodes().into_iter().map(dialled).sum();
-    let mut fresh = cluster.client(Route::Leader);
-    for (has_session, operation, class, code) in [
-        (true, write("k", 2), ErrorClass::Indefinite, "connection"),
-        (true, read("k"), ErrorClass::Indefinite, "connection"),
-        (false, write("k", 3), ErrorClass::Definite, "no-session"),
-    ] {
-        let client = if has_session { &mut known } else { &mut fresh };
-        let begin = Instant::now();
-        let error = client.call(&operation, DEADLINE).await.unwrap_err();
-        let took = begin.elapsed();
+    let fails = async |mut client: Box<dyn KvClient>,
+                       operation: KvOperation,
+                       class: ErrorClass,
+                       code: &str| {
+        // However late this task wakes up, the call sees its own deadline first.
+        let call = tokio::time::timeout(
+            DEADLINE + Duration::from_secs(1),
+            client.call(&operation, DEADLINE),
+        );
+        let error = call.await.unwrap().unwrap_err();
         assert_eq!((error.class, error.code), (class, code), "{error}");
-        assert!(took < DEADLINE + Duration::from_secs(1), "{took:?}");
-    }
+    };
+    tokio::join!(
+        fails(writer, write("k", 2), ErrorClass::Indefinite, "connection"),
+        fails(reader, read("k"), ErrorClass::Indefinite, "connection"),
+        fails(cluster.client(Route::Leader), write("k", 3), ErrorClass::Definite, "no-session"),
+    );
     let after: u64 = deployment.nodes().into_iter().map(dialled).sum();
     assert!(after - before < 100, "{} connections for three operations", after - before);
 }
@@ -290,7 +292,7 @@ async fn a_write_into_a_minority_is_unknown_and_may_happen() {
 
 #[test]
 fn a_node_that_cannot_start_is_named_with_the_end_of_its_log() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let mut nodes = paths(folder.path(), 3);
     let file = folder.path().join("a file");
     std::fs::write(&file, "not a folder").unwrap();
@@ -308,7 +310,7 @@ fn a_node_that_cannot_start_is_named_with_the_end_of_its_log() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_deployments_share_a_machine_and_one_may_be_slow() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let fast = cluster(1);
     let slow = tokio::task::spawn_blocking({
         let nodes = paths(folder.path(), 1);
@@ -331,7 +333,7 @@ async fn two_deployments_share_a_machine_and_one_may_be_slow() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn peers_speak_through_relays_where_there_are_any() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let deployment = start(Settings {
         system: system::select(&Selection::named("reference")).unwrap(),
         nodes: paths(folder.path(), 3),

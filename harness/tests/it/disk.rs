@@ -2,12 +2,12 @@
 
 use crate::command::{Left, Place};
 use crate::skip::{has_disks, has_root, say};
+use crate::wait::comes_true;
 use faults::disk::namespace::IdMaps;
 use nix::mount::{MsFlags, mount};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 fn entry(id: u64, class: &str, at: u64, target: &str, how: Value) -> Value {
     json!({ "id": id, "fault": class, "trigger": { "at": { "ms": at } }, "duration_ms": 500,
@@ -85,10 +85,10 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     }
     let place = Place::new();
     let mut hang = entry(1, "disk-hang", 200, "one", Value::Null);
-    hang["duration_ms"] = json!(20_000);
+    hang["duration_ms"] = json!(200_000);
     place.file("schedule.json", schedule(&[hang]));
     let mut harness = Command::new(env!("CARGO_BIN_EXE_harness"))
-        .args("run --nodes 3 --time 30s --seed 5 --schedule schedule.json --quiet".split(' '))
+        .args("run --nodes 3 --time 5m --seed 5 --schedule schedule.json --quiet".split(' '))
         .current_dir(place.directory.path())
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -98,7 +98,7 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     let results = place.directory.path().join("results/latest");
     // Wait until a disk hangs, so that a node is blocked on its disk when the harness is killed.
     let start = |text: String| text.contains("\"phase\":\"start\"");
-    await_that(|| std::fs::read_to_string(results.join("history.jsonl")).is_ok_and(start));
+    assert!(comes_true(|| std::fs::read_to_string(results.join("history.jsonl")).is_ok_and(start)));
     let record = std::fs::read(results.join("deployment.json")).unwrap();
     let record: Value = serde_json::from_slice(&record).unwrap();
     let supervisor = record["guardian_pid"].as_u64().unwrap();
@@ -108,7 +108,9 @@ fn a_harness_that_is_killed_leaves_no_disk() {
     assert!(who_sees(&root) >= 5, "supervisor, disks and nodes");
     harness.kill().unwrap();
     harness.wait().unwrap();
-    await_that(|| who_sees(&root) == 0 && !Path::new(&format!("/proc/{supervisor}")).exists());
+    assert!(comes_true(
+        || who_sees(&root) == 0 && !Path::new(&format!("/proc/{supervisor}")).exists()
+    ));
 }
 
 /// Returns how many processes have a mount below `folder`.
@@ -116,14 +118,6 @@ fn who_sees(folder: &str) -> usize {
     let processes = std::fs::read_dir("/proc").unwrap().flatten();
     let mounts = processes.map(|entry| std::fs::read_to_string(entry.path().join("mounts")));
     mounts.filter(|text| text.as_ref().is_ok_and(|text| text.contains(folder))).count()
-}
-
-fn await_that(mut happens: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !happens() {
-        assert!(Instant::now() < deadline, "it does not happen");
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! Tests short runs of unmodified etcd. They are skipped if etcd is not installed.
 
-use crate::command::{Left, Place};
+use crate::command::{Left, Place, side_by_side};
+use crate::wait::comes_true;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use std::io::Write;
-use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 const WITH_FAULTS: &str =
     "run --system etcd --nodes 3 --faults kill,pause,partition --time 6s --rate 200 --seed 5";
@@ -77,14 +76,14 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
         return;
     }
     // A lock must change hands, which takes longer.
-    for (workload, seconds) in [("append", 1), ("set", 1), ("lock", 4), ("watch", 1)] {
+    side_by_side([("append", 1), ("set", 1), ("lock", 4), ("watch", 1)], |(workload, seconds)| {
         let place = Place::new();
         place.valid(&format!(
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
              --faults none --time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
         ));
         assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
-    }
+    });
 }
 
 #[test]
@@ -148,19 +147,13 @@ fn a_member_that_ends_by_itself_is_found_and_another_version_is_told() {
     }
     let place = Place::new();
     let script = "#!/bin/sh\ncase $1 in --version) echo 'etcd Version: 9.8.7';; *) exec etcd \"$@\";; esac\n";
-    place.file("renamed", script);
-    let path = place.directory.path().join("renamed");
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
-    let words =
-        "run --system etcd --bin ./renamed --nodes 3 --faults none --time 4s --rate 100 --seed 7";
+    place.script("renamed", script);
+    let words = "run --system etcd --bin ./renamed --nodes 3 --heartbeat 50ms --election 300ms --faults none \
+         --time 2m --fail-fast --rate 100 --seed 7";
     let left = std::thread::scope(|scope| {
         let run = scope.spawn(|| place.harness(words));
-        let history = place.directory.path().join("results/latest/history.jsonl");
-        let end = Instant::now() + Duration::from_secs(30);
-        while !std::fs::read_to_string(&history).is_ok_and(|text| text.contains("\"ok\"")) {
-            assert!(Instant::now() < end && !run.is_finished(), "no operation was ever answered");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        let has_answer = || place.read_so_far("results/latest/history.jsonl").contains("\"ok\"");
+        assert!(comes_true(|| has_answer() || run.is_finished()) && !run.is_finished());
         let pid = value(&place, "deployment.json")["nodes"]["n2"]["pid"].as_i64().unwrap();
         kill(Pid::from_raw(i32::try_from(pid).unwrap()), Signal::SIGKILL).unwrap();
         run.join().unwrap()

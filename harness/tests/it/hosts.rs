@@ -1,16 +1,16 @@
 //! Tests `--hosts` with an `ssh` that runs its command on this machine. `.ci/hosts` does the same with real servers in
 //! network namespaces.
 
-use crate::command::{Left, Place};
+use crate::command::{Left, PATH, Place};
 use crate::described::{left_behind, place_to_run};
+use crate::wait::{PATIENCE, comes_true};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// A file `.hosts/NAME` changes that host. As with a real host, the command outlives a killed `ssh`.
 const SSH: &str = r#"#!/bin/sh
@@ -22,24 +22,15 @@ $WRAPPER sh -c "echo a login script; $3" <&3 3<&- &
 exec 3<&- <&- >&- 2>&-
 wait
 "#;
-const PATIENCE: Duration = Duration::from_secs(120);
-
-fn script(place: &Place, name: &str, text: &str) {
-    // Another process writes, because a thread that forks meanwhile would keep the file open for writing.
-    place.file(&format!("{name}.text"), text);
-    let path = place.directory.path().join(name);
-    Command::new("cp").arg(path.with_extension("text")).arg(&path).status().unwrap();
-    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).unwrap();
-}
 
 fn place() -> Option<Place> {
-    place_to_run().inspect(|place| script(place, ".bin/ssh", SSH))
+    place_to_run().inspect(|place| drop(place.script(".bin/ssh", SSH)))
 }
 
 fn command(place: &Place, words: &str) -> Command {
     let mut command = place.command(words);
     let own = place.directory.path().join(".bin");
-    command.env("PATH", format!("{}:{}", own.display(), std::env::var("PATH").unwrap()));
+    command.env("PATH", format!("{}:{}", own.display(), *PATH));
     command
 }
 
@@ -66,18 +57,10 @@ fn run_files(place: &Place) -> BTreeSet<PathBuf> {
     files(&place.directory.path().join("results/latest"), Path::new(""))
 }
 
-fn wait(what: &str, is_done: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !is_done() {
-        assert!(Instant::now() < deadline, "{what}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-}
-
 fn await_clean_hosts(place: &Place) {
     let is_of_a_run = |path: &PathBuf| path.parent().unwrap().ends_with("harness/runs");
     let has_runs = || files(place.directory.path(), Path::new(".cache")).iter().any(is_of_a_run);
-    wait("the hosts are not clean", || !has_runs() && left_behind(place).is_empty());
+    assert!(comes_true(|| !has_runs() && left_behind(place).is_empty()), "the hosts are not clean");
 }
 
 /// Each command of a node needs something that only that node's host has.
@@ -199,7 +182,10 @@ fn start_long_run(place: &Place) -> (Child, Pid) {
     let mut harness = command(place, "run --hosts a,b --nodes 3 --faults none --time 10m --seed 1");
     let harness = harness.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let history = place.directory.path().join("results/latest/history.jsonl");
-    wait("no work", || std::fs::metadata(&history).is_ok_and(|file| file.len() > 20_000));
+    assert!(
+        comes_true(|| std::fs::metadata(&history).is_ok_and(|file| file.len() > 20_000)),
+        "no work"
+    );
     let start = format!("\0agent\0{}/.cache/b/", place.directory.path().display());
     let mut agents = std::fs::read_dir("/proc").unwrap().flatten().filter(|process| {
         let read = |file| std::fs::read_to_string(process.path().join(file)).unwrap_or_default();
@@ -218,15 +204,13 @@ fn an_overloaded_host_counts_as_a_busy_machine() {
         let sample: Value = serde_json::from_str(line).unwrap_or_default();
         sample["starved"] == true && sample["stall_p99_ms"].as_f64() >= Some(150.0)
     };
-    let deadline = Instant::now() + PATIENCE;
-    let mut is_seen = false;
-    while !is_seen && Instant::now() < deadline {
+    let is_seen = comes_true(|| {
         for (signal, millis) in [(Signal::SIGSTOP, 200), (Signal::SIGCONT, 30)] {
             kill(agent, signal).unwrap();
             std::thread::sleep(Duration::from_millis(millis));
         }
-        is_seen = place.read("results/latest/cluster.jsonl").lines().any(is_starved);
-    }
+        place.read("results/latest/cluster.jsonl").lines().any(is_starved)
+    });
     harness.kill().unwrap();
     harness.wait().unwrap();
     assert!(is_seen, "{}", place.read("results/latest/cluster.jsonl"));
@@ -249,7 +233,7 @@ fn a_lost_host_is_an_error_and_nothing_is_judged() {
 #[test]
 fn an_unfit_host_is_refused_with_a_remedy_before_any_node_starts() {
     let Some(place) = place() else { return };
-    script(&place, ".arm/uname", "#!/bin/sh\ncase $1 in -m) echo riscv32;; *) echo Linux;; esac\n");
+    place.script(".arm/uname", "#!/bin/sh\ncase $1 in -m) echo riscv32;; *) echo Linux;; esac\n");
     place.file(".hosts/other", "PATH=$PWD/.arm:$PATH");
     place.file(".hosts/locked", "echo 'ada@locked: Permission denied (publickey).' >&2; exit 255");
     // This machine lacks the server too, but does not need it.

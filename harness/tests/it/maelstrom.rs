@@ -3,14 +3,14 @@
 //! Each node is this test binary, re-executed by a script. The test framework writes to standard output, which a
 //! Maelstrom node must keep clean, so the script gives the node another descriptor for its messages.
 
-use crate::command::{Left, Place};
+use crate::command::{Left, Place, side_by_side};
+use crate::wait::{PATIENCE, comes_true};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[expect(dead_code, reason = "as a program of its own it has a `main`")]
 #[path = "../../examples/counter.rs"]
@@ -31,8 +31,6 @@ const ARGUMENTS: &str = "MAELSTROM_TEST_ARGUMENTS";
 const WHICH: &str = "MAELSTROM_TEST_NODE";
 /// The file to which the test nodes write their messages.
 const OUTPUT: &str = "/proc/self/fd/3";
-/// How long a process of a test may take.
-const PATIENCE: Duration = Duration::from_secs(20);
 
 #[test]
 #[ignore = "a program for the tests here, not a test"]
@@ -52,10 +50,7 @@ fn program() {
 
 /// Writes a shell script and returns its path.
 fn script(place: &Place, name: &str, text: &str) -> PathBuf {
-    place.file(name, format!("#!/bin/sh\n{text}\n"));
-    let path = place.directory.path().join(name);
-    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o700)).unwrap();
-    path
+    place.script(name, &format!("#!/bin/sh\n{text}\n"))
 }
 
 /// Writes a script that runs the node of an example.
@@ -89,29 +84,25 @@ fn processes_of(folder: &Path) -> Vec<String> {
     lines.collect()
 }
 
-fn left_behind(place: &Place) -> Vec<String> {
-    let end = Instant::now() + Duration::from_secs(2);
-    loop {
-        let left = processes_of(place.directory.path());
-        if left.is_empty() || Instant::now() >= end {
-            return left;
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
+#[track_caller]
+fn assert_nothing_is_left(place: &Place) {
+    let left = || processes_of(place.directory.path());
+    assert!(comes_true(|| left().is_empty()), "{:?}", left());
 }
 
 #[test]
 fn transactions_and_logs_run_under_their_maelstrom_names() {
-    let place = Place::new();
-    node(&place, "primary");
-    for (words, code) in [("txn-list-append", 0), ("txn-rw-register -- --local", 1), ("kafka", 0)] {
+    let cases = [("txn-list-append", 0), ("txn-rw-register -- --local", 1), ("kafka", 0)];
+    side_by_side(cases, |(words, code)| {
+        let place = Place::new();
+        node(&place, "primary");
         let left = place.harness(&format!(
             "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --time 1s --attempt 20s --workload {words}"
         ));
         assert_eq!(left.code, code, "{} {}", left.stdout, left.stderr);
         assert_eq!(check(&verdict(&place), "protocol")["verdict"], "valid");
         assert_processes_stay_with_their_nodes(&place);
-    }
+    });
 }
 
 /// Asserts that each process is bound to one node before it invokes anything.
@@ -124,7 +115,6 @@ fn assert_processes_stay_with_their_nodes(place: &Place) {
     }
 }
 
-#[test]
 fn a_partition_loses_messages_even_if_its_schedule_would_deliver_them() {
     let place = Place::new();
     node(&place, "gossip");
@@ -155,7 +145,7 @@ fn a_correct_node_survives_partitions_and_pauses() {
     assert!(place.read("results/latest/report.html").contains(names));
     let bit = |class: &str| verdict["coverage"]["faults"][class]["effective"].as_u64().unwrap();
     assert!(bit("partition") > 0 && bit("pause") > 0, "{verdict:#}");
-    assert_eq!(left_behind(&place), Vec::<String>::new());
+    assert_nothing_is_left(&place);
     // Judging the files again gives the same result.
     let again = place.harness("check --json results/latest");
     let again: Value = serde_json::from_str(&again.stdout).unwrap();
@@ -232,14 +222,25 @@ fn again_code(verdict: &Value) -> i32 {
     }
 }
 
+/// Each part waits for the ten seconds that Maelstrom gives nodes to agree, so they wait together.
 #[test]
+fn workloads_are_judged_after_their_quiet_period() {
+    let parts: [fn(); 3] = [
+        nodes_that_do_what_maelstrom_asks_are_right_in_every_workload,
+        nodes_with_a_bug_are_found_in_every_workload,
+        a_partition_loses_messages_even_if_its_schedule_would_deliver_them,
+    ];
+    side_by_side(parts, |part| part());
+}
+
 fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
-    for (workload, bin, faults) in [
+    let cases = [
         ("unique-ids", "gossip", "pause --time 2s"),
         ("echo", "gossip", "none --time 2s"),
         ("broadcast", "gossip", "partition --time 3s"),
         ("pn-counter", "counter", "pause --time 3s"),
-    ] {
+    ];
+    side_by_side(cases, |(workload, bin, faults)| {
         let place = Place::new();
         node(&place, bin);
         let (code, own) =
@@ -257,17 +258,17 @@ fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
         let quiet = workloads::by_name(workload).unwrap().quiet();
         let (asked, read) = last_change_and_first_final_read(&place);
         assert!(quiet.is_zero() || read - asked >= quiet, "{workload}: {read:?} after {asked:?}");
-    }
+    });
 }
 
-#[test]
 fn nodes_with_a_bug_are_found_in_every_workload() {
-    for (workload, bin, name, bug, said) in [
+    let cases = [
         ("unique-ids", "gossip", "unique", "--short", "duplicate id"),
         ("echo", "gossip", "echoed", "--mumble", "did not match the request"),
         ("g-set", "gossip", "complete", "--silent", "lost: acknowledged, but missing at the end"),
         ("g-counter", "counter", "sum", "--shared", "shows a wrong sum"),
-    ] {
+    ];
+    side_by_side(cases, |(workload, bin, name, bug, said)| {
         let place = Place::new();
         node(&place, bin);
         let words = format!("--bin {bin} --rate 200 --faults none --time 2s -- {bug}");
@@ -279,7 +280,7 @@ fn nodes_with_a_bug_are_found_in_every_workload() {
         let proof: Value = serde_json::from_str(&proof.stdout).unwrap();
         let sentences = |check: &Value| check["violations"][0]["sentences"].clone();
         assert_eq!(sentences(&proof["checks"][0]), sentences(&own), "{workload}");
-    }
+    });
 }
 
 /// Starts a bridge in its own process group, with its output in pipes.
@@ -292,11 +293,7 @@ fn bridge(place: &Place, program: &Path) -> Child {
 }
 
 fn ended(mut child: Child) -> Left {
-    let end = Instant::now() + PATIENCE;
-    while child.try_wait().unwrap().is_none() {
-        assert!(Instant::now() < end, "the bridge does not end");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    assert!(comes_true(|| child.try_wait().unwrap().is_some()), "the bridge does not end");
     Left::of(child.wait_with_output().unwrap())
 }
 
@@ -331,11 +328,12 @@ fn a_node_that_ends_by_itself_ends_its_bridge_and_says_how() {
 fn a_node_that_refuses_to_begin_is_not_ready() {
     let place = Place::new();
     let text = BEGIN.replace("init_ok", "error").replace("1}}", "1,\"code\":13}}");
-    let left = ended(bridge(&place, &script(&place, "refuses", &format!("{text}\nexec sleep 60"))));
+    let left =
+        ended(bridge(&place, &script(&place, "refuses", &format!("{text}\nexec sleep 600"))));
     assert_eq!((left.code, left.stdout.as_str()), (255, ""));
     let said = format!("{BEGUN}error: the node did not start: it answered `init` with {{");
     assert!(left.stderr.starts_with(&said), "{}", left.stderr);
-    assert_eq!(left_behind(&place), Vec::<String>::new());
+    assert_nothing_is_left(&place);
 }
 
 /// Waits until the bridge is ready and returns its address for clients.
@@ -387,16 +385,16 @@ fn a_node_that_writes_back_what_it_reads_is_told_of_once() {
 fn a_bridge_and_its_node_stop_in_good_order() {
     let place = Place::new();
     let cases = [
-        ("obeys", "exec sleep 60"),
-        ("deaf", "trap '' TERM\nexec sleep 60"),
+        ("obeys", "exec sleep 600"),
+        ("deaf", "trap '' TERM\nexec sleep 600"),
         // The node stops in the middle of a message, which is not a violation.
-        ("halfway", "printf '{\"src\"'\nexec sleep 60"),
+        ("halfway", "printf '{\"src\"'\nexec sleep 600"),
     ];
     for (name, then) in cases {
         let mut child = bridge(&place, &script(&place, name, &format!("{BEGIN}\n{then}")));
         client_address(&mut child);
         let left = stopped(child);
         assert_eq!((left.code, left.stderr), (0, format!("{BEGUN}{ENDED}")), "{name}");
-        assert_eq!(left_behind(&place), Vec::<String>::new(), "{name}");
+        assert_nothing_is_left(&place);
     }
 }

@@ -4,7 +4,9 @@
 #![allow(deprecated, reason = "these tests also hold the released interface")]
 
 use crate::deployment::{Cluster, eventually, paths, read, start, write};
+use crate::folder::Folder;
 use crate::skip::{has_root, say};
+use crate::wait::{PATIENCE, comes_true};
 use faults::netns::probe;
 use faults::{Capability, Heal, Link, NetworkPlan};
 use harness::deploy::Settings;
@@ -30,9 +32,6 @@ use workloads::{KvAnswer, KvClient};
 const PEERS: u16 = 2380;
 const CLIENTS: u16 = 2379;
 const NOBODY: u32 = 65534;
-const PATIENCE: Duration = Duration::from_secs(20);
-/// How long the processes of a run may outlive a killed harness or supervisor.
-const GONE_LIMIT: Duration = Duration::from_secs(5);
 /// The environment variable that makes a copy of this test program act as a harness.
 const STAND_IN: &str = "NAMESPACES_TEST_STAND_IN";
 
@@ -118,7 +117,7 @@ fn deploy(shared_network: bool) -> Cluster {
 }
 
 fn deploy_as(system: &'static Housed, nodes: u16, shared_network: bool) -> Cluster {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let deployment = start(Settings {
         system,
         nodes: paths(folder.path(), nodes),
@@ -229,12 +228,8 @@ async fn is_cut_and_asked_past_the_cut(cluster: &Cluster) {
         deployment.nodes().into_iter().map(|node| cluster.process(node)).collect();
     let supervisor = deployment.record().guardian_pid.unwrap();
     kill(Pid::from_raw(i32::try_from(supervisor).unwrap()), Signal::SIGKILL).unwrap();
-    let deadline = Instant::now() + GONE_LIMIT;
     let lives = |pid: &i32| evidence::thread_states(*pid).iter().any(|state| *state != 'Z');
-    while nodes.iter().any(lives) {
-        assert!(Instant::now() < deadline, "a node lives on");
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    assert!(comes_true(|| !nodes.iter().any(lives)), "a node lives on");
 }
 
 #[test]
@@ -242,7 +237,7 @@ fn somebody_who_is_not_root_has_a_cluster_in_namespaces() {
     if !has_root("the test changes to another user") {
         return;
     }
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let open = std::fs::Permissions::from_mode(0o755);
     std::fs::set_permissions(folder.path(), open).unwrap();
     let copy = |from: &Path, name: &str| {
@@ -280,9 +275,11 @@ fn nothing_is_left_of_a_harness_that_is_killed() {
     if is_missing() {
         return;
     }
+    let folder = Folder::new();
     let mut stand_in = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "namespaces::stand_in_for_a_harness", "--ignored", "--nocapture"])
         .env(STAND_IN, "")
+        .env("TMPDIR", folder.path())
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
@@ -295,17 +292,12 @@ fn nothing_is_left_of_a_harness_that_is_killed() {
     let networks: BTreeSet<&str> = line.split(' ').collect();
     let users = users_of(&networks);
     assert!(users.len() >= 4, "three nodes and who makes sockets for them: {users:?}");
+    // The kernel would give the number of a closed namespace to the next one, which belongs to another test.
+    let _open =
+        Vec::from_iter(users.iter().map(|user| std::fs::File::open(format!("{user}/ns/net"))));
     stand_in.kill().unwrap();
     stand_in.wait().unwrap();
-    let deadline = Instant::now() + GONE_LIMIT;
-    loop {
-        let left = users_of(&networks);
-        if left.is_empty() {
-            return;
-        }
-        assert!(Instant::now() < deadline, "still there: {left:?}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    assert!(comes_true(|| users_of(&networks).is_empty()), "{:?}", users_of(&networks));
 }
 
 /// Returns the processes in one of these network namespaces.
@@ -329,5 +321,5 @@ fn stand_in_for_a_harness() {
     let cluster = deploy(false);
     let networks: Vec<String> = networks(&cluster).into_iter().collect();
     println!("networks {}", networks.join(" "));
-    std::thread::sleep(6 * PATIENCE);
+    std::thread::sleep(PATIENCE);
 }

@@ -1,11 +1,12 @@
 //! Tests the commands that start many runs, and the scripts of the GitHub action, with real nodes.
 
 use crate::command::{Left, Place};
+use crate::described::place_to_run;
+use crate::wait::comes_true;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 
 /// The flags of a run that fails within moments, without any fault.
 const FAILING: &str = "--bug cas-at-leader --nodes 3 --keys 1 --rate 2000 --time 60s --fail-fast";
@@ -17,18 +18,21 @@ fn document(left: &Left) -> Value {
 #[test]
 fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     let place = Place::new();
-    place.file("plan.toml", "faults = 'none'\n[[runs]]\nnodes = 1\ntime = '1s'\nseeds = 6\n");
+    // Only the first run can end before the kill.
+    place.script("gate", "#!/bin/sh\nmkdir first || while test -e closed; do sleep 0.05; done");
+    place.file("closed", "");
+    place.file(
+        "plan.toml",
+        "faults = 'none'\ncheck = './gate'\n[[runs]]\nnodes = 1\ntime = '200ms'\nseeds = 6\n",
+    );
     let shard = "nightly plan.toml --shard 1/2 --results shards/a";
     let mut child = place.command(shard).stderr(Stdio::null()).spawn().unwrap();
-    let (journal, start) =
-        (place.directory.path().join("shards/a/latest/journal.jsonl"), Instant::now());
-    while !std::fs::read_to_string(&journal).is_ok_and(|text| text.contains("\"spent\""))
-        && start.elapsed().as_secs() < 60
-    {
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    let has_run =
+        comes_true(|| place.read_so_far("shards/a/latest/journal.jsonl").contains("\"spent\""));
     child.kill().unwrap();
     child.wait().unwrap();
+    std::fs::remove_file(place.directory.path().join("closed")).unwrap();
+    assert!(has_run);
     let partial = place.harness("merge shards --json");
     assert_eq!(partial.code, 2, "{partial:?}");
     assert_eq!(
@@ -53,7 +57,7 @@ fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
     let place = Place::new();
     let plan = |faults| {
         format!(
-            "budget = '3s'\n[[runs]]\nnodes = 1\ntime = '2s'\nseeds = 9\nfaults = ['none', '{faults}']"
+            "budget = '2s'\n[[runs]]\nnodes = 1\ntime = '1s'\nseeds = 9\nfaults = ['none', '{faults}']"
         )
     };
     place.file("plan.toml", plan("partitoin"));
@@ -67,8 +71,9 @@ fn what_cannot_run_is_said_first_and_the_budget_ends_the_night() {
 
 #[test]
 fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
-    let left = Place::new()
-        .harness("hunt --bugs snapshot-regress --faults none --time 1s --seeds 1 --json");
+    let place = Place::new();
+    let left =
+        place.harness("hunt --bugs snapshot-regress --faults none --time 1s --seeds 1 --json");
     assert_eq!(left.code, 2, "no run without faults finds this bug: {left:?}");
     let rows = &document(&left)["rows"];
     for (row, bug) in [(&rows[0], json!("snapshot-regress")), (&rows[1], Value::Null)] {
@@ -78,12 +83,13 @@ fn a_hunt_runs_the_correct_cluster_beside_the_bug() {
 
 #[test]
 fn the_command_that_shrink_prints_fails_again() {
-    let place = Place::new();
-    assert_eq!(place.harness(&format!("run {FAILING} --faults kill")).code, 1);
-    // On a busy machine, the two short runs that fit into the budget may miss the bug.
-    let shrink = || place.harness("shrink results/latest --budget 1s --json");
-    let found = std::iter::repeat_with(shrink).take(3).find(|left| left.code != 2);
-    let shrunk = document(&found.unwrap_or_else(shrink));
+    let Some(place) = place_to_run() else { return };
+    // Every read is wrong, so every trial fails.
+    let node = place.read("tiny_node.py").replace(r#""value": values.get(key)"#, r#""value": -7"#);
+    place.file("tiny_node.py", node);
+    let words = "run --system tiny.toml --nodes 1 --clients 2 --faults kill --fail-fast";
+    assert_eq!(place.harness(words).code, 1);
+    let shrunk = document(&place.harness("shrink results/latest --budget 1s --jobs 4 --json"));
     assert_eq!(shrunk["faults"], 0);
     assert!(place.read("results/latest/shrunk.md").contains("No fault is needed"));
     let again = place.harness(shrunk["command"].as_str().unwrap().trim_start_matches("harness "));
@@ -96,14 +102,15 @@ fn a_schedule_repeats_on_the_node_that_it_names_and_its_pass_is_proved() {
     let schedule = |node| {
         format!("entry = [{{ on = 'healthy', fault = 'pause', target = '{node}', for = '50ms' }}]")
     };
-    let run = || place.harness("run --schedule s.toml --nodes 3 --time 5s --prove --json");
+    let run = "run --schedule s.toml --nodes 3 --rate 200";
     place.file("s.toml", schedule("n4"));
-    assert!(run().stderr.contains("there is no n4"));
+    assert!(place.harness(run).stderr.contains("there is no n4"));
     place.file("s.toml", schedule("n2"));
-    let verdict = document(&run());
-    let receipts = place.read("results/latest/faults.jsonl");
-    assert!(receipts.lines().count() > 2, "{receipts}");
+    let receipts = || place.read_so_far("results/latest/faults.jsonl");
+    place.harness_until(&format!("{run} --time 5m"), || receipts().lines().count() > 2);
+    let receipts = receipts();
     assert!(receipts.lines().skip(1).all(|line| line.contains(r#""nodes":["n2"]"#)), "{receipts}");
+    let verdict = document(&place.valid(&format!("{run} --time 1500ms --prove --json")));
     let planted = verdict["checks"].as_array().unwrap().iter().find(|one| one["name"] == "planted");
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
     assert_eq!(place.harness("shrink results/latest").code, 254);

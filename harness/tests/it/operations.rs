@@ -4,13 +4,13 @@
 //! are repeated until they print the right lines, as an operator would repeat them during an election.
 
 use crate::command::{Background, Left, Place, code_blocks};
+use crate::wait::PATIENCE;
 use nix::sys::signal::Signal;
 use regex::Regex;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 const PAGE: &str = include_str!("../../../docs/store/operations.md");
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The part of a shell that the page uses.
 struct Shell {

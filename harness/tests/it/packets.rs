@@ -121,10 +121,14 @@ fn a_node_and_its_probe_return_on_a_new_machine() {
             "[[entry]]\nat = '500ms'\nfault = 'power-loss'\ntarget = 'n1'\nfor = '100ms'\n{how}"
         ),
     );
-    place.harness("run --system boots.toml --schedule off.toml --clients 2 --rate 50 --time 4s");
-    let receipts = place.read("results/latest/faults.jsonl");
-    assert!(receipts.contains(r#""not_simulated":[],"restarted":[{"#), "{receipts}");
-    let boots = |file| BTreeSet::from_iter(place.read(file).lines().map(str::to_owned));
+    let boots =
+        |file: &str| BTreeSet::from_iter(place.read_so_far(file).lines().map(str::to_owned));
+    let words = "run --system boots.toml --schedule off.toml --clients 2 --rate 50 --time 5m";
+    let receipts = || place.read_so_far("results/latest/faults.jsonl");
+    place.harness_until(words, || {
+        boots("probe.boots").len() > 1 && receipts().contains("power-loss")
+    });
+    assert!(receipts().contains(r#""not_simulated":[],"restarted":[{"#), "{}", receipts());
     assert_eq!((boots("node.boots").len(), boots("node.boots")), (2, boots("probe.boots")));
 }
 

@@ -12,7 +12,7 @@ fn a_server_that_cannot_be_used_is_refused_with_advice() {
     for (name, version) in
         [("old", "9.6.1"), ("postgres", "17.1"), ("initdb", ""), ("pg_basebackup", "")]
     {
-        place.file(name, format!("#!/bin/sh\necho 'postgres (PostgreSQL) {version}'\n"));
+        place.script(name, &format!("#!/bin/sh\necho 'postgres (PostgreSQL) {version}'\n"));
         set_permissions(place.directory.path().join(name), Permissions::from_mode(0o700)).unwrap();
     }
     let mut cases = vec![

@@ -2,7 +2,6 @@
 
 use crate::command::Place;
 use serde_json::Value;
-use std::os::unix::fs::PermissionsExt;
 
 /// Defines `state TYPE CONDITION MESSAGE`, which truncates the file of assertions as some SDKs do.
 const PRELUDE: &str = r#"#!/bin/sh
@@ -12,9 +11,7 @@ state() {
 "#;
 
 fn script(place: &Place, name: &str, body: &str) {
-    place.file(name, format!("{PRELUDE}{body}\n"));
-    let path = place.directory.path().join(name);
-    std::fs::set_permissions(path, PermissionsExt::from_mode(0o755)).unwrap();
+    place.script(name, &format!("{PRELUDE}{body}\n"));
 }
 
 /// Returns the name and the verdict of each check.

@@ -6,20 +6,19 @@ use serde_json::Value;
 #[test]
 fn a_correct_cluster_is_valid_and_a_seed_fixes_every_byte() {
     let place = Place::new();
-    for flags in ["", " --json"] {
+    let [text, json] = ["", " --json"].map(|flags| {
         let words = format!("simulate --seed 1 --nodes 3 --seconds 600{flags}");
         let first = place.harness(&words);
         // A slow machine also shows its progress.
         let is_quiet = first.stderr.lines().all(|line| line.contains("Simulating"));
         assert!(first.code == 0 && is_quiet, "{first:?}");
         assert_eq!(first.stdout, place.harness(&words).stdout);
-    }
-    let text = place.harness("simulate --seed 1 --nodes 3 --seconds 600").stdout;
+        first.stdout
+    });
     for part in ["VALID", "linearizable", "promises", "coverage", "changes of leader", "snapshots"]
     {
         assert!(text.contains(part), "{part}: {text}");
     }
-    let json = place.harness("simulate --seed 1 --nodes 3 --seconds 600 --json").stdout;
     let document: Value = serde_json::from_str(&json).unwrap();
     assert_eq!(document["seconds"]["run"], 0.0);
     assert_eq!(document["checks"].as_array().unwrap().len(), 3);

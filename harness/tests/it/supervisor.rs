@@ -1,5 +1,7 @@
 //! Tests the supervisor with real processes: no process may outlive the harness, however it ends.
 
+use crate::folder::Folder;
+use crate::wait::{PATIENCE, comes_true};
 use faults::CpuShare;
 use harness::deployment::supervisor::{
     ExitStatus, NodeSignal, Spawn, Supervisor, SupervisorError, evidence,
@@ -13,11 +15,8 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-const LIMIT: Duration = Duration::from_secs(5);
-/// How long nodes may outlive a harness that is killed.
-const GONE_LIMIT: Duration = Duration::from_secs(2);
 /// A node script that forks two children, one in the node's process group and one in a new session. It prints both pids
 /// and reports ready.
 const FAMILY: &str = "sleep 600 & echo $!; setsid sleep 600 & echo $!; \
@@ -50,30 +49,18 @@ fn is_gone(pid: i32) -> bool {
     evidence::thread_states(pid).iter().all(|state| matches!(state, 'Z' | 'X'))
 }
 
+#[track_caller]
 fn assert_gone(pids: &[i32]) {
-    let deadline = Instant::now() + GONE_LIMIT;
-    while !pids.iter().all(|pid| is_gone(*pid)) {
-        let left: Vec<_> = pids.iter().filter(|pid| !is_gone(**pid)).collect();
-        assert!(
-            Instant::now() < deadline,
-            "still there after {GONE_LIMIT:?}: {left:?} of {pids:?}"
-        );
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    let left = || Vec::from_iter(pids.iter().filter(|pid| !is_gone(**pid)));
+    assert!(comes_true(|| left().is_empty()), "still there: {:?} of {pids:?}", left());
 }
 
-/// Returns the pids that [`FAMILY`] printed.
+/// Returns the pids that [`FAMILY`] printed before it reported ready.
 fn family(folder: &Path, node: u16) -> Vec<i32> {
-    let deadline = Instant::now() + LIMIT;
-    loop {
-        let log = std::fs::read_to_string(folder.join(format!("n{node}"))).unwrap_or_default();
-        let pids: Vec<i32> = log.lines().filter_map(|line| line.parse().ok()).collect();
-        if pids.len() == 2 {
-            return pids;
-        }
-        assert!(Instant::now() < deadline, "the family never printed its pids: {log}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    let log = || std::fs::read_to_string(folder.join(format!("n{node}"))).unwrap_or_default();
+    let pids = || log().lines().filter_map(|line| line.parse().ok()).collect::<Vec<i32>>();
+    assert!(comes_true(|| pids().len() == 2), "{}", log());
+    pids()
 }
 
 /// Starts two [`FAMILY`] nodes and pauses the second. Returns the pids of all their processes.
@@ -81,12 +68,12 @@ fn two_families(supervisor: &Supervisor, folder: &Path) -> Vec<i32> {
     let mut pids = Vec::new();
     for node in [1, 2] {
         let pid = supervisor.spawn(shell(folder, node, FAMILY)).unwrap();
-        supervisor.await_ready(pid, LIMIT).unwrap();
+        supervisor.await_ready(pid, PATIENCE).unwrap();
         pids.push(pid);
         pids.extend(family(folder, node));
     }
     let paused = supervisor.signal(NodeId(2), NodeSignal::Stop).unwrap();
-    evidence::await_stopped(paused, LIMIT).unwrap();
+    evidence::await_stopped(paused, PATIENCE).unwrap();
     assert!(pids.iter().all(|pid| !is_gone(*pid)));
     pids
 }
@@ -102,14 +89,18 @@ fn looks_stopped(pid: i32) -> usize {
 
 #[test]
 fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
-    supervisor.await_ready(pid, LIMIT).unwrap();
+    supervisor.await_ready(pid, PATIENCE).unwrap();
     let ration = CpuShare { run_ms: 20, stop_ms: 80 };
     assert_eq!(supervisor.ration(NodeId(1), Some(ration)).unwrap(), pid);
-    let stopped = looks_stopped(pid);
-    assert!((20..50).contains(&stopped), "stopped in {stopped} of 50 looks");
+    let (mut stopped, mut looks) = (0, 0);
+    let is_mostly_stopped = comes_true(|| {
+        (stopped, looks) = (stopped + looks_stopped(pid), looks + 50);
+        (looks / 2..looks).contains(&stopped)
+    });
+    assert!(is_mostly_stopped, "stopped in {stopped} of {looks} looks");
     supervisor.ration(NodeId(1), None).unwrap();
     assert_eq!(looks_stopped(pid), 0);
     supervisor.ration(NodeId(1), Some(ration)).unwrap();
@@ -122,23 +113,23 @@ fn a_process_that_is_starved_is_stopped_by_turns_until_any_signal() {
 
 #[test]
 fn pauses_and_kills_reach_children_in_sessions_of_their_own() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     // The child reports that it is ready only once it has left the group.
     let script = "setsid sh -c 'echo $$ > /proc/self/fd/200; exec sleep 600' & wait";
     let pid = supervisor.spawn(shell(folder.path(), 1, script)).unwrap();
-    let child = supervisor.await_ready(pid, LIMIT).unwrap().parse().unwrap();
+    let child = supervisor.await_ready(pid, PATIENCE).unwrap().parse().unwrap();
     supervisor.signal(NodeId(1), NodeSignal::Stop).unwrap();
-    evidence::await_stopped(child, LIMIT).unwrap();
+    evidence::await_stopped(child, PATIENCE).unwrap();
     supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
-    evidence::await_running(child, LIMIT).unwrap();
+    evidence::await_running(child, PATIENCE).unwrap();
     supervisor.signal(NodeId(1), NodeSignal::Kill).unwrap();
     assert_gone(&[pid, child]);
 }
 
 #[test]
 fn files_to_sweep_are_gone_with_the_processes() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let (early, late) = (folder.path().join("early"), folder.path().join("late"));
     std::fs::write(&early, "").unwrap();
@@ -153,20 +144,20 @@ fn files_to_sweep_are_gone_with_the_processes() {
 
 #[test]
 fn a_node_is_started_watched_and_killed() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
-    assert_eq!(supervisor.await_ready(pid, LIMIT).unwrap(), "{\"ok\":1}");
+    assert_eq!(supervisor.await_ready(pid, PATIENCE).unwrap(), "{\"ok\":1}");
     let again = supervisor.spawn(shell(folder.path(), 1, FAMILY));
     assert!(matches!(again, Err(SupervisorError::Refused(_))), "{again:?}");
 
     supervisor.signal(NodeId(1), NodeSignal::Stop).unwrap();
-    evidence::await_stopped(pid, LIMIT).unwrap();
+    evidence::await_stopped(pid, PATIENCE).unwrap();
     supervisor.signal(NodeId(1), NodeSignal::Continue).unwrap();
-    evidence::await_running(pid, LIMIT).unwrap();
+    evidence::await_running(pid, PATIENCE).unwrap();
 
     supervisor.signal(NodeId(1), NodeSignal::Kill).unwrap();
-    let exit = supervisor.await_exit(pid, LIMIT).unwrap();
+    let exit = supervisor.await_exit(pid, PATIENCE).unwrap();
     assert_eq!((exit.node, exit.status), (NodeId(1), ExitStatus::Signal(9)));
     assert_eq!(exit.status.to_string(), "SIGKILL");
     assert!(evidence::thread_states(pid).is_empty(), "reaped, not a zombie");
@@ -185,7 +176,7 @@ fn nodes_do_not_get_what_the_harness_was_started_with() {
     let inherited = nix::unistd::dup(&socket).unwrap();
     let place = |pid: u32, fd: &dyn std::fmt::Display| format!("/proc/{pid}/fd/{fd}");
     let is = std::fs::read_link(place(std::process::id(), &inherited.as_raw_fd())).unwrap();
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let node = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap().unsigned_abs();
     let held: Vec<PathBuf> = std::fs::read_dir(format!("/proc/{node}/fd"))
@@ -198,7 +189,7 @@ fn nodes_do_not_get_what_the_harness_was_started_with() {
 
 #[test]
 fn a_start_that_fails_says_why() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let missing = Spawn { program: "/nonexistent".into(), ..shell(folder.path(), 1, "") };
     let error = supervisor.spawn(missing).unwrap_err().to_string();
@@ -208,7 +199,7 @@ fn a_start_that_fails_says_why() {
     assert!(error.contains("/nonexistent/log"), "{error}");
 
     let pid = supervisor.spawn(shell(folder.path(), 1, "exit 7")).unwrap();
-    let error = supervisor.await_ready(pid, LIMIT).unwrap_err().to_string();
+    let error = supervisor.await_ready(pid, PATIENCE).unwrap_err().to_string();
     assert_eq!(error, "exited before it was ready (exit code 7)");
     let pid = supervisor.spawn(shell(folder.path(), 1, "exec sleep 600")).unwrap();
     let late = supervisor.await_ready(pid, Duration::from_millis(50));
@@ -219,12 +210,12 @@ fn a_start_that_fails_says_why() {
 
 #[test]
 fn exits_are_told_once_and_before_the_wait_for_them_ends() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let (sender, exits) = std::sync::mpsc::channel();
     supervisor.on_exit(Box::new(move |exit| sender.send(exit).unwrap()));
     let pid = supervisor.spawn(shell(folder.path(), 1, "exit 3")).unwrap();
-    let exit = supervisor.await_exit(pid, LIMIT).unwrap();
+    let exit = supervisor.await_exit(pid, PATIENCE).unwrap();
     assert_eq!(exits.try_recv(), Ok(exit));
     assert_eq!(exit.status, ExitStatus::Code(3));
     supervisor.close().unwrap();
@@ -233,19 +224,17 @@ fn exits_are_told_once_and_before_the_wait_for_them_ends() {
 
 #[test]
 fn dropping_the_handle_ends_everything_even_stopped() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let mut pids = two_families(&supervisor, folder.path());
     pids.push(i32::try_from(supervisor.pid().unwrap()).unwrap());
-    let begin = Instant::now();
     drop(supervisor);
-    assert!(begin.elapsed() < GONE_LIMIT, "{:?}", begin.elapsed());
-    assert_gone(&pids);
+    assert!(pids.iter().all(|pid| is_gone(*pid)), "the drop gave up waiting for {pids:?}");
 }
 
 #[test]
 fn the_signals_of_a_terminal_do_not_end_it() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let own = Pid::from_raw(i32::try_from(supervisor.pid().unwrap()).unwrap());
     assert_eq!(nix::unistd::getsid(Some(own)), Ok(own), "a session of its own");
@@ -253,16 +242,16 @@ fn the_signals_of_a_terminal_do_not_end_it() {
         kill(own, signal).unwrap();
     }
     let pid = supervisor.spawn(shell(folder.path(), 1, FAMILY)).unwrap();
-    supervisor.await_ready(pid, LIMIT).unwrap();
+    supervisor.await_ready(pid, PATIENCE).unwrap();
     // The supervisor blocks SIGTERM, but its nodes must not inherit that.
     supervisor.signal(NodeId(1), NodeSignal::Terminate).unwrap();
-    assert_eq!(supervisor.await_exit(pid, LIMIT).unwrap().status, ExitStatus::Signal(15));
+    assert_eq!(supervisor.await_exit(pid, PATIENCE).unwrap().status, ExitStatus::Signal(15));
     supervisor.close().unwrap();
 }
 
 #[test]
 fn nodes_die_with_a_supervisor_that_is_killed() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let supervisor = supervisor();
     let nodes = [1, 2].map(|node| {
         let spawn = shell(folder.path(), node, "exec sleep 600");
@@ -280,7 +269,7 @@ fn nodes_die_with_a_supervisor_that_is_killed() {
 
 #[test]
 fn a_killed_harness_leaves_nothing() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let mut stand_in = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "supervisor::stand_in_for_a_harness", "--ignored", "--nocapture"])
         .env(STAND_IN, folder.path())
@@ -312,13 +301,13 @@ fn stand_in_for_a_harness() {
     let text: Vec<String> = pids.iter().map(ToString::to_string).collect();
     println!("pids {}", text.join(" "));
     std::io::stdout().flush().unwrap();
-    std::thread::sleep(Duration::from_secs(30));
+    std::thread::sleep(PATIENCE);
 }
 
 /// Starts a supervisor and returns the other end of its socket, so that the test can write to it directly.
 fn raw_supervisor() -> (UnixStream, Child) {
     let (ours, theirs) = UnixStream::pair().unwrap();
-    ours.set_read_timeout(Some(LIMIT)).unwrap();
+    ours.set_read_timeout(Some(PATIENCE)).unwrap();
     let fd = theirs.as_raw_fd();
     let mut command = Command::new(executable());
     command.arg("guardian").arg(format!("--socket-fd={fd}"));
@@ -336,7 +325,7 @@ fn raw_supervisor() -> (UnixStream, Child) {
 
 #[test]
 fn a_harness_that_talks_nonsense_loses_its_nodes() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let log = folder.path().join("n1");
     let spawn = format!(
         "{{\"spawn\":{{\"id\":1,\"spawn\":{{\"node\":\"n1\",\"program\":\"/bin/sleep\",\

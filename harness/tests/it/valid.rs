@@ -5,19 +5,14 @@ use std::fmt::Debug;
 use std::path::Path;
 
 /// Calls `run`, which tests a correct system and returns its exit code and output. The verdict must be valid.
-///
-/// If the verdict is unknown and says that the machine was starved, `run` is called once more. `results` is the folder
-/// in which the runs are kept.
+/// `results` is the folder in which the run is kept.
 #[track_caller]
-pub(crate) fn expect_valid<T: Debug>(results: &Path, mut run: impl FnMut() -> (i32, T)) -> T {
+pub(crate) fn expect_valid<T: Debug>(results: &Path, run: impl FnOnce() -> (i32, T)) -> T {
     let verdict = || -> Value {
         let file = std::fs::read(results.join("latest/verdict.json")).unwrap_or_default();
         serde_json::from_slice(&file).unwrap_or_default()
     };
-    let (mut code, mut output) = run();
-    if code == 2 && verdict()["harness"]["starved"] == true {
-        (code, output) = run();
-    }
+    let (code, output) = run();
     assert_eq!(code, 0, "a correct system is not valid: {output:?}\n{:#}", verdict());
     output
 }

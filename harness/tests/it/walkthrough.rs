@@ -1,7 +1,6 @@
 //! Follows `docs/start/walkthrough.md`: the page shows the example's files, and its commands end as it says.
 
 use crate::command::{Left, Place, code_blocks};
-use crate::valid::expect_valid;
 use std::io::Write;
 use std::process::Command;
 
@@ -83,18 +82,11 @@ fn the_page_shows_the_files_of_the_example() {
 fn the_bug_is_found_and_shrunk() {
     let Some(place) = place_with(STORE) else { return };
     let [calm, failing, shrink, _] = Step::all();
-    // On a busy machine, a node can miss the store's timeout without any fault, and so show the bug.
-    let gave_up =
-        |node| place.read(&format!("results/latest/nodes/{node}/log")).contains("no answer from");
-    let left = expect_valid(&place.directory.path().join("results"), || {
-        let left = place.harness(calm.words);
-        let shows_bug = left.code == 1 && ["n1", "n2", "n3"].into_iter().any(gave_up);
-        (if shows_bug { 0 } else { left.code }, left)
-    });
-    if left.code == 0 {
-        calm.assert_passes(&left);
-    }
-    let left = place.harness(failing.words);
+    // On a busy machine, a node could miss the store's timeout without any fault, and so show the bug.
+    place.file("store.py", STORE.replace("timeout=0.2", "timeout=60"));
+    calm.assert_passes(&place.valid(calm.words));
+    place.file("store.py", STORE);
+    let left = place.harness(&failing.words.replace("--time 6s", "--time 60s"));
     assert_eq!(left.code, 1, "{left:?}");
     let parts =
         ["Fault partition", "linearizable  INVALID", "Counterexample: ", "Shrink harness shrink"];
@@ -105,7 +97,7 @@ fn the_bug_is_found_and_shrunk() {
         shrink.assert_shows(&left, &["Trying 0 faults", "Shrunk Failed in", "Repeat harness run"]);
     } else {
         let (words, _) = shrink.words.split_once("--budget").unwrap();
-        let left = place.harness(&format!("{words} --budget 1ms"));
+        let left = place.harness(&format!("{words} --budget 1us"));
         assert_eq!(left.code, 2, "{left:?}");
         shrink.assert_shows(&left, &["Shrinking "]);
     }

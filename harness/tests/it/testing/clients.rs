@@ -1,6 +1,7 @@
 //! Clients that are async, that misbehave, or that perform a workload of the test's own.
 
 use super::{check, connect, entries, panic_message, store};
+use crate::folder::Folder;
 use harness::testing::{Answer, AsyncClient, Client, Invocation, Result, Verdict};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -46,7 +47,7 @@ impl<F: FnMut(&Invocation) -> Result<Answer> + 'static> Client for Function<F> {
 /// The operations do happen, so calling any of them failed would make the store look wrong.
 #[test]
 fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
-    let (results, calls) = (tempfile::tempdir().unwrap(), Arc::new(AtomicUsize::new(0)));
+    let (results, calls) = (Folder::new(), Arc::new(AtomicUsize::new(0)));
     let test = store().results(results.path()).attempt(Duration::from_millis(300));
     let test = test.time(Duration::from_secs(2)).client(move |address| {
         let (mut connection, calls) = (connect(address)?, Arc::clone(&calls));
@@ -76,7 +77,7 @@ fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
 
 #[test]
 fn a_workload_of_the_test_is_run_and_judged_by_its_specification() {
-    let results = tempfile::tempdir().unwrap();
+    let results = Folder::new();
     // The clients share a ticket machine in this process. It is stuck after `last` tickets.
     let run = |last: u64| {
         let drawn = Arc::new(Mutex::new(HashMap::new()));
@@ -113,7 +114,7 @@ fn clients_that_hang_do_not_pile_up() {
             _ => Ok(gate.read().map(|_| Answer::Done).unwrap()),
         }))
     };
-    let results = tempfile::tempdir().unwrap();
+    let results = Folder::new();
     let test = store().client(connect).clients(40).rate(2_000).attempt(Duration::from_millis(50));
     let outcome = test.results(results.path()).run();
     drop(closed);

@@ -1,8 +1,9 @@
 //! A run changes nothing in the process of its test, and leaves nothing behind.
 
 use super::{SERVER, connect, entries, short};
+use crate::folder::Folder;
+use crate::wait::comes_true;
 use harness::testing::{Test, Verdict};
-use std::time::{Duration, Instant};
 
 /// The variable that holds the path of the server. Other tests would disturb the counts, so `runs` needs a process of
 /// its own.
@@ -33,7 +34,7 @@ fn process_state() -> Vec<String> {
 #[ignore = "a program for the test below"]
 fn runs() {
     let Some(server) = std::env::var_os(SERVER_VARIABLE) else { return };
-    let (results, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (results, files) = (Folder::new(), Folder::new());
     let file = files.path().join("store.toml");
     let client = "client = 'while read line; do echo nonsense; done'";
     std::fs::write(&file, format!("{}{client}", include_str!("../../store.toml"))).unwrap();
@@ -50,11 +51,7 @@ fn runs() {
     });
     assert!(entries(results.path()).is_empty());
     // The kernel counts a thread for a moment after it has ended.
-    let end = Instant::now() + Duration::from_secs(2);
-    while process_state() != before && Instant::now() < end {
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    assert_eq!(process_state(), before);
+    assert!(comes_true(|| process_state() == before), "{:#?} was {before:#?}", process_state());
 }
 
 #[test]

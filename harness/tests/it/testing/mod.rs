@@ -3,6 +3,7 @@
 mod clients;
 mod guest;
 
+use crate::folder::Folder;
 use harness::systems::{
     Addressing, ClientObservers, ClientSettings, NodeCommand, NodeSpec, Profile, System,
 };
@@ -67,7 +68,7 @@ fn the_page_shows_the_tested_files() {
 
 #[test]
 fn the_planted_bug_fails_the_test_with_its_explanation() {
-    let folder = tempfile::tempdir().unwrap();
+    let folder = Folder::new();
     let file = folder.path().join("cache.toml");
     let text = format!("{}environment = {{ STORE_CACHE = '1' }}", include_str!("../../store.toml"));
     std::fs::write(&file, text).unwrap();
