@@ -8,14 +8,15 @@ use serde_json::Value;
 /// change of leader that the transfer causes.
 const SCHEDULE: &str = r#"
     [[entry]]
-    at = "1s"
+    at = "300ms"
     fault = "transfer"
     target = "follower"
     for = "100ms"
 
     [[entry]]
     on = "leader-change"
-    from = "900ms"
+    from = "200ms"
+    until = "2s"
     fault = "snapshot"
     target = "leader"
     for = "100ms"
@@ -37,9 +38,10 @@ fn a_cluster_is_administered_under_load_and_again_by_a_replay() {
     let place = Place::new();
     place.file("my.toml", SCHEDULE);
     let mut told = Vec::new();
-    for words in
-        ["--schedule my.toml --nodes 3 --time 6s --clients 6 --rate 200", "--replay results/latest"]
-    {
+    for words in [
+        "--schedule my.toml --nodes 3 --min-time 1s --clients 6 --rate 200",
+        "--replay results/latest",
+    ] {
         let left = place.valid(&format!("run --quiet --json {words}"));
         let document: Value = serde_json::from_str(&left.stdout).unwrap();
         let receipts = receipts(&place);
@@ -82,7 +84,7 @@ fn backups_are_restored_beside_a_run_and_judged_again_from_its_folder() {
         checks.find(|check| check["name"] == "restores").unwrap().clone()
     };
     let check = restores(
-        "run --quiet --json --workload append --schedule my.toml --nodes 3 --time 4s --clients 6 --rate 200",
+        "run --quiet --json --workload append --schedule my.toml --nodes 3 --min-time 1s --clients 6 --rate 200",
     );
     assert_eq!(check["verdict"], "valid", "{check}");
     assert_eq!(restores("check --json results/latest"), check);

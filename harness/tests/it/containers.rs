@@ -134,7 +134,9 @@ fn a_replica_is_killed_and_restarted_and_the_users_volume_survives() {
         "kill.toml",
         "[[entry]]\nat = '100ms'\nfault = 'kill'\ntarget = 'n3'\nfor = '100ms'\n",
     );
-    place.valid("run --system compose.yaml --schedule kill.toml --clients 2 --rate 200 --time 3s");
+    place.valid(
+        "run --system compose.yaml --schedule kill.toml --clients 2 --rate 200 --min-time 1s",
+    );
     let read = |file: &str| place.read(&format!("results/latest/{file}"));
     assert!(read("faults.jsonl").contains("\"effective\":true"), "{}", read("faults.jsonl"));
     assert_eq!(

@@ -1,6 +1,6 @@
 //! Tests short runs with disk faults on real processes, and checks that nothing is left afterwards.
 
-use crate::command::{Left, Place};
+use crate::command::{Left, Place, side_by_side};
 use crate::skip::{has_disks, has_root, say};
 use crate::wait::comes_true;
 use faults::disk::namespace::IdMaps;
@@ -18,6 +18,20 @@ fn schedule(entries: &[Value]) -> String {
     json!({ "entries": entries }).to_string()
 }
 
+/// Repeats a fault on the reference cluster until it has had an effect. Returns the receipts of those that had one.
+fn survive(place: &Place, keys: &str) -> Vec<Value> {
+    place.file("my.toml", format!("entry = [{{ on = 'healthy', for = '500ms', {keys} }}]"));
+    // A bit flip needs full log segments, which a snapshot would remove.
+    place.valid("run --nodes 3 --snapshot-every 100000 --min-time 1s --seed 5 --schedule my.toml");
+    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap();
+    assert!(!mounts.contains(place.directory.path().to_str().unwrap()), "{mounts}");
+    let text = place.read("results/latest/faults.jsonl");
+    let receipts = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let effective = Vec::from_iter(receipts.filter(|receipt| receipt["effective"] == true));
+    assert!(!effective.is_empty(), "{text}");
+    effective
+}
+
 #[test]
 fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
     if !has_disks() {
@@ -25,35 +39,23 @@ fn a_cluster_that_loses_power_and_syncs_loses_nothing() {
     }
     let place = Place::new();
     // A power loss by the clock may find nothing to lose.
-    let moment = json!({ "any_of": ["during write wal-*"], "within_ms": 3000 });
-    let loss = json!({ "moment": moment, "torn": "subset" });
-    let entries = [
-        entry(1, "power-loss", 500, "all", loss),
-        entry(2, "disk-error", 6500, "one", Value::Null),
-        entry(3, "bit-flip", 11_000, "one", Value::Null),
-    ];
-    place.file("schedule.json", schedule(&entries));
-    place.valid(
-        // The bit flip needs full log segments, which a snapshot would remove.
-        "run --nodes 3 --rate 900 --snapshot-every 100000 --time 14s --seed 5 --schedule schedule.json",
-    );
-    let receipts = place.read("results/latest/faults.jsonl");
-    let receipts: Vec<Value> =
-        receipts.lines().skip(1).map(|line| serde_json::from_str(line).unwrap()).collect();
-    let [loss, error, flip] = &receipts[..] else { panic!("{receipts:?}") };
-    assert_eq!(loss["effective"], json!(true), "{loss}");
-    for told in loss["evidence"]["lost"].as_array().unwrap() {
-        let answer = &told["answer"];
-        assert!(answer["digest"].is_u64() && answer["digest"] == answer["read_back"], "{answer}");
+    let keys = "fault = 'power-loss', target = 'all', moment = 'during write wal-*', within = '500ms', how.torn = 'subset'";
+    for loss in survive(&place, keys) {
+        for told in loss["evidence"]["lost"].as_array().unwrap() {
+            let answer = &told["answer"];
+            assert!(
+                answer["digest"].is_u64() && answer["digest"] == answer["read_back"],
+                "{answer}"
+            );
+        }
     }
-    assert_eq!(error["effective"], json!(true), "{error}");
-    assert_eq!(flip["effective"], json!(true), "{flip}");
+    survive(&place, "fault = 'bit-flip', target = 'n2', after = '500ms'");
+    survive(&place, "fault = 'disk-error'");
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();
     let crashes = verdict["checks"].as_array().unwrap().iter().find(|c| c["name"] == "crashes");
     let permitted = &crashes.unwrap()["permitted"];
-    // Nodes may stop by themselves after a failed sync or a detected bit flip.
+    // A node may stop by itself after a failed sync.
     assert!(permitted.as_array().is_some_and(|exits| !exits.is_empty()), "{crashes:?}");
-    assert!(!std::fs::read_to_string("/proc/self/mounts").unwrap().contains("nodes/n1/data"));
 }
 
 /// The files of the old node are on a disk that only the supervisor and the nodes can see, and must be removed there.
@@ -68,7 +70,7 @@ fn a_node_is_replaced_on_a_disk_of_ours_and_finds_nothing_of_its_predecessor() {
         entry(2, "membership", 1500, "follower", Value::Null),
     ];
     place.file("schedule.json", schedule(&entries));
-    place.valid("run --nodes 3 --rate 200 --time 6s --seed 5 --schedule schedule.json");
+    place.valid("run --nodes 3 --rate 200 --min-time 1s --seed 5 --schedule schedule.json");
     let receipts = place.read("results/latest/faults.jsonl");
     let last: Value = serde_json::from_str(receipts.lines().last().unwrap()).unwrap();
     assert_eq!(
@@ -168,7 +170,8 @@ fn an_ordinary_user_gets_disk_faults() {
         if unshare.current_dir(here).output().unwrap().status.success() {
             place.valid_by("results", || Left::of(command.output().unwrap()));
             let mut reference = Command::new(here.join("harness"));
-            reference.args("run --nodes 3 --rate 200 --time 2s --schedule slow.json".split(' '));
+            reference
+                .args("run --nodes 3 --rate 200 --min-time 1s --schedule slow.json".split(' '));
             reference.current_dir(here).uid(65_534).gid(65_534);
             place.file(
                 "slow.json",
@@ -183,8 +186,8 @@ fn an_ordinary_user_gets_disk_faults() {
     run.join().unwrap();
 }
 
-const STORE_RUN: &str =
-    "run --system tiny.toml --nodes 3 --rate 200 --time 5s --seed 5 --schedule schedule.json";
+/// With many keys, some lost value is read before it is overwritten.
+const STORE_RUN: &str = "run --system tiny.toml --nodes 3 --clients 6 --keys 100 --rate 200 --min-time 1s --seed 5 --schedule schedule.json";
 const SYNCFS: &str = "__import__('ctypes').CDLL(None).syncfs(log.fileno())";
 
 /// Writes the files of [`STORE_RUN`], for a store that makes this call before it acknowledges a write.
@@ -204,7 +207,7 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
     if !has_disks() {
         return;
     }
-    for (sync, is_lossy) in [("os.fsync(log.fileno())", false), ("pass", true)] {
+    side_by_side([("os.fsync(log.fileno())", false), ("pass", true)], |(sync, is_lossy)| {
         let place = Place::new();
         write_store(&place, sync);
         let left = if is_lossy { place.harness(STORE_RUN) } else { place.valid(STORE_RUN) };
@@ -213,5 +216,5 @@ fn a_durable_store_is_accused_only_if_it_does_not_sync() {
         assert!(verdict.contains(r#""durability": "power-loss""#), "{verdict}");
         assert_eq!(verdict.contains("n1 wrote data but made no sync"), is_lossy, "{verdict}");
         assert!(!verdict.contains("no operation succeeded during a fault"), "{verdict}");
-    }
+    });
 }

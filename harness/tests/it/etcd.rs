@@ -9,7 +9,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 const WITH_FAULTS: &str =
-    "run --system etcd --nodes 3 --faults kill,pause,partition --time 6s --rate 200 --seed 5";
+    "run --system etcd --nodes 3 --faults kill,pause,partition --min-time 3s --rate 200 --seed 5";
 
 /// Returns whether etcd is installed. If not, prints that the test is skipped.
 fn there_is_etcd() -> bool {
@@ -80,7 +80,7 @@ fn etcd_serves_transactions_ranges_locks_and_watches() {
         let place = Place::new();
         place.valid(&format!(
             "run --system etcd --workload {workload} --nodes 1 --heartbeat 20ms --election 100ms \
-             --faults none --time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
+             --faults none --min-time {seconds}s --clients 4 --keys 2 --attempt 20s --seed 1"
         ));
         assert_eq!(check(&value(&place, "verdict.json"), "revisions")["verdict"], "valid");
     });
@@ -94,7 +94,7 @@ fn watches_are_decided_although_etcd_compacts_its_history() {
     let place = Place::new();
     place.valid(
         "run --system etcd --workload watch --nodes 1 --heartbeat 20ms --election 100ms --faults none \
-         --time 3s --clients 4 --attempt 20s --seed 1 -- --auto-compaction-retention=1s",
+         --min-time 3s --clients 4 --attempt 20s --seed 1 -- --auto-compaction-retention=1s",
     );
     let history = place.read("results/latest/history.jsonl");
     let last: Value = serde_json::from_str(history.lines().last().unwrap()).unwrap();
@@ -186,7 +186,7 @@ fn the_leader_of_etcd_is_replaced_by_a_new_member() {
         "my.toml",
         "[[entry]]\nat = '300ms'\nfault = 'membership'\ntarget = 'leader'\nfor = '100ms'",
     );
-    place.valid("run --system etcd --nodes 3 --heartbeat 50ms --election 300ms --schedule my.toml --time 2s --rate 100");
+    place.valid("run --system etcd --nodes 3 --heartbeat 50ms --election 300ms --schedule my.toml --min-time 1s --rate 100");
     let receipts = place.read("results/latest/faults.jsonl");
     assert!(receipts.contains(", life 2 votes as of entry "), "{receipts}");
 }

@@ -82,7 +82,7 @@ files.conf = "{node} in {folder}"
         "[[entry]]\nat = '100ms'\nfault = 'partition'\ntarget = 'leader'\nfor = '1s'\n",
     );
     let words =
-        "run --system udp.toml --schedule cut.toml --clients 6 --rate 200 --time 2s --seed 1";
+        "run --system udp.toml --schedule cut.toml --clients 6 --rate 200 --min-time 1s --seed 1";
     // These depend on the verdict, and on whether an answer was late.
     let is_optional = |path: &Path| path.iter().any(|part| part == "data" || part == "clients.log");
     let usual =
@@ -158,7 +158,7 @@ exec <.way$$ 4<&-
 fn timeouts_grow_with_the_distance_of_a_host() {
     let Some(place) = place() else { return };
     place.file(".hosts/far", FAR);
-    let words = "run --nodes 1 --faults none --time 1s --seed 1";
+    let words = "run --nodes 1 --faults none --min-time 100ms --seed 1";
     // This run also fills the cache that the hosts share.
     let near = format!("{words} --hosts a --election 200ms --results near");
     place.valid_by("near", || run(&place, &near));

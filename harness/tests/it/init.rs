@@ -10,7 +10,7 @@ use std::path::Path;
 /// Runs the folder `new`, and checks that its client has performed every function correctly.
 fn assert_runs(place: &Place) {
     let left = place.harness(
-        "run --system new/system.toml --faults none --clients 3 --rate 200 --time 1s --seed 1",
+        "run --system new/system.toml --faults none --clients 3 --rate 200 --min-time 500ms --seed 1",
     );
     assert_eq!(left.code, 0, "{} {}", left.stdout, left.stderr);
     let verdict: Value = serde_json::from_str(&place.read("results/latest/verdict.json")).unwrap();

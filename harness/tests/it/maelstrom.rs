@@ -97,7 +97,7 @@ fn transactions_and_logs_run_under_their_maelstrom_names() {
         let place = Place::new();
         node(&place, "primary");
         let left = place.harness(&format!(
-            "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --time 1s --attempt 20s --workload {words}"
+            "run --system maelstrom --bin primary --nodes 2 --clients 6 --faults none --min-time 1s --attempt 20s --workload {words}"
         ));
         assert_eq!(left.code, code, "{} {}", left.stdout, left.stderr);
         assert_eq!(check(&verdict(&place), "protocol")["verdict"], "valid");
@@ -120,7 +120,7 @@ fn a_partition_loses_messages_even_if_its_schedule_would_deliver_them() {
     node(&place, "gossip");
     let entry = "[[entry]]\nat = '200ms'\nfault = 'partition'\nfor = '1s'\nhow.accept = 'hang'\n";
     place.file("cut.toml", entry);
-    let words = "--bin gossip --rate 100 --schedule cut.toml --time 2s -- --once";
+    let words = "--bin gossip --rate 100 --schedule cut.toml --min-time 2s -- --once";
     let (code, own) = run(&place, "broadcast", words);
     assert_eq!(code, 1, "{own:#}");
     assert!(own["message"].as_str().unwrap().contains("lost: acknowledged"), "{own:#}");
@@ -132,7 +132,7 @@ fn a_correct_node_survives_partitions_and_pauses() {
     let place = Place::new();
     node(&place, "lin_kv");
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
-                 --faults partition,pause --time 6s --seed 3";
+                 --faults partition,pause --min-time 2s --seed 3";
     let left = place.valid(words);
     let verdict = verdict(&place);
     for (name, said) in
@@ -157,7 +157,7 @@ fn a_stale_read_is_found_and_a_stray_line_is_quoted_and_the_run_goes_on() {
     let place = Place::new();
     node(&place, "lin_kv");
     let words = "run --system maelstrom --bin lin_kv --workload register --nodes 3 \
-                 --faults none --time 5s --seed 3 -- --stale --stray";
+                 --faults none --min-time 2s --seed 3 -- --stale --stray";
     let left = place.harness(words);
     let verdict = verdict(&place);
     assert_eq!(left.code, 1, "{}: {verdict:#}", left.stderr);
@@ -235,10 +235,10 @@ fn workloads_are_judged_after_their_quiet_period() {
 
 fn nodes_that_do_what_maelstrom_asks_are_right_in_every_workload() {
     let cases = [
-        ("unique-ids", "gossip", "pause --time 2s"),
-        ("echo", "gossip", "none --time 2s"),
-        ("broadcast", "gossip", "partition --time 3s"),
-        ("pn-counter", "counter", "pause --time 3s"),
+        ("unique-ids", "gossip", "pause --min-time 2s"),
+        ("echo", "gossip", "none --min-time 2s"),
+        ("broadcast", "gossip", "partition --min-time 2s"),
+        ("pn-counter", "counter", "pause --min-time 2s"),
     ];
     side_by_side(cases, |(workload, bin, faults)| {
         let place = Place::new();
@@ -271,7 +271,7 @@ fn nodes_with_a_bug_are_found_in_every_workload() {
     side_by_side(cases, |(workload, bin, name, bug, said)| {
         let place = Place::new();
         node(&place, bin);
-        let words = format!("--bin {bin} --rate 200 --faults none --time 2s -- {bug}");
+        let words = format!("--bin {bin} --rate 200 --faults none --min-time 2s -- {bug}");
         let (code, own) = run(&place, workload, &words);
         assert_eq!((code, own["name"].as_str()), (1, Some(name)), "{workload}: {own:#}");
         assert!(own["message"].as_str().unwrap().contains(said), "{own:#}");

@@ -52,8 +52,8 @@ fn a_named_moment_is_struck_or_the_run_is_unknown() {
         "{left:?}"
     );
 
-    place.file("moment.toml", schedule.replace("snap/", "other/") + "within = '500ms'");
-    let left = place.harness(&format!("{run} --time 2s"));
+    place.file("moment.toml", schedule.replace("snap/", "other/") + "within = '100ms'");
+    let left = place.harness(&format!("{run} --time 1500ms"));
     assert!(left.code == 2 && left.stdout.contains("no node reached the moment"), "{left:?}");
 }
 

@@ -4,7 +4,6 @@ use crate::command::{Left, Place};
 use crate::described::place_to_run;
 use crate::wait::comes_true;
 use serde_json::{Value, json};
-use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -23,7 +22,7 @@ fn a_killed_shard_resumes_and_is_merged_with_the_other() {
     place.file("closed", "");
     place.file(
         "plan.toml",
-        "faults = 'none'\ncheck = './gate'\n[[runs]]\nnodes = 1\ntime = '200ms'\nseeds = 6\n",
+        "faults = 'none'\ncheck = './gate'\n[[runs]]\nnodes = 1\nmin-time = '100ms'\nseeds = 6\n",
     );
     let shard = "nightly plan.toml --shard 1/2 --results shards/a";
     let mut child = place.command(shard).stderr(Stdio::null()).spawn().unwrap();
@@ -97,7 +96,7 @@ fn the_command_that_shrink_prints_fails_again() {
 }
 
 #[test]
-fn a_schedule_repeats_on_the_node_that_it_names_and_its_pass_is_proved() {
+fn a_schedule_must_name_an_existing_node_and_its_pass_is_proved() {
     let place = Place::new();
     let schedule = |node| {
         format!("entry = [{{ on = 'healthy', fault = 'pause', target = '{node}', for = '50ms' }}]")
@@ -106,31 +105,10 @@ fn a_schedule_repeats_on_the_node_that_it_names_and_its_pass_is_proved() {
     place.file("s.toml", schedule("n4"));
     assert!(place.harness(run).stderr.contains("there is no n4"));
     place.file("s.toml", schedule("n2"));
-    let receipts = || place.read_so_far("results/latest/faults.jsonl");
-    place.harness_until(&format!("{run} --time 5m"), || receipts().lines().count() > 2);
-    let receipts = receipts();
-    assert!(receipts.lines().skip(1).all(|line| line.contains(r#""nodes":["n2"]"#)), "{receipts}");
-    let verdict = document(&place.valid(&format!("{run} --time 1500ms --prove --json")));
+    let verdict = document(&place.valid(&format!("{run} --min-time 1s --prove --json")));
     let planted = verdict["checks"].as_array().unwrap().iter().find(|one| one["name"] == "planted");
     assert!(planted.unwrap()["caught"].as_u64() > Some(0), "{planted:?}");
     assert_eq!(place.harness("shrink results/latest").code, 254);
-}
-
-#[test]
-fn a_system_without_leaders_becomes_healthy_too() {
-    let place = Place::new();
-    place.file(
-        "s.toml",
-        "entry = [{ on = 'healthy', fault = 'kill', target = 'n2', for = '50ms' }]",
-    );
-    let system = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/systems/tiny.toml");
-    let mut command =
-        place.command("run --schedule s.toml --nodes 3 --clients 2 --rate 50 --time 8s --system");
-    let left = Left::of(command.arg(system).output().unwrap());
-    if left.code == 254 && left.stderr.contains("python3") {
-        return writeln!(std::io::stderr(), "skipped: there is no python3").unwrap();
-    }
-    assert!(left.stdout.contains("no kill hit n1 or n3"), "{left:?}");
 }
 
 #[test]

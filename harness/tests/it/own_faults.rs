@@ -45,7 +45,7 @@ fn receipt(place: &Place, id: u64) -> Value {
 fn a_command_may_stop_its_node_and_one_that_hangs_is_no_effect() {
     let Some(place) = place_with(KEYS) else { return };
     place.file("my.toml", schedule(&[(200, "stop", "n2"), (200, "hang", "n3")]));
-    let left = place.harness(&format!("{RUN} --time 2s --schedule my.toml"));
+    let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));
     assert_eq!(left.code, 2, "`hang` was not tested: {} {}", left.stdout, left.stderr);
     assert_eq!(receipt(&place, 1)["reason"], "n2 gave evidence: n2 said to 10.77.0.1");
     let why = "could not be injected: `inject` for n3 did not end within 1s";
@@ -61,7 +61,7 @@ fn a_wiped_node_is_prepared_again_and_the_loss_of_the_only_copy_is_found() {
     let Some(place) = place_with(KEYS) else { return };
     place.file("my.toml", schedule(&[(1200, "wipe", "n1")]));
     // With many keys, some lost value is read before it is overwritten.
-    let first = format!("{RUN} --time 2s --keys 100 --seed 1 --schedule my.toml");
+    let first = format!("{RUN} --min-time 1s --keys 100 --seed 1 --schedule my.toml");
     for words in [&first, "run --replay results/latest"] {
         let left = place.harness(words);
         assert_eq!(left.code, 1, "{} {}", left.stdout, left.stderr);
@@ -75,7 +75,7 @@ fn a_fault_whose_heal_fails_is_not_called_healed() {
     let fault = "{ loses_node = false, inject = 'true', evidence = 'true', heal = 'false' }";
     let Some(place) = place_with(&format!("start = 'SERVE'\nfaults.jam = {fault}")) else { return };
     place.file("my.toml", schedule(&[(200, "jam", "n2")]));
-    let left = place.harness(&format!("{RUN} --time 2s --schedule my.toml"));
+    let left = place.harness(&format!("{RUN} --min-time 1s --schedule my.toml"));
     assert!(left.code == 2 && left.stderr.contains("jam n2 was not healed"), "{left:?}");
     assert!(!left.stderr.contains("Healed") && !left.stderr.contains("all faults"), "{left:?}");
 }

@@ -28,7 +28,7 @@ fn a_store_that_talks_by_udp_and_host_names_is_disturbed_and_cut() {
     ];
     place.file("faults.toml", entries.concat());
     place.valid(
-        "run --system udp.toml --schedule faults.toml --clients 6 --rate 200 --time 4s --seed 1 --capture",
+        "run --system udp.toml --schedule faults.toml --clients 6 --rate 200 --min-time 1s --seed 1 --capture",
     );
     let receipts = place.read("results/latest/faults.jsonl");
     assert_eq!(receipts.matches("\"effective\":true").count(), 4, "{receipts}");
@@ -83,7 +83,7 @@ fn a_client_reaches_only_what_the_file_allows() {
     std::thread::spawn(move || {
         service.incoming().flatten().for_each(|mut one| drop(one.write(b"hi")))
     });
-    place.valid("run --system udp.toml --faults none --clients 2 --rate 200 --time 2s");
+    place.valid("run --system udp.toml --faults none --clients 2 --rate 200 --min-time 100ms");
     let log = place.read("results/latest/clients.log");
     assert!(
         log.contains(&format!("{allowed} b'hi'")) && log.contains(&format!("{other} 111")),

@@ -5,10 +5,12 @@ use crate::command::Place;
 #[test]
 fn the_same_seed_twice_gives_the_same_bytes() {
     let place = Place::new();
-    let words = "run --quiet --seed 7 --time 4s --nodes 3 --clients 4 --faults partition";
+    let words = "run --quiet --seed 7 --time 1m --nodes 3 --clients 4 --faults partition";
     let mut plans = Vec::new();
     for results in ["one", "two"] {
-        place.valid_by(results, || place.harness(&format!("{words} --results {results}")));
+        // The provisional verdict is written after the plan.
+        let has_plan = || !place.read_so_far(&format!("{results}/latest/verdict.json")).is_empty();
+        place.harness_until(&format!("{words} --results {results}"), has_plan);
         plans.push(place.read(&format!("{results}/latest/plan.json")));
     }
     assert_eq!(plans[0], plans[1]);
@@ -17,7 +19,7 @@ fn the_same_seed_twice_gives_the_same_bytes() {
 #[test]
 fn a_series_prints_one_line_a_run_and_a_summary() {
     let place = Place::new();
-    let words = "run --seed 7 --time 1s --nodes 1 --clients 4 --faults none --count 2";
+    let words = "run --seed 7 --min-time 100ms --nodes 1 --clients 4 --faults none --count 2";
     let left = place.valid(words);
     let lines: Vec<&str> = left.stdout.lines().collect();
     assert_eq!(lines.len(), 4, "{}", left.stdout);

@@ -55,9 +55,9 @@ fn a_cluster_without_shards_says_so() {
 #[test]
 fn a_run_with_shards_is_recorded_judged_again_and_reported() {
     let place = Place::new();
-    place.file("split.toml", "[[entry]]\nat = '200ms'\nfault = 'split'\nfor = '100ms'\n");
+    place.file("split.toml", "[[entry]]\nat = '1s'\nfault = 'split'\nfor = '100ms'\n");
     let words =
-        "--workload append --shards 2 --nodes 3 --clients 4 --time 2s --schedule split.toml";
+        "--workload append --shards 2 --nodes 3 --clients 4 --min-time 1s --schedule split.toml";
     let left = place.valid(&format!("run {words} --election 1s"));
     assert!(left.stderr.contains("append on reference · 2 shards · 3 nodes"), "{left:?}");
     assert!(place.read("results/latest/report.html").contains("keys na..</td>"));

@@ -34,7 +34,7 @@ fn assert_invalid(left: &Left) {
 #[test]
 fn a_node_that_refuses_its_old_files_is_a_violation_that_names_the_upgrade() {
     let Some(place) = place() else { return };
-    assert_invalid(&place.harness(&format!("{RUN} --time 2s --faults upgrade --fail-fast")));
+    assert_invalid(&place.harness(&format!("{RUN} --min-time 2s --faults upgrade --fail-fast")));
     let message = check(&place, "crashes")["message"].to_string();
     assert!(message.contains("after its upgrade from format 1 to format 2, n1 ended"), "{message}");
     assert!(message.contains("the file has format 1"), "{message}");
@@ -47,18 +47,18 @@ fn a_node_keeps_its_variant_through_a_kill() {
         format!("[[entry]]\nat = '{at}ms'\nfault = '{fault}'\ntarget = 'n1'\nfor = '50ms'\n")
     };
     let file = place.read("formats.toml");
-    let start = r#"start = "echo started $HARNESS_FORMAT; exec python3 $HARNESS_HERE/formats_node.py $HARNESS_ADDRESS $HARNESS_DATA/log""#;
+    let start = r#"start = "echo started $HARNESS_FORMAT; $HARNESS_HERE/announce & exec python3 $HARNESS_HERE/formats_node.py $HARNESS_ADDRESS $HARNESS_DATA/log""#;
     let lines = file.lines().map(|line| if line.starts_with("start =") { start } else { line });
     place.file("formats.toml", Vec::from_iter(lines).join("\n"));
-    // The kill is skipped, and the run is unknown, if a busy machine has not yet restarted the node.
-    let mut runs = [2, 6, 18].into_iter().map(|seconds| {
-        place.file("faults.toml", entry("upgrade", 200) + &entry("kill", seconds * 750));
-        place.harness(&format!(
-            "{RUN} --time {seconds}s --schedule faults.toml -- other_format=read"
-        ))
-    });
-    let left = runs.find(|left| left.code != 2).expect("every run was unknown");
-    assert_eq!(left.code, 0, "{}{}", left.stdout, left.stderr);
+    // The kill waits for the receipt of the upgrade, because it would skip a node that is still restarting.
+    let has_receipt = "grep -qs upgrade $HARNESS_HERE/results/latest/faults.jsonl";
+    place.script(
+        "announce",
+        &format!("#!/bin/sh\nwhile sleep 0.1; do {has_receipt} && echo upgraded; done"),
+    );
+    let kill = entry("kill", 1500) + "moment = 'log upgraded'\nwithin = '3s'";
+    place.file("faults.toml", entry("upgrade", 700) + &kill);
+    place.valid(&format!("{RUN} --min-time 1s --schedule faults.toml -- other_format=read"));
     let log = place.read("results/latest/nodes/n1/log");
     let starts =
         Vec::from_iter(log.lines().filter_map(|line| Some(line.split_once("started ")?.1)));

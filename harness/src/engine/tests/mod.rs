@@ -2,6 +2,7 @@
 
 mod recovery;
 mod runs;
+mod schedules;
 mod simulation;
 
 use super::load::{final_reads, settle};

@@ -2,6 +2,7 @@
 
 use super::{check, connect, entries, panic_message, store};
 use crate::folder::Folder;
+use crate::wait::comes_true;
 use harness::testing::{Answer, AsyncClient, Client, Invocation, Result, Verdict};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -48,8 +49,15 @@ impl<F: FnMut(&Invocation) -> Result<Answer> + 'static> Client for Function<F> {
 #[test]
 fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
     let (results, calls) = (Folder::new(), Arc::new(AtomicUsize::new(0)));
-    let test = store().results(results.path()).attempt(Duration::from_millis(300));
-    let test = test.time(Duration::from_secs(2)).client(move |address| {
+    let test = store().results(results.path()).attempt(Duration::from_secs(1));
+    let root = results.path().to_owned();
+    let has_timeout = move || {
+        let read = |run: std::path::PathBuf| std::fs::read_to_string(run.join("history.jsonl"));
+        entries(&root).into_iter().flat_map(read).any(|history| history.contains("timeout"))
+    };
+    // However short the work is, the run repeats writes until every node has served one.
+    let test = test.client(move |address| {
+        let has_timeout = has_timeout.clone();
         let (mut connection, calls) = (connect(address)?, Arc::clone(&calls));
         Ok(Function(move |op: &Invocation| {
             let answer = connection.invoke(op);
@@ -58,7 +66,7 @@ fn errors_timeouts_panics_and_unfit_answers_are_unknown_outcomes() {
                 // `panic!` may print a backtrace, which can take longer than the attempt.
                 Some(2) => std::panic::resume_unwind(Box::new("a planted panic")),
                 Some(3) => return Ok(Answer::Mismatch),
-                Some(4) => std::thread::sleep(Duration::from_millis(600)),
+                Some(4) => assert!(comes_true(&has_timeout)),
                 _ => {}
             }
             answer
@@ -90,7 +98,7 @@ fn a_workload_of_the_test_is_run_and_judged_by_its_specification() {
                 Ok(Answer::Value((*ticket).into()))
             }))
         });
-        test.run()
+        test.configure(|request| request.keys = 1).run()
     };
     run(u64::MAX).assert_valid();
     let outcome = run(2);
@@ -116,7 +124,7 @@ fn clients_that_hang_do_not_pile_up() {
     };
     let results = Folder::new();
     let test = store().client(connect).clients(40).rate(2_000).attempt(Duration::from_millis(50));
-    let outcome = test.results(results.path()).run();
+    let outcome = test.time(Duration::from_secs(1)).results(results.path()).run();
     drop(closed);
     assert_ne!(outcome.verdict(), Verdict::Valid);
     // A thread that starts after its timeout ends at once, so the number of connections is no upper bound.

@@ -37,7 +37,7 @@ include!("example.rs");
 fn short(test: Test) -> Test {
     let test = test.nodes(2).clients(4).rate(200).faults([]).workload("register");
     // A busy machine must not cause timeouts.
-    test.time(Duration::from_secs(1)).attempt(Duration::from_secs(2)).seed(1)
+    test.min_time(Duration::from_millis(300)).attempt(Duration::from_secs(20)).seed(1)
 }
 
 fn store() -> Test {
